@@ -77,7 +77,7 @@ def describe(active: Layout, audit: Retention) -> Iterator[str]:
     required = _required_topology(active, audit)
     yield describe_layout(active)
     for exchange in required.exchanges:
-        yield f"exchange {exchange.name} ({exchange.kind})"
+        yield f"exchange {exchange.name} (topic)"
     for queue in required.queues:
         limits = [
             *(["single active consumer"] if queue.single_active else []),

@@ -62,10 +62,9 @@ class TopologyConflictError(TransportError):
 
 @dataclass(frozen=True, slots=True)
 class Exchange:
-    """A durable exchange."""
+    """A durable topic exchange."""
 
     name: str
-    kind: Literal["topic", "fanout"] = "topic"
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +76,6 @@ class Queue:
         kind: A `quorum` queue is durable and has no delivery limit. A `private` queue is exclusive
             and auto-deleted. A `stream` keeps its messages after they are read.
         single_active: Deliver to one consumer while the others stand by.
-        max_length: The number of messages at which a queue nacks publishers.
         max_bytes: The size at which a queue nacks publishers or a stream drops old segments.
         max_days: The age at which a stream drops segments.
         segment_bytes: The size of a stream segment. RabbitMQ's default is 500 MB.
@@ -86,7 +84,6 @@ class Queue:
     name: str
     kind: Literal["quorum", "private", "stream"] = "quorum"
     single_active: bool = False
-    max_length: int | None = None
     max_bytes: int | None = None
     max_days: int | None = None
     segment_bytes: int | None = None

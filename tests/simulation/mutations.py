@@ -13,8 +13,7 @@ from weakref import WeakKeyDictionary
 
 from msgspec import structs
 
-from actors.broker.memory import MemoryConsumer
-from actors.broker.memory.queues import Reader
+from actors.broker.memory import MemoryConsumer, Stream
 from actors.broker.slots import SLOTS
 from actors.broker.transport import Delivery, Message
 from actors.worker.journal import Journal
@@ -53,10 +52,10 @@ def _ack_before_commit() -> Iterator[None]:
         batch, suspects = next_batch(lease)
         consumer: Any = lease._consumer
         if (last := batch[-1].tag) > 1:
-            consumer._connection.send(
+            consumer._connection.sent.put(
                 partial(consumer._broker.acknowledge, multiple=True),
                 consumer._connection,
-                consumer._registered,
+                consumer._channel,
                 last - 1,
             )
         return batch, suspects
@@ -66,7 +65,8 @@ def _ack_before_commit() -> Iterator[None]:
     async def acknowledge_streams_only(
         consumer: MemoryConsumer, tag: int, *, multiple: bool = False
     ) -> None:
-        if isinstance(consumer._registered, Reader):  # Shard deliveries were acknowledged above.
+        # Shard deliveries were acknowledged above.
+        if consumer._channel and isinstance(consumer._channel.store, Stream):
             await acknowledge(consumer, tag, multiple=multiple)
 
     with (

@@ -8,23 +8,19 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from contextvars import Context
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
 
 from actors.broker.clock import Clock
-from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
-from actors.broker.memory.broker import Consumer, Peer
-from actors.broker.memory.client import Pipe
-from actors.broker.memory.directory import Store
-from actors.broker.memory.queues import Stream
-from actors.broker.transport import ConnectError, Delivery, Message, PublishResult, StreamPosition
+from actors.broker.memory import Channel, MemoryConnection, Store, Stream
+from actors.broker.transport import ConnectError, Delivery, Message, StreamPosition
 from tests.simulation.loop import process_context
+from tests.support.broker import FaultyBroker, FaultyConnection, FaultyPipe
 
 
-class SimPipe(Pipe):
+class SimPipe(FaultyPipe):
     """A pipe that belongs to a process, and can simulate a network stall."""
 
     def __init__(self, latency: Callable[[], float] | None, context: Context) -> None:
@@ -62,7 +58,7 @@ class Enqueued:
     at: int
 
 
-class SimBroker(MemoryBroker):
+class SimBroker(FaultyBroker):
     """A broker that records every enqueued and acknowledged message.
 
     Args:
@@ -73,33 +69,26 @@ class SimBroker(MemoryBroker):
     def __init__(self, clock: Clock, *, lag: Callable[[], float] | None) -> None:
         super().__init__(clock)
         self._lag = lag
-        self.readers: dict[Peer, list[SimPipe]] = defaultdict(list)
+        self.readers: dict[MemoryConnection, list[SimPipe]] = defaultdict(list)
         """The pipes of each connection's stream consumers."""
         self.history: dict[str, list[Enqueued]] = defaultdict(list)
         self.acknowledged: dict[str, list[Message]] = defaultdict(list)
 
-    @property
-    def is_blocking(self) -> bool:
-        """Whether the broker is blocking publishers."""
-        return self._blocked
-
-    def _put(self, message: Message, targets: Iterable[Store]) -> PublishResult:
-        result = PublishResult.RETURNED
-        for store in targets:
+    def route(self, message: Message) -> list[Store]:
+        stores = super().route(message)
+        for store in stores:
             if not isinstance(store, Stream):
-                self.history[store.properties.name].append(Enqueued(message, self._clock.now()))
-            store.put(message)
-            result = PublishResult.CONFIRMED
-        return result
+                self.history[store.properties.name].append(Enqueued(message, self.clock.now()))
+        return stores
 
     def subscribe(
         self,
-        connection: Peer,
+        connection: MemoryConnection,
         name: str,
         prefetch: int,
         deliver: Callable[[Delivery], None],
         since: StreamPosition | None,
-    ) -> Consumer | None:
+    ) -> Channel | None:
         # Order holds within a channel only: a confirm may overtake a pending stream delivery.
         channel = SimPipe(self._lag, process_context(""))
         if since is not None:
@@ -107,36 +96,37 @@ class SimBroker(MemoryBroker):
         return super().subscribe(connection, name, prefetch, partial(channel.put, deliver), since)
 
     def acknowledge(
-        self, connection: Peer, subscriber: Consumer, tag: int, *, multiple: bool
+        self, connection: MemoryConnection, channel: Channel, tag: int, *, multiple: bool
     ) -> None:
-        before: dict[int, Any] = dict(subscriber.outstanding)
-        super().acknowledge(connection, subscriber, tag, multiple=multiple)
-        if isinstance(subscriber.queue, Stream) or tag not in before:
+        before = dict(channel.unacknowledged)
+        super().acknowledge(connection, channel, tag, multiple=multiple)
+        if isinstance(channel.store, Stream) or tag not in before:
             return
-        name = subscriber.queue.properties.name
-        self.acknowledged[name] += [
+        self.acknowledged[channel.store.properties.name] += [
             entry.message
             for other_tag, entry in before.items()
             if (other_tag <= tag if multiple else other_tag == tag)
-            and other_tag not in subscriber.outstanding
+            and other_tag not in channel.unacknowledged
         ]
 
 
-class SimConnection(MemoryConnection):
+class SimConnection(FaultyConnection):
     """A connection of one process."""
+
+    sent: SimPipe
+    received: SimPipe
 
     def __init__(
         self, broker: SimBroker, latency: Callable[[], float] | None, process: str
     ) -> None:
-        super().__init__(broker)
-        self.sent = self._sent = SimPipe(latency, process_context(""))
-        self.received = self._received = SimPipe(latency, process_context(process))
+        sent, received = (SimPipe(latency, process_context(name)) for name in ("", process))
+        super().__init__(broker, "guest", sent, received)
         if broker.is_blocking:
-            self.block()
+            self.set_blocked(blocked=True)
 
     def drop(self, reason: str) -> None:
-        self._sent.close()
-        self._received.put(self._end, reason)
+        self.sent.close()
+        self.received.put(self._end, reason)
 
     def stall(self) -> None:
         """Hold traffic in both directions."""
@@ -150,18 +140,18 @@ class SimConnection(MemoryConnection):
 
     def time_out(self, reason: str) -> None:
         """Close the client side without notifying the broker, as after missed heartbeats."""
-        self._sent.close()
+        self.sent.close()
         self._end(reason)
 
 
-class SimTransport(MemoryTransport):
+class SimTransport:
     """Opens the connections of one process."""
 
     def __init__(
         self, broker: SimBroker, latency: Callable[[], float] | None, process: str
     ) -> None:
-        super().__init__(broker, latency)
-        self._broker: SimBroker = broker
+        self._broker = broker
+        self._latency = latency
         self._process = process
         self.connection: SimConnection | None = None
         self.is_partitioned = False

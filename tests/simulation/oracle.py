@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from typing import Any
 
-from actors.broker.memory.queues import Stream
+from actors.broker.memory import Stream
 from actors.broker.slots import BROADCAST_KEY, GROUPS, is_routed_correctly, slot_of
 from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DEAD_LETTERS, DECISIONS, PROBE_TYPE
 from actors.broker.transport import Delivery, Message
@@ -153,13 +153,14 @@ class Oracle:
     # -- Inputs
 
     def _read_journal(self, journal: str) -> JournalHistory:
-        stream = self._world.broker.directory[journal]
+        stream = self._world.broker.stores[journal]
         assert isinstance(stream, Stream)
         fence, history = FencingFilter(known_committed=True), JournalHistory()
         part = self._world.plan.sizes.get(
             "actors.worker.journal.records.MAX_PART_BYTES", records.MAX_PART_BYTES
         )
-        for offset, message in stream._messages.items():
+        for offset, entry in stream.entries.items():
+            message = entry.message
             delivery = Delivery(
                 0, message.exchange, message.routing_key, message.body,
                 kind=message.kind, headers=message.headers, offset=offset,

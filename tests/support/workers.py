@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 import structlog
 
 from actors import policy as policies
-from actors.broker.memory import MemoryBroker, MemoryTransport
+from actors.broker.memory import MemoryTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS, Layout, shared_topology
 from actors.broker.transport import (
@@ -32,6 +32,7 @@ from actors.worker.options import Options
 from actors.worker.ticks import TICK_TYPE
 from actors.worker.worker import Worker
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
+from tests.support.broker import FaultyBroker
 from tests.support.clock import SkewedClock, VirtualClock
 
 if TYPE_CHECKING:
@@ -95,7 +96,7 @@ class WorkerHarness:
         self.clock = VirtualClock(START)
         self.worker_clock = SkewedClock(self.clock)
         """The workers' clock, which is correct until a test changes it."""
-        self.broker = MemoryBroker(self.clock)
+        self.broker = FaultyBroker(self.clock)
         self.options = replace(options or Options(), shards=shards)
         self.policies = policy_set or policies.load_bundled()
         """The policies for workers created from now on."""

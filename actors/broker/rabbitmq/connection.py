@@ -240,7 +240,7 @@ class RabbitConnection:
     ) -> None:
         if isinstance(entity, Exchange):
             await channel.exchange_declare(
-                entity.name, exchange_type=entity.kind, durable=True, passive=passive
+                entity.name, exchange_type="topic", durable=True, passive=passive
             )
             return
         private = entity.kind == "private"
@@ -318,11 +318,9 @@ def queue_arguments(queue: Queue, version: str) -> FieldTable:
         arguments["x-queue-type"] = "stream"
     if queue.single_active:
         arguments["x-single-active-consumer"] = True
-    if queue.max_length is not None:
-        arguments["x-max-length"] = queue.max_length
     if queue.max_bytes is not None:
         arguments["x-max-length-bytes"] = queue.max_bytes
-    if queue.kind != "stream" and (queue.max_length or queue.max_bytes):
+    if queue.kind != "stream" and queue.max_bytes:
         arguments["x-overflow"] = "reject-publish"
     if queue.max_days is not None:
         arguments["x-max-age"] = f"{queue.max_days}D"

@@ -184,7 +184,7 @@ async def test_altered_topology(broker: Broker) -> None:
     await delete_queue(broker, Layout(1, 2).queue(1))
     await delete_queue(broker, WORKERS)
     connection = await RabbitTransport(broker.url).connect()
-    await connection.declare(Topology(queues=(Queue(WORKERS, max_length=5),)))
+    await connection.declare(Topology(queues=(Queue(WORKERS, max_bytes=5),)))
     await connection.close()
     findings = [
         finding for finding in await check("topology", broker) if finding.level is Level.ERROR

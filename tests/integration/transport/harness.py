@@ -8,10 +8,11 @@ from urllib.parse import urlsplit
 
 import aio_pika
 
-from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
+from actors.broker.memory import MemoryConnection, MemoryTransport
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.transport import Connection, Delivery
 from tests.conftest import Broker
+from tests.support.broker import FaultyBroker
 from tests.support.rabbitmq.proxy import Proxy
 
 TIMEOUT_SECONDS = 60  # Seconds. Only a failing test waits this long.
@@ -46,7 +47,7 @@ class MemoryHarness:
     quiet_seconds = 0.01
 
     def __init__(self) -> None:
-        self.broker = MemoryBroker()
+        self.broker = FaultyBroker()
         self._peers: dict[Connection, MemoryConnection] = {}
 
     async def connect(self) -> Connection:

@@ -16,7 +16,7 @@ from actors.broker.transport import (
 from tests.integration.transport.harness import Harness, Inbox, eventually
 
 SHARD = Topology(
-    exchanges=(Exchange("events"), Exchange("all", "fanout")),
+    exchanges=(Exchange("events"), Exchange("all")),
     queues=(Queue("shard", single_active=True), Queue("journal", kind="stream", max_days=9)),
     bindings=(Binding("shard", "events", "4.#"), Binding("shard", "events", "5.#")),
 )
@@ -97,17 +97,6 @@ async def test_unbind_stops_routing(harness: Harness) -> None:
     assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.CONFIRMED
 
 
-async def test_fanout_routes_until_the_last_binding_is_removed(harness: Harness) -> None:
-    connection = await harness.connect()
-    first, second = Binding("shard", "all", "first"), Binding("shard", "all", "second")
-    await connection.declare(SHARD)
-    await connection.declare(Topology(bindings=(first, second)))
-    await connection.unbind([first])
-    assert await connection.publish(Message("all", "any", b"")) is PublishResult.CONFIRMED
-    await connection.unbind([second])
-    assert await connection.publish(Message("all", "any", b"")) is PublishResult.RETURNED
-
-
 async def test_unbind_ignores_missing_bindings(harness: Harness) -> None:
     connection = await harness.connect()
     await connection.declare(SHARD)
@@ -183,11 +172,10 @@ async def test_differences_reports_mismatches_without_changing_them(harness: Har
     connection = await harness.connect()
     await connection.declare(SHARD)
     changed = Topology(
-        exchanges=(Exchange("events", "fanout"), Exchange("all", "fanout")),
+        exchanges=(Exchange("events"), Exchange("all")),
         queues=(Queue("shard"), Queue("journal", kind="stream", max_days=10)),
     )
-    exchange, shard, journal = await connection.differences(changed)
-    assert exchange.startswith("exchange 'events': inequivalent arg 'type'")
+    shard, journal = await connection.differences(changed)
     assert shard.startswith("queue 'shard': inequivalent arg")
     assert "single" in shard
     assert journal.startswith("queue 'journal': inequivalent arg")

@@ -51,7 +51,7 @@ async def test_reply_properties_are_delivered(harness: Harness) -> None:
 
 async def test_full_queue_nacks_until_drained(harness: Harness) -> None:
     connection = await harness.connect()
-    await connection.declare(Topology(queues=(Queue("bounded", max_length=10),)))
+    await connection.declare(Topology(queues=(Queue("bounded", max_bytes=20),)))
     message = Message("", "bounded", b"{}")
     # A quorum queue starts to nack slightly late, and stops below 80% of its limit.
     await eventually(lambda: _nacks(connection, message))
@@ -70,8 +70,8 @@ async def test_nacked_message_still_reaches_other_queues(harness: Harness) -> No
     connection = await harness.connect()
     await connection.declare(
         Topology(
-            exchanges=(Exchange("decisions", "fanout"),),
-            queues=(Queue("bounded", kind="private", max_length=1), Queue("unbounded")),
+            exchanges=(Exchange("decisions"),),
+            queues=(Queue("bounded", kind="private", max_bytes=2), Queue("unbounded")),
             bindings=(Binding("bounded", "decisions"), Binding("unbounded", "decisions")),
         )
     )

@@ -4,6 +4,7 @@ import asyncio
 from contextlib import suppress
 from dataclasses import replace
 
+import aio_pika
 import pytest
 from pamqp import encode
 
@@ -20,6 +21,7 @@ from actors.broker.transport import (
     PublishResult,
     Queue,
     Topology,
+    TopologyConflictError,
     TransportError,
     UnavailableError,
     VhostAccessError,
@@ -274,3 +276,14 @@ async def test_stream_is_not_reported_missing_during_start_up(own_node: Node) ->
 
     await eventually(read_back)
     await connection.close()
+
+
+async def test_exchange_of_another_type_is_a_conflict(rabbit: RabbitHarness) -> None:
+    async with await aio_pika.connect(rabbit.url) as other, other.channel() as channel:
+        await channel.declare_exchange("events", "fanout", durable=True)
+    connection, topology = await rabbit.connect(), Topology(SHARD.exchanges)
+    [difference] = await connection.differences(topology)
+    assert difference.startswith("exchange 'events': inequivalent arg 'type'")
+    with pytest.raises(TopologyConflictError):
+        await connection.declare(topology)
+    assert not connection.lost.done()

@@ -80,23 +80,6 @@ async def test_bcc_keys_are_routed_but_not_delivered(harness: Harness) -> None:
     assert await inbox.stays_empty()
 
 
-async def test_fanout_ignores_the_routing_key(harness: Harness) -> None:
-    connection = await harness.connect()
-    await connection.declare(
-        Topology(
-            exchanges=(Exchange("dead", "fanout"),),
-            queues=(Queue("one", kind="private"), Queue("two", kind="private")),
-            bindings=(Binding("one", "dead"), Binding("two", "dead", "ignored.key")),
-        )
-    )
-    await connection.publish(Message("dead", "any.key", b"refused"))
-    for name in ("one", "two"):
-        inbox = Inbox(harness)
-        await connection.consume(name, inbox, prefetch=0)
-        (delivery,) = await inbox.receive()
-        assert (delivery.exchange, delivery.routing_key) == ("dead", "any.key")
-
-
 async def test_default_exchange_routes_by_queue_name(harness: Harness) -> None:
     connection = await harness.connect()
     await connection.declare(SHARD)
@@ -123,11 +106,10 @@ async def test_declare_is_idempotent(harness: Harness) -> None:
     "conflicting",
     [
         Topology(queues=(Queue("shard"),)),
-        Topology(queues=(Queue("shard", single_active=True, max_length=9),)),
+        Topology(queues=(Queue("shard", single_active=True, max_bytes=9),)),
         Topology(queues=(Queue("shard", kind="private", single_active=True),)),
-        Topology(exchanges=(Exchange("events", "fanout"),)),
     ],
-    ids=["single-active", "length", "kind", "exchange"],
+    ids=["single-active", "length", "kind"],
 )
 async def test_conflicting_declaration_keeps_the_connection(
     harness: Harness, conflicting: Topology

@@ -4,16 +4,17 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
+from actors.broker.memory import MemoryConnection, MemoryTransport
+from tests.support.broker import FaultyBroker
 
 
 @pytest.fixture
-def broker() -> MemoryBroker:
-    return MemoryBroker()
+def broker() -> FaultyBroker:
+    return FaultyBroker()
 
 
 @pytest.fixture
-async def connection(broker: MemoryBroker) -> AsyncIterator[MemoryConnection]:
+async def connection(broker: FaultyBroker) -> AsyncIterator[MemoryConnection]:
     connection = await MemoryTransport(broker).connect()
     yield connection
     await connection.close()

@@ -18,7 +18,7 @@ from actors.admin.dead_letters import (
     plan_redrive,
     redrive,
 )
-from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
+from actors.broker.memory import MemoryConnection, MemoryTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import DEAD_LETTERS, EVENTS, Layout
 from actors.broker.transport import ConnectionLostError, Delivery, Message
@@ -26,6 +26,7 @@ from actors.shard.shard import Shard
 from actors.worker.messages import FIRST_REJECTED, REDRIVEN, reroute
 from statecharts.base.time import SECOND
 from statecharts.messages.errors import RejectionCode
+from tests.support.broker import FaultyBroker
 from tests.support.dead_letters import (
     BY,
     NOW,
@@ -54,17 +55,17 @@ async def redrive_all(connection: MemoryConnection, selection: Filter | None = N
         return await redrive(connection, fetched.consumer, plan.to_send, BY)
 
 
-def dead_letter_bodies(broker: MemoryBroker) -> list[bytes]:
+def dead_letter_bodies(broker: FaultyBroker) -> list[bytes]:
     return [letter.body for letter in broker.messages(DEAD_LETTERS)]
 
 
-def shard_messages(broker: MemoryBroker) -> list[Message]:
+def shard_messages(broker: FaultyBroker) -> list[Message]:
     """Return the events in the shards' queues, without the requests for audit records."""
     return [item for queue in SHARDS for item in broker.messages(queue) if item.kind is None]
 
 
 async def test_reading_preserves_queue_order(
-    broker: MemoryBroker, connection: MemoryConnection
+    broker: FaultyBroker, connection: MemoryConnection
 ) -> None:
     sent = [make_event(id_=f"e{number}") for number in range(20)]
     await populate_broker(connection, [make_dead_letter(body) for body in sent])
@@ -120,7 +121,7 @@ async def test_arbitrary_messages_are_tolerated(
 
 
 async def test_redrive_orders_by_rejection_time(
-    broker: MemoryBroker, connection: MemoryConnection
+    broker: FaultyBroker, connection: MemoryConnection
 ) -> None:
     late = make_dead_letter(make_event(id_="first"), seconds=0)
     rest = [
@@ -168,7 +169,7 @@ async def test_plan_skips_unlikely_retries_unless_selected(
 
 
 async def test_interrupted_redrive_duplicates_at_most_one_event(
-    broker: MemoryBroker, connection: MemoryConnection, monkeypatch: pytest.MonkeyPatch
+    broker: FaultyBroker, connection: MemoryConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     sent = [make_event(id_="e1"), make_event(id_="e2")]
     await populate_broker(connection, [make_dead_letter(body) for body in sent])
@@ -194,7 +195,7 @@ async def test_interrupted_redrive_duplicates_at_most_one_event(
 
 
 async def test_unroutable_redrive_keeps_the_dead_letters(
-    broker: MemoryBroker, connection: MemoryConnection
+    broker: FaultyBroker, connection: MemoryConnection
 ) -> None:
     sent = [make_event(id_="e1"), make_event(id_="e2")]
     await populate_broker(connection, [make_dead_letter(body) for body in sent])

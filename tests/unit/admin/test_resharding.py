@@ -13,8 +13,7 @@ from actors import policy as policies
 from actors.admin import resharding
 from actors.admin.owners import read_ownership
 from actors.admin.resharding import Resharder, ReshardError
-from actors.broker.memory import MemoryTransport
-from actors.broker.memory.client import MemoryConnection
+from actors.broker.memory import MemoryConnection, MemoryTransport
 from actors.broker.topology import Layout
 from actors.worker import layout
 from tests.support.workers import WorkerHarness, running_worker, settle, turn_started

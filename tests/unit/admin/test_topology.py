@@ -11,7 +11,7 @@ import pytest
 from actors import policy as policies
 from actors.admin import owners, topology
 from actors.admin.topology import MAX_TURNS_SHOWN, DataLoss, TopologySpec, preview_loss
-from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
+from actors.broker.memory import MemoryConnection, MemoryTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import (
     AUDIT,
@@ -28,6 +28,7 @@ from actors.worker.journal import Journal
 from actors.worker.journal.records import RECORD
 from statecharts.base.time import SECOND
 from tests.support.audit import publish
+from tests.support.broker import FaultyBroker
 from tests.support.histories import FOLDED, START, TURN, ShardDriver, TimedEvent
 
 SPEC = TopologySpec(4, DEFAULT_RETENTION)
@@ -64,7 +65,7 @@ async def test_shard_count_mismatch_is_only_reported(connection: MemoryConnectio
 
 
 async def test_apply_recreates_a_missing_queue(
-    broker: MemoryBroker, connection: MemoryConnection
+    broker: FaultyBroker, connection: MemoryConnection
 ) -> None:
     await apply(connection)
     broker.delete("seatwarden.shard.1.2")
@@ -81,7 +82,7 @@ async def test_apply_recreates_a_missing_queue(
 
 
 async def test_missing_journal_is_recreated_only_on_request(
-    broker: MemoryBroker, connection: MemoryConnection
+    broker: FaultyBroker, connection: MemoryConnection
 ) -> None:
     await apply(connection)
     broker.delete("seatwarden.journal.1.3")
@@ -118,7 +119,7 @@ async def test_unreadable_journal_can_be_recreated(
 
 
 async def test_deleted_layout_is_recreated_only_on_request(
-    broker: MemoryBroker, connection: MemoryConnection
+    broker: FaultyBroker, connection: MemoryConnection
 ) -> None:
     await apply(connection)
     broker.delete(LAYOUT)
@@ -137,7 +138,7 @@ async def test_deleted_layout_is_recreated_only_on_request(
 
 
 async def test_deleted_layout_is_detected_from_old_journals(
-    broker: MemoryBroker, connection: MemoryConnection
+    broker: FaultyBroker, connection: MemoryConnection
 ) -> None:
     await apply(connection)
     for name in (LAYOUT, *(queue.name for queue in Layout(1, 4).queues().queues)):
@@ -175,14 +176,14 @@ async def test_recreating_the_layout_unbinds_old_queues(
 
 async def test_check_reports_different_queue_arguments(connection: MemoryConnection) -> None:
     await connection.declare(
-        Topology((Exchange(EVENTS),), (Queue("seatwarden.workers", max_length=5),))
+        Topology((Exchange(EVENTS),), (Queue("seatwarden.workers", max_bytes=5),))
     )
     await apply(connection)
     differences = await topology.check(connection, SPEC, POLICIES)
     assert [line for line in differences if "seatwarden.workers" in line]
 
 
-async def test_concurrent_creation_agrees_on_one_layout(broker: MemoryBroker) -> None:
+async def test_concurrent_creation_agrees_on_one_layout(broker: FaultyBroker) -> None:
     first, second = [await MemoryTransport(broker).connect() for _ in range(2)]
     layouts = await asyncio.gather(
         layout.find_or_create(first, 4, DEFAULT_RETENTION, NOW),
@@ -213,7 +214,7 @@ async def four_shards(connection: MemoryConnection) -> None:
 
 
 async def preview_lines(
-    broker: MemoryBroker, *drivers: ShardDriver, shard: int = TABLE_SHARD
+    broker: FaultyBroker, *drivers: ShardDriver, shard: int = TABLE_SHARD
 ) -> list[str]:
     """Publish the drivers' outputs, delete a shard's journal and return the loss preview."""
     connection = await MemoryTransport(broker).connect()
@@ -235,7 +236,7 @@ async def test_no_loss_if_all_journals_are_readable(
 
 
 @pytest.mark.usefixtures("four_shards")
-async def test_loss_preview_lists_open_turns(broker: MemoryBroker) -> None:
+async def test_loss_preview_lists_open_turns(broker: FaultyBroker) -> None:
     lines = await preview_lines(broker, IN_GRACE_PERIOD)
     slots = Layout(1, 4).slots(TABLE_SHARD)
     error, scope, turn, total = lines
@@ -256,7 +257,7 @@ async def test_loss_preview_lists_open_turns(broker: MemoryBroker) -> None:
 )
 @pytest.mark.usefixtures("four_shards")
 async def test_loss_preview_omits_unaffected_turns(
-    broker: MemoryBroker, shard: int, drivers: list[ShardDriver]
+    broker: FaultyBroker, shard: int, drivers: list[ShardDriver]
 ) -> None:
     lines = await preview_lines(broker, *drivers, shard=shard)
     [total] = lines[2:]
@@ -264,7 +265,7 @@ async def test_loss_preview_omits_unaffected_turns(
 
 
 @pytest.mark.usefixtures("four_shards")
-async def test_loss_preview_escapes_control_characters(broker: MemoryBroker) -> None:
+async def test_loss_preview_escapes_control_characters(broker: FaultyBroker) -> None:
     turn = {**TURN, "player_id": "p\x1b[31m\u202e", "connected": False}
     lines = await preview_lines(
         broker, ShardDriver().send(TimedEvent("turn.started", 0, turn)).advance_to(30)
@@ -274,7 +275,7 @@ async def test_loss_preview_escapes_control_characters(broker: MemoryBroker) -> 
 
 @pytest.mark.usefixtures("four_shards")
 async def test_loss_preview_skips_malformed_audit_messages(
-    broker: MemoryBroker, connection: MemoryConnection
+    broker: FaultyBroker, connection: MemoryConnection
 ) -> None:
     event = {"type": "seatwarden.seat.changed.v1", "data": {}}
     for body in (b"\xff seatwarden.seat.changed.v1", json.dumps(event).encode(),
@@ -284,7 +285,7 @@ async def test_loss_preview_skips_malformed_audit_messages(
 
 
 @pytest.mark.usefixtures("four_shards")
-async def test_loss_preview_without_an_audit_stream(broker: MemoryBroker) -> None:
+async def test_loss_preview_without_an_audit_stream(broker: FaultyBroker) -> None:
     broker.delete(AUDIT)
     last_line = (await preview_lines(broker))[-1]
     assert "cannot list" in last_line
@@ -293,7 +294,7 @@ async def test_loss_preview_without_an_audit_stream(broker: MemoryBroker) -> Non
 
 @pytest.mark.usefixtures("four_shards")
 async def test_deleted_layout_affects_all_slots(
-    broker: MemoryBroker, connection: MemoryConnection
+    broker: FaultyBroker, connection: MemoryConnection
 ) -> None:
     await publish(connection, IN_GRACE_PERIOD)
     broker.delete(LAYOUT)
@@ -303,7 +304,7 @@ async def test_deleted_layout_affects_all_slots(
     assert loss.slots == ["0-255"]
     assert TURN_LINE in topology.describe_loss(loss)
     assert (
-        await preview_loss(await MemoryTransport(MemoryBroker()).connect(), POLICIES, NOW) is None
+        await preview_loss(await MemoryTransport(FaultyBroker()).connect(), POLICIES, NOW) is None
     )
 
 

@@ -12,11 +12,12 @@ from actors.audit.archiver import Archiver
 from actors.audit.chain import load_bodies
 from actors.audit.database import Archive, ArchiveError
 from actors.audit.schema import records, unreadable
-from actors.broker.memory import MemoryBroker, MemoryTransport
+from actors.broker.memory import MemoryTransport
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Message, Queue, Topology
 from actors.shard import audit_messages, late_reports
 from statecharts.base.time import SECOND, to_rfc3339
+from tests.support.broker import FaultyBroker
 from tests.support.clock import VirtualClock
 
 
@@ -35,7 +36,7 @@ async def until(condition: Callable[[], object]) -> None:
 
 class Setup:
     def __init__(self, archive: Archive) -> None:
-        self.archive, self.broker, self.clock = archive, MemoryBroker(), VirtualClock(100 * SECOND)
+        self.archive, self.broker, self.clock = archive, FaultyBroker(), VirtualClock(100 * SECOND)
         self.archiver = Archiver(archive, clock=self.clock, broker="first")
 
     async def create_stream(self, **limits: Any) -> None:
@@ -113,7 +114,7 @@ async def test_another_broker_needs_confirmation_but_a_new_address_does_not(setu
     await setup.create_stream()
     await setup.catch_up(1)
     await Archiver(setup.archive, broker="renamed").catch_up(setup.connection)
-    setup.broker = MemoryBroker()
+    setup.broker = FaultyBroker()
     await setup.create_stream()
     with pytest.raises(ArchiveError, match="archive_other_broker"):
         await setup.catch_up(2)

@@ -8,8 +8,9 @@ import pytest
 
 from actors.broker import failover
 from actors.broker.failover import FailoverTransport, check_confirms
-from actors.broker.memory import MemoryBroker, MemoryTransport
+from actors.broker.memory import MemoryTransport
 from actors.broker.transport import ConnectError, Connection
+from tests.support.broker import FaultyBroker
 
 
 class SilentTransport:
@@ -23,7 +24,7 @@ def _short_intervals(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(failover, name, 0.02)
 
 
-def transport_for(*brokers: MemoryBroker) -> FailoverTransport:
+def transport_for(*brokers: FaultyBroker) -> FailoverTransport:
     nodes = {f"node-{number}": MemoryTransport(each) for number, each in enumerate(brokers, 1)}
     return FailoverTransport(nodes, check_confirms)
 
@@ -37,7 +38,7 @@ async def connected(transport: FailoverTransport) -> AsyncIterator[Connection]:
 
 
 async def test_stopped_silent_and_unconfirming_nodes_are_skipped() -> None:
-    stopped, isolated, healthy = MemoryBroker(), MemoryBroker(), MemoryBroker()
+    stopped, isolated, healthy = FaultyBroker(), FaultyBroker(), FaultyBroker()
     stopped.stop()
     isolated.lose_confirms()
     nodes = {
@@ -52,7 +53,7 @@ async def test_stopped_silent_and_unconfirming_nodes_are_skipped() -> None:
 
 async def test_error_has_the_reason_for_each_node(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(failover, "CONNECT_SECONDS", 0.1)
-    stopped, isolated = MemoryBroker(), MemoryBroker()
+    stopped, isolated = FaultyBroker(), FaultyBroker()
     stopped.stop()
     isolated.lose_confirms()
     with pytest.raises(ConnectError, match=r"node-2.*majority.*refused"):
@@ -61,7 +62,7 @@ async def test_error_has_the_reason_for_each_node(monkeypatch: pytest.MonkeyPatc
 
 
 async def test_node_is_left_once_another_one_confirms() -> None:
-    first, second = MemoryBroker(), MemoryBroker()
+    first, second = FaultyBroker(), FaultyBroker()
     transport = transport_for(first, second)
     async with connected(transport) as connection:
         first.lose_confirms()
@@ -72,7 +73,7 @@ async def test_node_is_left_once_another_one_confirms() -> None:
 
 
 async def test_node_is_kept_during_an_election() -> None:
-    brokers = MemoryBroker(), MemoryBroker()
+    brokers = FaultyBroker(), FaultyBroker()
     async with connected(transport_for(*brokers)) as connection:
         for broker in brokers:
             broker.hold_confirms()
@@ -85,8 +86,8 @@ async def test_node_is_kept_during_an_election() -> None:
 
 async def test_resource_alarm_is_no_reason_to_avoid_a_node(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(failover, "HEAD_START_SECONDS", 30)
-    blocked = MemoryBroker()
+    blocked = FaultyBroker()
     blocked.block()
-    async with connected(transport_for(blocked, MemoryBroker())) as connection:
+    async with connected(transport_for(blocked, FaultyBroker())) as connection:
         await asyncio.sleep(0.5)
         assert connection.is_blocked

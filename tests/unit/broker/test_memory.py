@@ -11,7 +11,7 @@ from dataclasses import replace
 
 import pytest
 
-from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
+from actors.broker.memory import MemoryTransport
 from actors.broker.transport import (
     Binding,
     ConnectError,
@@ -23,6 +23,7 @@ from actors.broker.transport import (
     Queue,
     Topology,
 )
+from tests.support.broker import FaultyBroker, FaultyConnection
 from tests.support.clock import VirtualClock
 
 SHARD = Topology(
@@ -34,15 +35,15 @@ SINGLE = Topology(queues=(Queue("shard", single_active=True), Queue("journal", k
 EVENT = Message("events", "4.t", b"event")
 
 
-async def connect(broker: MemoryBroker, topology: Topology = SHARD) -> MemoryConnection:
-    connection = await MemoryTransport(broker).connect()
+async def connect(broker: FaultyBroker, topology: Topology = SHARD) -> FaultyConnection:
+    connection = broker.connect("guest")
     await connection.declare(topology)
     return connection
 
 
 async def connect_and_publish(
-    broker: MemoryBroker, *bodies: bytes
-) -> tuple[MemoryConnection, list[Delivery]]:
+    broker: FaultyBroker, *bodies: bytes
+) -> tuple[FaultyConnection, list[Delivery]]:
     """Connect and publish `bodies`. Return the connection and an empty list for deliveries."""
     connection = await connect(broker, SINGLE)
     for body in bodies:
@@ -61,7 +62,7 @@ def summarize(deliveries: list[Delivery]) -> list[tuple[int, bytes, bool]]:
 
 async def test_messages_expire_at_the_head_of_the_queue() -> None:
     clock = VirtualClock()
-    broker = MemoryBroker(clock)
+    broker = FaultyBroker(clock)
     connection = await connect(broker)
     for body, expires in ((b"1", 1.0), (b"2", 9.0), (b"3", 1.0)):
         await connection.publish(replace(EVENT, body=body, expires=expires))
@@ -75,9 +76,9 @@ async def test_messages_expire_at_the_head_of_the_queue() -> None:
 
 async def test_expiry_makes_room_in_a_full_queue() -> None:
     clock = VirtualClock()
-    broker = MemoryBroker(clock)
-    connection = await connect(broker, Topology(queues=(Queue("bounded", max_length=1),)))
-    message = Message("", "bounded", b"", expires=1.0)
+    broker = FaultyBroker(clock)
+    connection = await connect(broker, Topology(queues=(Queue("bounded", max_bytes=1),)))
+    message = Message("", "bounded", b"1", expires=1.0)
     assert await connection.publish(message) is PublishResult.CONFIRMED
     assert await connection.publish(message) is PublishResult.NACKED
     clock.advance(1_000_000)
@@ -85,7 +86,7 @@ async def test_expiry_makes_room_in_a_full_queue() -> None:
 
 
 async def test_stream_retention_keeps_the_newest_message() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     small = Topology(queues=(Queue("journal", kind="stream", max_bytes=10),))
     connection = await connect(broker, small)
     for body in (b"1234", b"5678", b"90", b"x", b"y" * 99):
@@ -100,7 +101,7 @@ async def test_stream_retention_keeps_the_newest_message() -> None:
 
 
 async def test_slow_reader_skips_to_the_oldest_retained_message() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     small = Topology(queues=(Queue("journal", kind="stream", max_bytes=2),))
     connection = await connect(broker, small)
     received: list[Delivery] = []
@@ -113,7 +114,7 @@ async def test_slow_reader_skips_to_the_oldest_retained_message() -> None:
 
 
 async def test_inspection_includes_unacknowledged_messages() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection = await connect(broker)
     received: list[Delivery] = []
     consumer = await connection.consume("shard", received.append, prefetch=2)
@@ -131,7 +132,7 @@ async def test_inspection_includes_unacknowledged_messages() -> None:
 
 
 async def test_consumers_are_served_round_robin() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection = await connect(broker)
     received: list[tuple[str, bytes]] = []
     for name in ("a", "b", "c"):
@@ -153,7 +154,7 @@ async def test_consumers_are_served_round_robin() -> None:
 
 
 async def test_deleting_a_queue_drops_consumers_and_bindings() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection, other = await connect(broker), await connect(broker)
     await connection.consume("shard", lambda _: None, prefetch=1)
     broker.delete("shard")
@@ -163,7 +164,7 @@ async def test_deleting_a_queue_drops_consumers_and_bindings() -> None:
 
 
 async def test_failover_redelivers_without_notifying_the_previous_consumer() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection, first = await connect_and_publish(broker, b"1", b"2", b"3", b"4")
     other = await connect(broker, SINGLE)
     second: list[Delivery] = []
@@ -189,7 +190,7 @@ async def test_failover_redelivers_without_notifying_the_previous_consumer() -> 
 
 
 async def test_replaced_consumer_becomes_a_standby() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection, first = await connect_and_publish(broker, b"1")
     other = await connect(broker, SINGLE)
     second: list[Delivery] = []
@@ -202,7 +203,7 @@ async def test_replaced_consumer_becomes_a_standby() -> None:
 
 
 async def test_requeue_redelivers_and_revokes_tags() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection, first = await connect_and_publish(broker, b"1", b"2", b"3")
     consumer = await connection.consume("shard", first.append, prefetch=2)
     broker.requeue_unacknowledged("shard")
@@ -222,7 +223,7 @@ async def test_requeue_redelivers_and_revokes_tags() -> None:
 
 
 async def test_requeue_affects_all_competing_consumers() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection = await connect(broker)
     received: list[Delivery] = []
     for _ in range(2):
@@ -234,7 +235,7 @@ async def test_requeue_affects_all_competing_consumers() -> None:
 
 
 async def test_held_confirms_are_released_in_order() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection = await connect(broker)
     broker.hold_confirms()
     completed: list[str] = []
@@ -254,7 +255,7 @@ async def test_held_confirms_are_released_in_order() -> None:
 
 
 async def test_message_is_stored_when_its_confirm_is_lost() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection = await connect(broker)
     broker.lose_confirms()
     lost = asyncio.create_task(connection.publish(EVENT))
@@ -269,7 +270,7 @@ async def test_message_is_stored_when_its_confirm_is_lost() -> None:
 
 
 async def test_blocked_broker_defers_publishes_and_acks() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection, first = await connect_and_publish(broker, b"1", b"2", b"3")
     consumer = await connection.consume("shard", first.append, prefetch=2)
     broker.block()
@@ -287,7 +288,7 @@ async def test_blocked_broker_defers_publishes_and_acks() -> None:
 
 
 async def test_blocked_broker_keeps_delivering() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection, first = await connect_and_publish(broker, b"1")
     other = await connect(broker, SINGLE)
     second: list[Delivery] = []
@@ -300,7 +301,7 @@ async def test_blocked_broker_keeps_delivering() -> None:
 
 
 async def test_close_does_not_wait_for_a_blocked_broker() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection = await connect(broker)
     broker.block()
     publishing = asyncio.create_task(connection.publish(EVENT))
@@ -313,7 +314,7 @@ async def test_close_does_not_wait_for_a_blocked_broker() -> None:
 
 
 async def test_cut_loses_a_publish_in_transit() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection = await connect(broker)
     publishing = asyncio.create_task(connection.publish(EVENT))
     await asyncio.sleep(0)
@@ -324,7 +325,7 @@ async def test_cut_loses_a_publish_in_transit() -> None:
 
 
 async def test_cut_keeps_an_unconfirmed_message_that_arrived() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection = await connect(broker)
     broker.hold_confirms()
     publishing = asyncio.create_task(connection.publish(EVENT))
@@ -338,7 +339,7 @@ async def test_cut_keeps_an_unconfirmed_message_that_arrived() -> None:
 
 
 async def test_cut_loses_an_ack_in_transit() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection = await connect(broker)
     received: list[Delivery] = []
     consumer = await connection.consume("shard", received.append, prefetch=1)
@@ -350,7 +351,7 @@ async def test_cut_loses_an_ack_in_transit() -> None:
 
 
 async def test_cut_requeues_a_delivery_in_transit() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection, other = await connect(broker), await connect(broker)
     received: list[Delivery] = []
     await connection.consume("shard", received.append, prefetch=1)
@@ -367,7 +368,7 @@ async def test_cut_requeues_a_delivery_in_transit() -> None:
 
 
 async def test_cut_keeps_the_first_reason() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection = await connect(broker)
     broker.cut(connection, "first")
     broker.cut(connection, "second")
@@ -375,7 +376,7 @@ async def test_cut_keeps_the_first_reason() -> None:
 
 
 async def test_restart_drops_connections_and_keeps_durable_messages() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     topology = replace(SHARD, queues=(*SHARD.queues, Queue("exclusive", kind="private")))
     connection, other = await connect(broker, topology), await connect(broker)
     received: list[Delivery] = []
@@ -391,7 +392,7 @@ async def test_restart_drops_connections_and_keeps_durable_messages() -> None:
     with pytest.raises(KeyError):
         broker.depth("exclusive")
     broker.start()
-    connection = await MemoryTransport(broker).connect()
+    connection = await connect(broker)
     received.clear()
     await connection.consume("shard", received.append, prefetch=0)
     await run_loop()
@@ -402,7 +403,7 @@ async def test_restart_drops_connections_and_keeps_durable_messages() -> None:
 
 @pytest.mark.parametrize("deliver_sent", [True, False])
 async def test_broker_does_not_notice_a_severed_client(deliver_sent: bool) -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection, first = await connect_and_publish(broker, b"1")
     other = await connect(broker, SINGLE)
     second: list[Delivery] = []
@@ -427,7 +428,7 @@ async def test_broker_does_not_notice_a_severed_client(deliver_sent: bool) -> No
 
 
 async def test_severed_client_cannot_close_a_blocked_connection() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection = await connect(broker)
     broker.block()
     connection.sever(deliver_sent=False)
@@ -436,10 +437,9 @@ async def test_severed_client_cannot_close_a_blocked_connection() -> None:
 
 
 async def test_latency_preserves_order() -> None:
-    broker = MemoryBroker()
-    delays = iter([0.0, 0.0, 0.0, 0.03, 0.0, 0.0, 0.02, 0.0, 0.0])
-    connection = await MemoryTransport(broker, lambda: next(delays, 0.0)).connect()
-    await connection.declare(SHARD)
+    delays = iter([0.0, 0.0, 0.03, 0.0, 0.0, 0.02, 0.0, 0.0])
+    broker = FaultyBroker(latency=lambda: next(delays, 0.0))
+    connection = await connect(broker)
     loop = asyncio.get_running_loop()
     before = loop.time()
     completed: list[bytes] = []
@@ -485,7 +485,7 @@ def test_order_is_independent_of_event_loop_scheduling(seed: int) -> None:
 
 
 async def _exchange() -> tuple[list[bytes], list[bytes]]:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     publisher, reader = await connect(broker), await connect(broker)
     sent: list[bytes] = []
     received: list[bytes] = []

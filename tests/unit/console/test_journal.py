@@ -14,6 +14,7 @@ from actors.console.projections import journal
 from actors.console.projections.journal import JournalFollower
 from actors.console.projections.reader import read_stream
 from actors.worker.journal import records
+from tests.support.broker import FaultyBroker
 from tests.support.workers import JOURNAL, WorkerHarness, settle
 
 
@@ -61,7 +62,7 @@ async def test_state_is_independent_of_the_starting_offset(harness: WorkerHarnes
 async def test_truncated_journal_is_reported(harness: WorkerHarness) -> None:
     await play_turns(harness)
     other = WorkerHarness()
-    small = MemoryBroker(harness.clock)
+    small = FaultyBroker(harness.clock)
     connection = await MemoryTransport(small).connect()
     newest = harness.broker.messages(JOURNAL)[-4:]
     max_bytes = sum(len(item.body) for item in newest)

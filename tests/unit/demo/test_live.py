@@ -22,6 +22,7 @@ from actors.policy import load_bundled
 from actors.shard.shard import Shard
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
+from tests.support.broker import FaultyBroker
 
 POLICIES = load_bundled()
 HANDS = {record.name: record for record in hand_history.load_bundled_hands()}
@@ -153,7 +154,7 @@ async def test_fails_without_workers() -> None:
 
 async def test_connection_loss_interrupts_a_wait() -> None:
     clock = ScaledClock(START, 1)
-    broker = MemoryBroker(clock)
+    broker = FaultyBroker(clock)
     await FakeService(broker, None).start()
     connection = await MemoryTransport(broker).connect()
     asyncio.get_running_loop().call_later(0.1, broker.stop)

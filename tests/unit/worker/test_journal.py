@@ -19,7 +19,7 @@ from msgspec import structs
 
 from actors import policy as policies
 from actors.broker import streams
-from actors.broker.memory import MemoryBroker, MemoryTransport
+from actors.broker.memory import MemoryTransport
 from actors.broker.transport import Connection, Delivery, Message, Queue, Topology
 from actors.shard.gateways import Gateway
 from actors.shard.snapshots import SeatKey, ShardSnapshot, SnapshotEntry
@@ -37,14 +37,15 @@ from actors.worker.journal.reader import FencingFilter, garbage_collector
 from actors.worker.journal.records import MARKER, RECORD, Entry
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
+from tests.support.broker import FaultyBroker
 
 STREAM = "journal"
 POLICIES = policies.load_bundled()
 EMPTY = Record(ShardSnapshot({}, {}), last_heartbeat=7)
 
 
-async def connect(broker: MemoryBroker | None = None) -> tuple[MemoryBroker, Connection]:
-    broker = broker or MemoryBroker()
+async def connect(broker: FaultyBroker | None = None) -> tuple[FaultyBroker, Connection]:
+    broker = broker or FaultyBroker()
     connection = await MemoryTransport(broker).connect()
     await connection.declare(Topology(queues=(Queue(STREAM, "stream"),)))
     return broker, connection
@@ -176,7 +177,7 @@ async def test_record_of_any_size_is_restored(size: int, monkeypatch: pytest.Mon
 
 
 async def test_missing_or_uninitialized_journal_is_an_error() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection = await MemoryTransport(broker).connect()
     with pytest.raises(JournalError, match="journal is missing"):
         await Journal(connection, STREAM, "one").open(POLICIES)
@@ -211,7 +212,7 @@ async def test_unreadable_record_is_an_error(body: bytes, message: str) -> None:
 
 
 async def test_truncated_journal_is_an_error() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection = await MemoryTransport(broker).connect()
     small = Queue(STREAM, "stream", max_bytes=2000)
     await connection.declare(Topology(queues=(small,)))

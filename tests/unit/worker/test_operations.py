@@ -3,13 +3,14 @@
 import pytest
 
 from actors.admin.dead_letters import Filter, RedriveError, drop, fetch_dead_letters
-from actors.broker.memory import MemoryBroker, MemoryTransport
+from actors.broker.memory import MemoryTransport
 from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, shared_topology
 from actors.broker.transport import Connection, Message
 from actors.shard import operations
 from actors.worker.options import Options
 from actors.worker.permissions import EXAMPLE, parse_publishers
 from tests.support.audit import audit_records
+from tests.support.broker import FaultyBroker
 from tests.support.dead_letters import BY, make_dead_letter, make_event
 from tests.support.workers import running_worker
 
@@ -39,7 +40,7 @@ async def test_every_dropped_letter_is_recorded_even_while_no_worker_runs() -> N
 
 
 async def test_nothing_is_dropped_that_cannot_be_recorded() -> None:
-    connection = await MemoryTransport(broker := MemoryBroker()).connect()
+    connection = await MemoryTransport(broker := FaultyBroker()).connect()
     await connection.declare(shared_topology())
     with pytest.raises(RedriveError):
         await drop_all(connection, ["e1"])

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from actors.broker.memory.client import MemoryConsumer
+from actors.broker.memory import MemoryConsumer
 from actors.policy import scenarios
 from actors.shard.shard import Shard
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds

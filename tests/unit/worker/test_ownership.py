@@ -9,8 +9,7 @@ import pytest
 import structlog
 
 from actors import policy as policies
-from actors.broker.memory import MemoryTransport
-from actors.broker.memory.client import MemoryConnection, MemoryConsumer
+from actors.broker.memory import MemoryConnection, MemoryConsumer, MemoryTransport
 from actors.broker.topology import EVENTS, Layout
 from actors.broker.transport import Delivery, Message, QueueStats, StreamPosition
 from actors.shard.snapshots import ShardSnapshot
@@ -24,6 +23,7 @@ from actors.worker.supervisor import REBALANCE_CHECKS, OwnershipState
 from actors.worker.telemetry.metrics import Metrics
 from actors.worker.worker import Worker, WorkerAbortedError
 from statecharts.messages.events import decode
+from tests.support.broker import FaultyConnection
 from tests.support.clients import until
 from tests.support.telemetry import counts
 from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, running_worker, settle
@@ -135,7 +135,7 @@ async def _write_as_a_newer_version(harness: WorkerHarness, connection: MemoryCo
     await connection.publish(Message("", JOURNAL, b"[99]", kind=RECORD, headers=headers))
 
 
-class HangingConnection(MemoryConnection):
+class HangingConnection(FaultyConnection):
     """A connection on which one journal request never gets a response."""
 
     operation = ""
@@ -180,7 +180,7 @@ async def test_unanswered_journal_request_times_out(
         await harness.advance(1)
         await harness.start_turn()
         await harness.kill()
-        monkeypatch.setattr("actors.broker.memory.client.MemoryConnection", HangingConnection)
+        monkeypatch.setattr("tests.support.broker.FaultyConnection", HangingConnection)
         HangingConnection.operation = operation
         harness.start()
         async with asyncio.timeout(60):

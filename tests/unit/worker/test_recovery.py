@@ -7,8 +7,7 @@ from contextlib import asynccontextmanager
 import msgspec
 import pytest
 
-from actors.broker.memory import MemoryTransport
-from actors.broker.memory.client import MemoryConnection, MemoryConsumer
+from actors.broker.memory import MemoryConsumer, MemoryTransport
 from actors.broker.topology import HEARTBEATS, WORKERS, is_stream
 from actors.broker.transport import (
     Delivery,
@@ -21,6 +20,7 @@ from actors.broker.transport import (
 from actors.worker.options import Options
 from actors.worker.roster import Heartbeat
 from actors.worker.supervisor import REBALANCE_CHECKS, OwnershipState
+from tests.support.broker import FaultyConnection
 from tests.support.clients import until
 from tests.support.telemetry import counts
 from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, running_worker
@@ -45,7 +45,7 @@ class Faults:
 def faults(monkeypatch: pytest.MonkeyPatch) -> Faults:
     faults = Faults()
 
-    class FaultyConnection(MemoryConnection):
+    class SlowConnection(FaultyConnection):
         async def publish(self, message: Message) -> PublishResult:
             if is_stream(message.routing_key):
                 await faults.streams_have_leaders.wait()
@@ -70,7 +70,7 @@ def faults(monkeypatch: pytest.MonkeyPatch) -> Faults:
                 raise UnavailableError("the metadata store has no leader")
             await super().declare(topology)
 
-    monkeypatch.setattr("actors.broker.memory.client.MemoryConnection", FaultyConnection)
+    monkeypatch.setattr("tests.support.broker.FaultyConnection", SlowConnection)
     monkeypatch.setattr("actors.worker.roster.HEARTBEAT_SECONDS", INTERVAL)
     monkeypatch.setattr("actors.worker.supervisor.REBALANCE_SECONDS", INTERVAL)
     monkeypatch.setattr("actors.worker.worker.TOPOLOGY_CHECK_SECONDS", INTERVAL)

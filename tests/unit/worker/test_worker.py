@@ -188,7 +188,7 @@ async def test_killed_worker_resumes_from_journal(seconds: float) -> None:
 
 async def test_full_consumer_queue_does_not_block_decisions() -> None:
     async with running_worker() as harness:
-        bounded = Queue("bounded", max_length=1)
+        bounded = Queue("bounded", max_bytes=1)
         binding = Binding(bounded.name, DECISIONS, "event.refused.#")
         await harness.declare(Topology(queues=(bounded,), bindings=(binding,)))
         for number in range(3):

@@ -1,0 +1,214 @@
+"""The in-memory broker with inspection and fault injection."""
+
+from collections import defaultdict
+from collections.abc import Callable
+from functools import partial
+from itertools import islice
+
+from actors.broker.clock import Clock
+from actors.broker.memory import Channel, MemoryBroker, MemoryConnection, MessageQueue, Pipe, Stream
+from actors.broker.transport import CLOSED_BY_CLIENT, ConnectError, Message, PublishResult
+
+Latency = Callable[[], float]
+"""Returns the one-way delay of each transmission, in seconds."""
+
+
+class FaultyPipe(Pipe):
+    """A pipe that has a latency and can be held."""
+
+    def __init__(self, latency: Latency | None = None) -> None:
+        super().__init__()
+        self.is_held = False
+        self._latency = latency
+        self._latest = 0.0
+        self._overdue = 0
+
+    def release(self) -> None:
+        """Resume a pipe that `is_held`."""
+        self.is_held = False
+        while self._overdue:
+            self._overdue -= 1
+            self._loop.call_soon(self._run_next)
+
+    def _schedule(self) -> None:
+        if self._latency is None:
+            super()._schedule()
+        else:
+            self._latest = max(self._latest, self._loop.time() + self._latency())
+            self._loop.call_at(self._latest, self._run_next)
+
+    def _run_next(self) -> None:
+        if self.is_held:
+            self._overdue += 1
+        else:
+            super()._run_next()
+
+
+class FaultyConnection(MemoryConnection):
+    """A connection that can be blocked or severed."""
+
+    sent: FaultyPipe
+
+    def set_blocked(self, *, blocked: bool) -> None:
+        """Handle the start or end of a resource alarm."""
+        if blocked:
+            self.sent.is_held = True
+        else:
+            self.sent.release()
+        self.received.put(setattr, self, "is_blocked", blocked)
+
+    def sever(self, *, deliver_sent: bool) -> None:
+        """End the client side, as a crash does. The broker is unaware until it cuts the connection.
+
+        Args:
+            deliver_sent: Whether data already in transit still reaches the broker.
+        """
+        if not deliver_sent:
+            self.sent.close()
+        self._end("severed from the broker")
+
+    async def close(self, reason: str = CLOSED_BY_CLIENT) -> None:
+        if self.sent.is_held and self._reason is None:  # The request would never be read.
+            self.broker.cut(self, reason)
+        await super().close(reason)
+
+    def _end(self, reason: str) -> None:
+        self.is_blocked = False
+        super()._end(reason)
+
+
+class FaultyBroker(MemoryBroker):
+    """A broker for tests. Methods that name a queue raise `KeyError` if it is missing."""
+
+    def __init__(self, clock: Clock | None = None, latency: Latency | None = None) -> None:
+        super().__init__(clock)
+        self.is_running = True
+        self.is_blocking = False
+        self._latency = latency
+        self._held_confirms: list[Callable[[], None]] | None = None
+        self._loses_confirms = False
+        self._revoked_tags: dict[Channel, set[int]] = defaultdict(set)
+
+    # -- Inspection
+
+    @property
+    def connections(self) -> tuple[FaultyConnection, ...]:
+        """The open connections, oldest first."""
+        return tuple(each for each in self.channels if isinstance(each, FaultyConnection))
+
+    def depth(self, queue: str) -> int:
+        """Return the number of messages in a queue, including unacknowledged ones."""
+        return len(self.messages(queue))
+
+    def messages(self, queue: str) -> list[Message]:
+        """Return a queue's messages in order, including unacknowledged ones."""
+        store = self.stores[queue]
+        if isinstance(store, Stream):
+            return [entry.message for entry in store.entries.values()]
+        sent = (entry for channel in store.channels for entry in channel.unacknowledged.values())
+        return [entry.message for entry in sorted((*sent, *store.ready()))]
+
+    # -- Faults
+
+    def stop(self) -> None:
+        """Drop all connections and refuse new ones. Durable queues keep their messages."""
+        self.is_running = False
+        for connection in self.connections:
+            self.cut(connection, "the in-memory broker was stopped")
+
+    def start(self) -> None:
+        """Accept connections again."""
+        self.is_running = True
+
+    def hold_confirms(self) -> None:
+        """Accept messages but delay their confirms until `release_confirms`."""
+        if self._held_confirms is None:
+            self._held_confirms = []
+
+    def lose_confirms(self) -> None:
+        """Accept messages but discard their confirms until `release_confirms`."""
+        self._loses_confirms = True
+
+    def release_confirms(self) -> None:
+        """Send the delayed confirms in order and resume confirming."""
+        self._loses_confirms = False
+        held, self._held_confirms = self._held_confirms, None
+        for confirm in held or ():
+            confirm()
+
+    def block(self) -> None:
+        """Raise a resource alarm: stop reading from clients, but keep delivering."""
+        self.is_blocking = True
+        for connection in self.connections:
+            connection.set_blocked(blocked=True)
+
+    def unblock(self) -> None:
+        """Clear the alarm and process what clients sent in the meantime."""
+        self.is_blocking = False
+        for connection in self.connections:
+            connection.set_blocked(blocked=False)
+
+    def delete(self, queue: str) -> None:
+        """Delete a queue as an operator would, which drops its consumers' connections."""
+        store = self.stores[queue]
+        self.remove(queue)
+        for connection, channels in tuple(self.channels.items()):
+            if any(channel.store is store for channel in channels):
+                self.cut(connection, f"the broker cancelled the consumer of queue '{queue}'")
+
+    def force_failover(self, queue: str) -> None:
+        """Activate a single-active queue's next consumer, as a network partition can.
+
+        The previous consumer is not notified and can still publish. Its messages are redelivered,
+        its acknowledgements have no effect, and it becomes the last standby.
+        """
+        store = self._revoke_deliveries(queue)
+        store.channels.rotate(-1)
+        store.dispatch()
+
+    def requeue_unacknowledged(self, queue: str) -> None:
+        """Redeliver unacknowledged messages. Acknowledging their old tags has no effect."""
+        self._revoke_deliveries(queue).dispatch()
+
+    def _revoke_deliveries(self, queue: str) -> MessageQueue:
+        store = self.stores[queue]
+        assert isinstance(store, MessageQueue)
+        for channel in islice(store.channels, 1 if store.properties.single_active else None):
+            self._revoked_tags[channel].update(channel.unacknowledged)
+            store.requeue(channel)
+        return store
+
+    # -- Requests
+
+    def connect(self, user: str) -> FaultyConnection:
+        if not self.is_running:
+            raise ConnectError("connection refused: the in-memory broker is stopped")
+        pipes = FaultyPipe(self._latency), FaultyPipe(self._latency)
+        connection = FaultyConnection(self, user, *pipes)
+        if self.is_blocking:
+            connection.set_blocked(blocked=True)
+        return connection
+
+    def publish(
+        self,
+        connection: MemoryConnection,
+        message: Message,
+        confirm: Callable[[PublishResult], None],
+    ) -> None:
+        def intercept(result: PublishResult) -> None:
+            if self._loses_confirms:
+                return
+            if self._held_confirms is None:
+                confirm(result)
+            else:
+                self._held_confirms.append(partial(confirm, result))
+
+        super().publish(connection, message, intercept)
+
+    def acknowledge(
+        self, connection: MemoryConnection, channel: Channel, tag: int, *, multiple: bool
+    ) -> None:
+        revoked = self._revoked_tags[channel]
+        if tag not in revoked:
+            super().acknowledge(connection, channel, tag, multiple=multiple)
+        revoked -= {other for other in revoked if other == tag or (multiple and other < tag)}
