@@ -76,11 +76,10 @@ def check(
     if not path:
         exit_with_error("the path is empty; use . for the current folder")
     is_folder = os.path.isdir(path)  # noqa: PTH112 - Path.is_dir raises PermissionError
-    if is_folder:
-        files, problems = read_folder(Path(path))
-    else:
-        file, problems = read_file(Path(path))
-        files = (file,) if file else ()
+    try:
+        files, problems = read_folder(Path(path)) if is_folder else ([read_file(Path(path))], [])
+    except PolicyError as error:
+        files, problems = [], [*error.problems]
     for problem in problems:
         typer.echo(str(problem))
     for file in files:

@@ -9,7 +9,6 @@ import typer
 from actors import policy as policies
 from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, PolicyOption, exit_with_error
 from actors.policy import PolicyError, scenarios
-from actors.policy.scenarios import ScenarioError
 from actors.policy.simulate import InputCounts, run
 from actors.shard.shard import Shard
 from statecharts.base.time import SECOND, from_seconds
@@ -74,7 +73,7 @@ def run_scenarios(
     for file in files:
         try:
             loaded.append((file, *scenarios.load(file, folder)))
-        except (ScenarioError, PolicyError) as error:
+        except PolicyError as error:
             exit_with_error(str(error))
     passed = failed = 0
     for file, available, cases in loaded:

@@ -12,8 +12,8 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationErr
 from actors.console.errors import ApiError
 from actors.console.turns import NO_RECORD, describe_record
 from actors.console.views import Json
-from actors.policy import PolicyError, scenarios
-from actors.policy.scenarios import Scenario, ScenarioError
+from actors.policy import PolicyError, documents, scenarios
+from actors.policy.scenarios import Scenario
 from actors.shard.late_reports import LateReport, LateReportIndex
 from actors.shard.shard import Observation, Shard, raise_errors
 from actors.shard.timeline import Timeline, entry_count
@@ -185,11 +185,9 @@ async def _run_file(text: str, policies: Policies, on_policy: Callable[[Policy],
 
 def _parse_file(text: str, policies: Policies) -> tuple[Policies, tuple[Scenario, ...], Json]:
     try:
-        document = scenarios.parse_document(text, SOURCE_NAME, max_size=2 * MAX_TEXT_LENGTH)
-        selected, cases = scenarios.read(
-            document, SOURCE_NAME, lambda policy: _with_default(policy, policies)
-        )
-    except (ScenarioError, PolicyError) as error:
+        document = documents.load(text, SOURCE_NAME, max_size=2 * MAX_TEXT_LENGTH)
+        selected, cases = scenarios.read(document, lambda policy: _with_default(policy, policies))
+    except PolicyError as error:
         raise _invalid(*str(error).splitlines()) from None
     events = sum(len(scenario.events) for scenario in cases)
     if len(cases) > MAX_SCENARIOS or events > MAX_EVENTS:

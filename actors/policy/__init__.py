@@ -1,14 +1,13 @@
 """Load, describe, test, simulate and compare policies."""
 
+from actors.policy.documents import PolicyError
 from actors.policy.registry import (
     DEFAULT,
-    PolicyError,
     find,
     load_bundled,
     load_custom,
     load_for_service,
     parse,
-    parse_embedded,
     with_default,
 )
 
@@ -20,6 +19,5 @@ __all__ = [
     "load_custom",
     "load_for_service",
     "parse",
-    "parse_embedded",
     "with_default",
 ]

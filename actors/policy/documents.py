@@ -14,6 +14,7 @@ KeyPath = tuple[str | int, ...]
 """The path to a value: mapping keys and list indexes."""
 
 MAX_DEPTH = 50
+_READ_FLAGS = os.O_RDONLY | os.O_NONBLOCK
 
 # The C parser is several times faster, but PyYAML can be built without it.
 _LOADER = yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader
@@ -25,25 +26,25 @@ _DECIMAL = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?|[-+]?\.(inf|nan)", re.IGNOR
 """Infinity and NaN match because the policy model rejects them with a better message."""
 
 
-class UnreadableFileError(Exception):
-    """A file cannot be read. The message gives the reason but not the path."""
-
-
-class DocumentError(Exception):
-    """The text is not valid YAML, or exceeds a limit. Lines count from 1."""
-
-    def __init__(self, line: int, reason: str) -> None:
-        super().__init__(f"line {line}: {reason}")
-        self.line = line
-        self.reason = reason
-
-
 class Problem(NamedTuple):
-    """An error at a key of a document. Lines count from 1."""
+    """An error in a file or folder. Lines count from 1; `line` is 0 if it has no position."""
 
+    file: str
     line: int
     key: str
     reason: str
+
+    def __str__(self) -> str:
+        location = f"{self.file}:{self.line}" if self.line else self.file
+        return ": ".join(filter(None, (location, self.key, self.reason)))
+
+
+class PolicyError(Exception):
+    """Policies or their scenarios cannot be loaded. The message has one line per problem."""
+
+    def __init__(self, *problems: Problem) -> None:
+        super().__init__("\n".join(map(str, problems)))
+        self.problems = problems
 
 
 class Scalar(NamedTuple):
@@ -59,14 +60,16 @@ class Document(NamedTuple):
     """A parsed YAML document.
 
     Attributes:
+        file: The name to use in error messages.
         value: The data, or None if the document is empty. Aliases share one object.
         root: The node tree, with merge keys resolved.
         duplicate_keys: Repeated keys, of which PyYAML silently keeps the last.
     """
 
+    file: str
     value: Any
     root: yaml.Node | None
-    duplicate_keys: tuple[Problem, ...] = ()
+    duplicate_keys: tuple[Problem, ...]
 
     def line_of(self, path: KeyPath) -> int:
         """Return the line of a key or, if it is missing, of its nearest ancestor."""
@@ -105,65 +108,66 @@ class Document(NamedTuple):
         return node, line
 
 
-def read_text(path: Path, max_size: int) -> str:
+def read(path: Path, max_size: int) -> Document:
     """Read a regular UTF-8 file of at most `max_size` bytes, without blocking on a pipe.
 
     Raises:
-        UnreadableFileError: If the path is anything else or cannot be read.
+        PolicyError: If the path is anything else or cannot be read, or as for `load`.
     """
     try:
-        descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-    except (OSError, ValueError) as error:  # ValueError: the path contains a NUL.
-        raise UnreadableFileError(f"cannot be read: {describe_os_error(error)}") from None
-    try:
-        mode = os.fstat(descriptor).st_mode
-        if not stat.S_ISREG(mode):
-            reason = "it is a folder" if stat.S_ISDIR(mode) else "not a regular file"
-            raise UnreadableFileError(f"cannot be read: {reason}")
-        with os.fdopen(descriptor, "rb", closefd=False) as file:
+        with open(path, "rb", opener=lambda name, _: os.open(name, _READ_FLAGS)) as file:
+            if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
+                raise unreadable(path, OSError("not a regular file"))
             content = file.read(max_size + 1)
-    except OSError as error:
-        raise UnreadableFileError(f"cannot be read: {describe_os_error(error)}") from None
-    finally:
-        os.close(descriptor)
-    if len(content) > max_size:
-        raise UnreadableFileError(f"exceeds the size limit of {max_size // 1024} KiB")
-    try:
-        return content.decode()
-    except UnicodeDecodeError as error:
-        raise UnreadableFileError(f"cannot be read: it is not UTF-8: {error.reason}") from None
+        if len(content) > max_size:
+            raise _error(path, 0, _exceeds(max_size))
+        text = content.decode()
+    except (OSError, ValueError) as error:  # ValueError: also a path that contains a NUL.
+        raise unreadable(path, error) from None
+    return load(text, str(path), max_size)
 
 
-def describe_os_error(error: OSError | ValueError) -> str:
-    """Return the operating system's message without the path."""
-    return (error.strerror if isinstance(error, OSError) else None) or str(error)
+def unreadable(path: Path, error: OSError | ValueError) -> PolicyError:
+    """Return the error for a file or folder that cannot be read."""
+    if isinstance(error, UnicodeDecodeError):
+        reason = f"it is not UTF-8: {error.reason}"
+    elif isinstance(error, IsADirectoryError):
+        reason = "it is a folder"
+    else:
+        reason = getattr(error, "strerror", None) or str(error)
+    return _error(path, 0, f"cannot be read: {reason}")
 
 
-def load(text: str, max_size: int) -> Document:
+def load(text: str, file: str, max_size: int) -> Document:
     """Parse a YAML document, which may use anchors, aliases and merge keys.
 
     Args:
         text: The YAML source.
+        file: The name to use in error messages.
         max_size: The size limit after expanding aliases, counting one for each node and one for
             each character of a scalar.
 
     Raises:
-        DocumentError: If the document is invalid, too large, too deeply nested or circular.
+        PolicyError: If the document is invalid, too large, too deeply nested or circular.
     """
     try:
-        _check_limits(yaml.parse(text, _LOADER), max_size)
+        _check_limits(yaml.parse(text, _LOADER), file, max_size)
         root = yaml.compose(text, _LOADER)
         # Construction inlines merged keys, after which an override looks like a duplicate.
-        duplicates = tuple(_find_duplicate_keys(root))
-        return Document(None if root is None else _construct(root), root, duplicates)
+        duplicates = tuple(_find_duplicate_keys(root, file))
+        return Document(file, None if root is None else _construct(root), root, duplicates)
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
         details = (getattr(error, "context", None), getattr(error, "problem", None))
-        reason = ", ".join(filter(None, details)) or str(error).partition("\n")[0]
-        raise DocumentError(mark.line + 1 if mark else 1, f"invalid YAML: {reason}") from None
+        detail = ", ".join(filter(None, details)) or str(error).partition("\n")[0]
+        raise _error(file, mark.line + 1 if mark else 1, f"invalid YAML: {detail}") from None
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         # PyYAML raises these for invalid scalars, such as the date 2026-02-31.
-        raise DocumentError(1, f"invalid YAML value: {error}") from None
+        raise _error(file, 1, f"invalid YAML value: {error}") from None
+
+
+def _error(file: Path | str, line: int, reason: str) -> PolicyError:
+    return PolicyError(Problem(str(file), line, "", reason))
 
 
 @dataclass(slots=True)
@@ -175,7 +179,7 @@ class _Extent:
     is_open: bool = False
 
 
-def _check_limits(events: Iterable[yaml.Event], max_size: int) -> None:
+def _check_limits(events: Iterable[yaml.Event], file: str, max_size: int) -> None:
     """Measure a document from parser events, before any nodes are built.
 
     Nested aliases can expand exponentially, and deep nesting overflows the C parser's stack.
@@ -193,36 +197,35 @@ def _check_limits(events: Iterable[yaml.Event], max_size: int) -> None:
             node.is_open = False
         elif isinstance(event, yaml.AliasEvent):
             if event.anchor not in anchors or anchors[event.anchor].is_open:
-                raise DocumentError(line, f"alias *{event.anchor} is undefined or circular")
+                raise _error(file, line, f"alias *{event.anchor} is undefined or circular")
             node = anchors[event.anchor]
         else:
             continue
-        _add_node(node, parents, line, max_size)
+        parent = parents[-1]
+        if len(parents) - 1 + node.depth > MAX_DEPTH:
+            raise _error(file, line, f"nested too deeply (more than {MAX_DEPTH} levels)")
+        if node.is_open:
+            parents.append(node)
+        else:
+            parent.size += node.size
+            parent.depth = max(parent.depth, node.depth + 1)
+        if parent.size > max_size:
+            raise _error(file, line, f"{_exceeds(max_size)} after expanding aliases")
 
 
-def _add_node(node: _Extent, parents: list[_Extent], line: int, max_size: int) -> None:
-    """Enter an open collection, or add a complete node to its parent's totals."""
-    if len(parents) - 1 + node.depth > MAX_DEPTH:
-        raise DocumentError(line, f"nested too deeply (more than {MAX_DEPTH} levels)")
-    if node.is_open:
-        parents.append(node)
-        return
-    parent = parents[-1]
-    parent.size += node.size
-    parent.depth = max(parent.depth, node.depth + 1)
-    if parent.size > max_size:
-        reason = f"exceeds the size limit of {max_size // 1024} KiB after expanding aliases"
-        raise DocumentError(line, reason)
+def _exceeds(max_size: int) -> str:
+    return f"exceeds the size limit of {max_size // 1024} KiB"
 
 
-def _find_duplicate_keys(root: yaml.Node | None) -> Iterator[Problem]:
+def _find_duplicate_keys(root: yaml.Node | None, file: str) -> Iterator[Problem]:
     for _, node in _walk(root):
         if isinstance(node, yaml.MappingNode):
             lines: dict[str, int] = {}
             for key, _ in node.value:
                 name, line = _key_text(key), _line(key)
                 if name in lines:
-                    yield Problem(line, name, f"duplicate key, first set on line {lines[name]}")
+                    reason = f"duplicate key, first set on line {lines[name]}"
+                    yield Problem(file, line, name, reason)
                 lines.setdefault(name, line)
 
 

@@ -2,32 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from functools import cache
 from importlib import resources
 from pathlib import Path
 from typing import NamedTuple
 
-from actors.policy import documents, validation
-from actors.policy.documents import Document, KeyPath
+from actors.policy import documents
+from actors.policy.documents import PolicyError, Problem
+from actors.policy.validation import validate
 from statecharts.policies.policy import Policies, Policy
 
 DEFAULT = "adda52"
-
+MAX_POLICY_SIZE = 256 * 1024
 SUFFIXES = (".yaml", ".yml")
-
-
-class FileProblem(NamedTuple):
-    """An error in a file or folder. If it has no position, `line` is 0 and `key` is empty."""
-
-    file: str
-    line: int
-    key: str
-    reason: str
-
-    def __str__(self) -> str:
-        location = f"{self.file}:{self.line}: {self.key}" if self.line else self.file
-        return f"{location}: {self.reason}"
 
 
 class PolicyFile(NamedTuple):
@@ -37,26 +25,11 @@ class PolicyFile(NamedTuple):
     policy: Policy
     line: int
 
-    def duplicate_name_problem(self, other: PolicyFile) -> FileProblem:
+    def duplicate_name_problem(self, other: PolicyFile) -> Problem:
         """Return the error for two files that define the same policy name."""
         name = self.policy.name
         reason = f"{name} is already defined in {other.path}; policy names must be unique"
-        return FileProblem(str(self.path), self.line, "name", reason)
-
-
-class Folder(NamedTuple):
-    """The valid policy files in a folder, and the errors in the others."""
-
-    files: tuple[PolicyFile, ...]
-    problems: tuple[FileProblem, ...]
-
-
-class PolicyError(Exception):
-    """Policies cannot be loaded. The message has one line per problem."""
-
-    def __init__(self, problems: Sequence[FileProblem]) -> None:
-        super().__init__("\n".join(map(str, problems)))
-        self.problems = tuple(problems)
+        return Problem(str(self.path), self.line, "name", reason)
 
 
 @cache  # An upgrade may replace the files while the process is running.
@@ -77,10 +50,10 @@ def load_custom(folder: Path | None) -> Mapping[str, PolicyFile]:
     Raises:
         PolicyError: If the folder or any policy in it is invalid.
     """
-    contents = Folder((), ()) if folder is None else read_folder(folder)
-    if contents.problems:
-        raise PolicyError(contents.problems)
-    return {file.policy.name: file for file in contents.files}
+    files, problems = ([], []) if folder is None else read_folder(folder)
+    if problems:
+        raise PolicyError(*problems)
+    return {file.policy.name: file for file in files}
 
 
 def find(
@@ -105,7 +78,7 @@ def load_for_service(name_or_path: str, folder: Path | None = None) -> Policies:
     policies, file = _resolve(name_or_path, custom, None)
     other = custom.get(policies.default.name)
     if file and other and file.path.resolve() != other.path.resolve():
-        raise PolicyError([file.duplicate_name_problem(other)])
+        raise PolicyError(file.duplicate_name_problem(other))
     return policies
 
 
@@ -120,54 +93,36 @@ def parse(text: str, file: str) -> Policy:
     Raises:
         PolicyError: If the policy is invalid.
     """
-    policy, problems = validation.validate_text(text)
-    if policy is None:
-        raise PolicyError([FileProblem(file, *problem) for problem in problems])
-    return policy
+    return validate(documents.load(text, file, MAX_POLICY_SIZE))
 
 
-def parse_embedded(document: Document, within: KeyPath, file: str) -> Policy:
-    """Parse the policy at the path `within` of a document, using `file` in error messages.
+def read_file(path: Path) -> PolicyFile:
+    """Read a policy file, or raise `PolicyError` with all of its problems."""
+    document = documents.read(path, MAX_POLICY_SIZE)
+    return PolicyFile(path, validate(document), document.line_of(("name",)))
 
-    Raises:
-        PolicyError: If the policy is invalid.
+
+def read_folder(folder: Path) -> tuple[list[PolicyFile], list[Problem]]:
+    """Read the YAML files in a folder in name order, skipping hidden files and subfolders.
+
+    Returns:
+        The valid files, and the problems of the others.
     """
-    policy, problems = validation.validate_document(document, within)
-    if policy is None:
-        raise PolicyError([FileProblem(file, *problem) for problem in problems])
-    return policy
-
-
-def read_file(path: Path) -> tuple[PolicyFile | None, tuple[FileProblem, ...]]:
-    """Return a policy file, or None and all of its problems."""
-    try:
-        text = documents.read_text(path, validation.MAX_POLICY_SIZE)
-    except documents.UnreadableFileError as error:
-        return None, (FileProblem(str(path), 0, "", str(error)),)
-    policy, problems = validation.validate_text(text)
-    if policy is None:
-        return None, tuple(FileProblem(str(path), *problem) for problem in problems)
-    line = documents.load(text, validation.MAX_POLICY_SIZE).line_of(("name",))
-    return PolicyFile(path, policy, line), ()
-
-
-def read_folder(folder: Path) -> Folder:
-    """Read the YAML files in a folder in name order, skipping hidden files and subfolders."""
     files: dict[str, PolicyFile] = {}
-    problems: list[FileProblem] = []
+    problems: list[Problem] = []
     try:
         paths = sorted(path for path in folder.iterdir() if _is_policy_file(path))
     except (OSError, ValueError) as error:
-        reason = f"cannot be read: {documents.describe_os_error(error)}"
-        return Folder((), (FileProblem(str(folder), 0, "", reason),))
+        return [], [*documents.unreadable(folder, error).problems]
     for path in paths:
-        file, file_problems = read_file(path)
-        problems += file_problems
-        if file is not None:
-            other = files.setdefault(file.policy.name, file)
-            if other is not file:
-                problems.append(file.duplicate_name_problem(other))
-    return Folder(tuple(files.values()), tuple(problems))
+        try:
+            file = read_file(path)
+        except PolicyError as error:
+            problems += error.problems
+            continue
+        if (other := files.setdefault(file.policy.name, file)) is not file:
+            problems.append(file.duplicate_name_problem(other))
+    return [*files.values()], problems
 
 
 def _resolve(
@@ -177,14 +132,15 @@ def _resolve(
     available = _available(custom)
     if name_or_path in available:
         return Policies(available, name_or_path), None
-    file, problems = read_file((relative_to or Path()) / name_or_path)
-    if file is not None:
-        return _add_default(file.policy, available), file
-    if not problems[0].line:  # Not a readable file, so probably a mistyped name.
-        names = ", ".join(sorted(available))
-        reason = f"no such policy (available: {names}), and the file {problems[0].reason}"
-        problems = (FileProblem(name_or_path, 0, "", reason),)
-    raise PolicyError(problems)
+    try:
+        file = read_file((relative_to or Path()) / name_or_path)
+    except PolicyError as error:
+        if error.problems[0].line:
+            raise
+        names = ", ".join(sorted(available))  # Not a readable file, so probably a mistyped name.
+        reason = f"no such policy (available: {names}), and the file {error.problems[0].reason}"
+        raise PolicyError(Problem(name_or_path, 0, "", reason)) from None
+    return _add_default(file.policy, available), file
 
 
 def _add_default(policy: Policy, available: Mapping[str, Policy]) -> Policies:

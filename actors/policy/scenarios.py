@@ -21,8 +21,9 @@ from pydantic import (
 )
 
 from actors.policy import documents, registry
-from actors.policy.documents import Document
+from actors.policy.documents import Document, PolicyError, Problem
 from actors.policy.simulate import END_OF_TIME
+from actors.policy.validation import validate
 from actors.shard.shard import Shard, build_rejection_notice
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
@@ -60,10 +61,6 @@ Expectation = Annotated[tuple[Any, ...], Field(min_length=1)]
 _ARRIVAL = TypeAdapter(Seconds)
 _KINDS = ("decisions", "states", "uncovered", "refused", "time_bank_used", "advice", "storms")
 _DEFAULT_SEAT = {"seat": 1, "table": "t1"}
-
-
-class ScenarioError(Exception):
-    """A scenario file is unreadable or invalid. The message has one line per problem."""
 
 
 class Scenario(BaseModel):
@@ -159,8 +156,7 @@ def load(path: Path, folder: Path | None = None) -> tuple[Policies, tuple[Scenar
         The available policies, with the file's policy as the default, and the scenarios.
 
     Raises:
-        ScenarioError: If the file is unreadable or invalid.
-        PolicyError: If its policy is unknown or invalid.
+        PolicyError: If the file or its policy is unreadable, unknown or invalid.
     """
 
     def select_policy(policy: str | Policy) -> Policies:
@@ -168,65 +164,38 @@ def load(path: Path, folder: Path | None = None) -> tuple[Policies, tuple[Scenar
             return registry.find(policy, folder, relative_to=path.parent)
         return registry.with_default(policy, folder)
 
-    try:
-        text = documents.read_text(path, MAX_SCENARIO_FILE_SIZE)
-    except documents.UnreadableFileError as error:
-        raise ScenarioError(f"{path}: {error}") from None
-    policies, scenarios = read(parse_document(text, str(path)), str(path), select_policy)
+    policies, scenarios = read(documents.read(path, MAX_SCENARIO_FILE_SIZE), select_policy)
     for scenario in scenarios:
         if not scenario.has_expectations:
-            kinds = ", ".join(_KINDS)
-            raise ScenarioError(
-                f"{path}: {scenario.name!r} has no expectations; add any of {kinds}"
-            )
+            reason = f"{scenario.name!r} has no expectations; add any of {', '.join(_KINDS)}"
+            raise PolicyError(Problem(str(path), 0, "", reason))
     return policies, scenarios
 
 
-def parse_document(text: str, name: str, max_size: int = MAX_SCENARIO_FILE_SIZE) -> Document:
-    """Parse the YAML of a scenario file.
-
-    Args:
-        text: The YAML source.
-        name: The file name to use in error messages.
-        max_size: The size limit after expanding aliases; see `documents.load`.
-
-    Raises:
-        ScenarioError: If the YAML is invalid, exceeds the limit or has a duplicate key.
-    """
-    try:
-        document = documents.load(text, max_size)
-    except documents.DocumentError as error:
-        raise ScenarioError(f"{name}:{error.line}: {error.reason}") from None
-    for line, key, reason in document.duplicate_keys:
-        raise ScenarioError(f"{name}:{line}: {key}: {reason}")
-    return document
-
-
 def read(
-    document: Document, name: str, select_policy: Callable[[str | Policy], Policies]
+    document: Document, select_policy: Callable[[str | Policy], Policies]
 ) -> tuple[Policies, tuple[Scenario, ...]]:
     """Validate a parsed scenario file and return the policies and scenarios.
 
     Args:
-        document: The result of `parse_document`.
-        name: The file name to use in error messages.
+        document: The file.
         select_policy: Returns the available policies with the given one as the default.
 
     Raises:
-        ScenarioError: If the file is invalid.
-        PolicyError: If its policy is unknown or invalid.
+        PolicyError: If the file is invalid, or its policy is unknown or invalid.
     """
+    if document.duplicate_keys:
+        raise PolicyError(*document.duplicate_keys[:_MAX_REPORTED_ERRORS])
     try:
         file = _ScenarioFile.model_validate(document.value)
     except ValidationError as error:
-        details = [
-            f"{name}:{document.line_of(path)}: {reason}"
+        problems = [
+            Problem(document.file, document.line_of(path), "", reason)
             for path, reason in format_errors_with_paths(error, "file")[:_MAX_REPORTED_ERRORS]
         ]
-        raise ScenarioError("\n".join(details)) from None
-    if isinstance(file.policy, str):
-        return select_policy(file.policy), file.scenarios
-    return select_policy(registry.parse_embedded(document, ("policy",), name)), file.scenarios
+        raise PolicyError(*problems) from None
+    policy = file.policy if isinstance(file.policy, str) else validate(document, ("policy",))
+    return select_policy(policy), file.scenarios
 
 
 def run_scenario(scenario: Scenario, policies: Policies) -> list[Mismatch]:

@@ -9,45 +9,30 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from actors.policy import documents
-from actors.policy.documents import Document, DocumentError, KeyPath, Problem
+from actors.policy.documents import Document, KeyPath, PolicyError, Problem
 from actors.policy.reference import describe_values, find_schema
 from statecharts.policies.fields import GraceTier, NestedValueError, find_tier_problems
 from statecharts.policies.policy import ConflictError, Policy, assumed_keys, find_conflicts, is_set
 
-MAX_POLICY_SIZE = 256 * 1024
 _MAX_REPORTED_ERRORS = 100
 
 _PLACEHOLDER_TIERS = ({"pot_below_big_blinds": 1, "seconds": 1}, {"seconds": 2})
 """Replaces an invalid `grace` so that the other keys can still be checked for conflicts."""
 
 
-def validate_text(text: str) -> tuple[Policy | None, tuple[Problem, ...]]:
-    """Validate the text of a policy file.
+def validate(document: Document, within: KeyPath = ()) -> Policy:
+    """Return the policy at the path `within` of a document.
 
-    Returns:
-        The policy and no problems, or None and the problems in line order.
+    Raises:
+        PolicyError: With all problems, in line order.
     """
-    try:
-        document = documents.load(text, MAX_POLICY_SIZE)
-    except DocumentError as error:
-        return None, (Problem(error.line, "policy", error.reason),)
-    return validate_document(document)
-
-
-def validate_document(
-    document: Document, within: KeyPath = ()
-) -> tuple[Policy | None, tuple[Problem, ...]]:
-    """Validate the policy at the path `within`, with the same result as `validate_text`."""
     keys = document.value
     for part in within:
         keys = keys[part]
     if not isinstance(keys, dict):
         reason = "must be a mapping with at least the keys name and grace"
-        return None, (Problem(document.line_of(within), "policy", reason),)
-    policy, problems = _Validator(document, within, _drop_non_string_keys(keys)).validate()
-    problems += document.duplicate_keys
-    return (None if problems else policy), tuple(sorted(problems))
+        raise PolicyError(Problem(document.file, document.line_of(within), "policy", reason))
+    return _Validator(document, within, _drop_non_string_keys(keys)).validate()
 
 
 class _Validator:
@@ -59,8 +44,8 @@ class _Validator:
         self._keys = keys
         self._invalid: set[KeyPath] = set()
 
-    def validate(self) -> tuple[Policy | None, list[Problem]]:
-        problems = [*self._check_scalars()]
+    def validate(self) -> Policy:
+        problems = [*self._document.duplicate_keys, *self._check_scalars()]
         policy = None
         try:
             policy = Policy.model_validate(self._keys)
@@ -70,20 +55,21 @@ class _Validator:
             problems += self._check_remaining_keys()
         problems += self._check_assumed()
         if problems or policy is None:
-            return None, problems
-        return policy.model_copy(update={"assumed": assumed_keys(policy, self._keys)}), []
+            raise PolicyError(*sorted(problems))
+        return policy.model_copy(update={"assumed": assumed_keys(policy, self._keys)})
 
-    def _problem(self, path: KeyPath, reason: str) -> Problem:
-        return Problem(self._document.line_of((*self._within, *path)), _format_path(path), reason)
+    def _problem(self, path: KeyPath, reason: str, line: int | None = None) -> Problem:
+        line = line or self._document.line_of((*self._within, *path))
+        return Problem(self._document.file, line, _format_path(path), reason)
 
     def _check_scalars(self) -> Iterator[Problem]:
         """Yield keys and numbers that YAML interprets in a surprising way."""
         for path, line, text, _ in self._document.non_string_keys(self._within):
-            yield Problem(line, _format_path((*path, text)), "unknown key; keys must be strings")
+            yield self._problem((*path, text), "unknown key; keys must be strings", line)
         for path, line, text, value in self._document.non_decimal_numbers(self._within):
             self._invalid.add(path)
             reason = f"YAML reads {text} as {value}; write a plain decimal number"
-            yield Problem(line, _format_path(path), reason)
+            yield self._problem(path, reason, line)
 
     def _convert_errors(self, error: ValidationError) -> Iterator[Problem]:
         count = 0

@@ -21,13 +21,14 @@ from hypothesis import strategies as st
 
 import statecharts
 from actors import policy as policies
-from actors.policy import scenarios, validation
+from actors.policy import scenarios
 from actors.policy.descriptions import HEADINGS, describe_policy, describe_section
 from actors.policy.diff import diff_policies, possible_rules
 from actors.policy.scenarios import Scenario
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import Rule
 from tests.property.strategies import ADDA52_TIERS, KEY_VALUES, nest_keys
+from tests.support.policy_files import validate_text
 from tests.support.profiles import LONG
 
 RANDOM_POLICIES = 1000
@@ -206,7 +207,7 @@ def test_policy_is_rejected_or_runs(part: int) -> None:
     valid_count = 0
     for number, keys in enumerate(GENERATED[part::STRIDE]):
         file = _file(keys)
-        policy, problems = validation.validate_text(yaml.safe_dump(file, sort_keys=False))
+        policy, problems = validate_text(yaml.safe_dump(file, sort_keys=False))
         if policy is None:
             assert problems
             named = {
@@ -263,12 +264,10 @@ def test_arbitrary_text_gives_a_policy_or_located_errors(
     for position, length, fragment in changes:
         at = position % (len(text) + 1)
         text = text[:at] + fragment + text[at + length :]
-    policy, problems = validation.validate_text(text)
+    policy, problems = validate_text(text)
     assert (policy is None) == bool(problems)
     lines = text.count("\n") + 2 + sum(map(text.count, "\r\x85\u2028\u2029"))
-    assert all(
-        1 <= problem.line <= lines and problem.key and problem.reason for problem in problems
-    )
+    assert all(1 <= problem.line <= lines and problem.reason for problem in problems)
 
 
 def test_every_value_occurs_in_a_valid_policy() -> None:
@@ -278,4 +277,4 @@ def test_every_value_occurs_in_a_valid_policy() -> None:
                 files = (
                     yaml.safe_dump(_file(keys)) for keys in GENERATED if keys.get(key) == value
                 )
-                assert any(validation.validate_text(file)[0] for file in files), (key, value)
+                assert any(validate_text(file)[0] for file in files), (key, value)

@@ -12,12 +12,12 @@ from typer.testing import CliRunner
 
 import statecharts
 from actors import policy as policies
-from actors.policy import validation
 from actors.policy.descriptions import HEADINGS, describe_policy, describe_section
 from actors.policy.diff import KEY_IMPACT, diff_policies
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import Rule
 from tests.support.cli import app
+from tests.support.policy_files import validate_text
 
 POLICIES = policies.load_bundled().by_name
 FOLDER = Path(statecharts.__file__).parent / "policies"
@@ -38,7 +38,7 @@ def test_list_shows_bundled_policies() -> None:
 @pytest.mark.parametrize("name", POLICIES)
 def test_show_output_round_trips(name: str) -> None:
     shown = invoke("show", name)
-    policy, problems = validation.validate_text(shown)
+    policy, problems = validate_text(shown)
     assert problems == ()
     assert policy == POLICIES[name]
     assert list(yaml.safe_load(shown)) == list(Policy.model_fields)
@@ -125,7 +125,7 @@ def test_explain_separates_assumptions(name: str) -> None:
 
 
 def test_omitted_keys_are_assumed() -> None:
-    policy, _ = validation.validate_text("name: house\ngrace: [{seconds: 10}]\nbuffer_seconds: 1\n")
+    policy, _ = validate_text("name: house\ngrace: [{seconds: 10}]\nbuffer_seconds: 1\n")
     assert policy is not None
     assert {"grace", "buffer_seconds"}.isdisjoint(policy.assumed)
     published = dict(describe_policy(policy, assumed=False))
@@ -142,7 +142,7 @@ def test_nested_key_can_be_assumed() -> None:
         "name: house\ngrace: [{seconds: 10}]\nbuffer_seconds: 0\n"
         "budget: {seconds: 60, per: table}\nassumed: [budget.per]\n"
     )
-    policy, _ = validation.validate_text(text)
+    policy, _ = validate_text(text)
     assert policy is not None
     assert "60 seconds" in dict(describe_policy(policy, assumed=False))["Budget"]
     assert "per table" in dict(describe_policy(policy, assumed=True))["Budget"]

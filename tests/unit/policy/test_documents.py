@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from actors import policy as policies
-from actors.policy import PolicyError, registry, scenarios, validation
-from actors.policy.scenarios import ScenarioError
+from actors.policy import PolicyError, registry, scenarios
 from statecharts.policies.policy import Policy
+from tests.support.policy_files import validate_text
 
 
 def nest_aliases(template: str, levels: int) -> str:
@@ -22,17 +22,23 @@ def nest_aliases(template: str, levels: int) -> str:
 
 
 def find_problems(text: str) -> list[tuple[int, str, str]]:
-    policy, problems = validation.validate_text(text)
+    policy, problems = validate_text(text)
     assert policy is None
     return [(problem.line, problem.key, problem.reason) for problem in problems]
+
+
+def read_errors(path: Path) -> list[str]:
+    with pytest.raises(PolicyError) as error:
+        registry.read_file(path)
+    return str(error.value).splitlines()
 
 
 def test_pipe_is_rejected_without_blocking(tmp_path: Path) -> None:
     pipe = tmp_path / "pipe.yaml"
     os.mkfifo(pipe)
     reason = f"{pipe}: cannot be read: not a regular file"
-    assert [*map(str, registry.read_file(pipe)[1])] == [reason]
-    with pytest.raises(ScenarioError, match="not a regular file"):
+    assert read_errors(pipe) == [reason]
+    with pytest.raises(PolicyError, match="not a regular file"):
         scenarios.load(pipe)
     with pytest.raises(PolicyError, match="not a regular file"):
         policies.load_for_service(str(pipe))
@@ -40,28 +46,26 @@ def test_pipe_is_rejected_without_blocking(tmp_path: Path) -> None:
 
 def test_folder_is_rejected(tmp_path: Path) -> None:
     reason = f"{tmp_path}: cannot be read: it is a folder"
-    assert [*map(str, registry.read_file(tmp_path)[1])] == [reason]
-    with pytest.raises(ScenarioError, match="it is a folder"):
+    assert read_errors(tmp_path) == [reason]
+    with pytest.raises(PolicyError, match="it is a folder"):
         scenarios.load(tmp_path)
 
 
 def test_file_size_limits(tmp_path: Path) -> None:
     file = tmp_path / "long.yaml"
     text = "name: long\ngrace: []\n"
-    file.write_text(text + "#" * (validation.MAX_POLICY_SIZE - len(text)))
-    assert registry.read_file(file)[1] == ()
-    file.write_text(text + "#" * (validation.MAX_POLICY_SIZE - len(text) + 1))
-    assert [*map(str, registry.read_file(file)[1])] == [
-        f"{file}: exceeds the size limit of 256 KiB"
-    ]
+    file.write_text(text + "#" * (registry.MAX_POLICY_SIZE - len(text)))
+    assert registry.read_file(file).policy.name == "long"
+    file.write_text(text + "#" * (registry.MAX_POLICY_SIZE - len(text) + 1))
+    assert read_errors(file) == [f"{file}: exceeds the size limit of 256 KiB"]
     os.truncate(file, scenarios.MAX_SCENARIO_FILE_SIZE + 1)
-    with pytest.raises(ScenarioError, match="8192 KiB"):
+    with pytest.raises(PolicyError, match="8192 KiB"):
         scenarios.load(file)
 
 
 def test_path_with_nul_is_rejected() -> None:
-    [problem] = registry.read_file(Path("a\0b"))[1]
-    assert "cannot be read: " in problem.reason
+    [problem] = read_errors(Path("a\0b"))
+    assert "cannot be read: " in problem
 
 
 @pytest.mark.parametrize(
@@ -80,9 +84,9 @@ def test_path_with_nul_is_rejected() -> None:
 def test_unsafe_yaml_is_rejected(tmp_path: Path, text: str, hint: str) -> None:
     file = tmp_path / "unsafe.yaml"
     file.write_text(text)
-    [problem] = registry.read_folder(tmp_path).problems
+    _, [problem] = registry.read_folder(tmp_path)
     assert hint in problem.reason
-    with pytest.raises(ScenarioError, match=hint):
+    with pytest.raises(PolicyError, match=hint):
         scenarios.load(file)
 
 
@@ -239,7 +243,7 @@ def test_ineffective_setting_is_rejected(line: str, key: str) -> None:
     ],
 )
 def test_effective_setting_is_accepted(line: str) -> None:
-    policy, problems = validation.validate_text(f"name: x\ngrace: [{{seconds: 15}}]\n{line}\n")
+    policy, problems = validate_text(f"name: x\ngrace: [{{seconds: 15}}]\n{line}\n")
     assert problems == ()
     assert policy is not None
 
@@ -266,9 +270,7 @@ def test_journaled_policy_skips_strict_checks() -> None:
 
 def test_assumed_does_not_affect_the_digest() -> None:
     text = "name: x\ngrace: [{seconds: 20}]\n"
-    plain, marked = (
-        validation.validate_text(text + more)[0] for more in ("", "assumed: [grace]\n")
-    )
+    plain, marked = (validate_text(text + more)[0] for more in ("", "assumed: [grace]\n"))
     assert plain is not None
     assert marked is not None
     assert plain.digest == marked.digest

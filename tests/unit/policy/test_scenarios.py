@@ -8,7 +8,7 @@ import pytest
 
 import statecharts
 from actors.policy import PolicyError, scenarios
-from actors.policy.scenarios import Scenario, ScenarioError
+from actors.policy.scenarios import Scenario
 from statecharts.policies.policy import Policies
 
 BUNDLED = Path(statecharts.__file__).parent / "policies" / "scenarios"
@@ -110,7 +110,7 @@ def test_correct_expectation_passes(tmp_path: Path, expectation: str) -> None:
 def test_invalid_file_is_rejected(tmp_path: Path, text: str, hint: str) -> None:
     file = tmp_path / "broken.yaml"
     file.write_text(text)
-    with pytest.raises(ScenarioError, match=r"broken\.yaml") as error:
+    with pytest.raises(PolicyError, match=r"broken\.yaml") as error:
         scenarios.load(file)
     assert hint in str(error.value)
 

@@ -9,9 +9,10 @@ import yaml
 
 import statecharts
 from actors import policy as policies
-from actors.policy import PolicyError, validation
+from actors.policy import PolicyError
 from statecharts.policies.fields import GraceTier
 from statecharts.policies.policy import Policy
+from tests.support.policy_files import validate_text
 
 INVALID_FILES = [
     (
@@ -66,7 +67,7 @@ INVALID_FILES = [
     ),
     (
         "name: x\ngrace: [{seconds: 15}\nbuffer_seconds: 3\n",
-        (3, "policy", "invalid YAML"),
+        (3, "", "invalid YAML"),
     ),
     ("- name: x\n", (1, "policy", "mapping")),
     (
@@ -118,7 +119,7 @@ INVALID_FILES = [
 
 @pytest.mark.parametrize(("text", "problem"), INVALID_FILES)
 def test_invalid_file_is_rejected(text: str, problem: tuple[int, str, str]) -> None:
-    policy, problems = validation.validate_text(text)
+    policy, problems = validate_text(text)
     assert policy is None
     [actual], (line, key, hint) = problems, problem
     assert (actual.line, actual.key) == (line, key)
@@ -175,7 +176,7 @@ CONFLICTS = [
 @pytest.mark.parametrize(("grace", "key", "reason"), CONFLICTS)
 def test_conflicting_keys_are_rejected(grace: str, key: str, reason: str) -> None:
     lines = ["name: x", *grace.splitlines(), key]
-    _, [problem] = validation.validate_text("\n".join(lines))
+    _, [problem] = validate_text("\n".join(lines))
     assert problem.line == len(lines)
     assert problem.key.startswith(key.partition(":")[0])
     assert reason in problem.reason
@@ -186,7 +187,7 @@ def test_all_problems_are_reported_in_line_order() -> None:
         "name: X\ngrace: []\ncolour: red\n"
         "grace_eligibility: nothing\nbuffer_seconds: 3\nfree_check: 1"
     )
-    _, problems = validation.validate_text(text)
+    _, problems = validate_text(text)
     assert [(problem.line, problem.key) for problem in problems] == [
         (1, "name"),
         (3, "colour"),
@@ -204,7 +205,7 @@ def test_policy_error_lists_files_and_lines(tmp_path: Path) -> None:
 
 
 def test_empty_grace_changes_defaults() -> None:
-    policy, _ = validation.validate_text("name: x\ngrace: []\n")
+    policy, _ = validate_text("name: x\ngrace: []\n")
     assert policy is not None
     assert (policy.buffer_seconds, policy.time_bank_while_disconnected) == (0, "never")
     stored = policy.model_dump(mode="json", exclude_defaults=True)  # the journal's format
