@@ -5,18 +5,17 @@ microseconds since 1970 and derive only from earlier events and decision deadlin
 produces the same events.
 """
 
-import heapq
 import random
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
-from itertools import count
+from itertools import accumulate, count, pairwise
 from typing import Any
 
 from actors.demo import script
 from actors.demo.events import EventFactory, InputEvent, Player, game_fields, seat_players
 from actors.demo.game import BettingTurn, Deal, Deals, DiscardTurn, Turn
-from actors.demo.script import MIDDLE, Action, Phase, Plan, Step, Timeline, Timing
+from actors.demo.script import MIDDLE, Action, Phase, Plan, Step, Timing, Window
 from actors.shard.shard import Shard
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339, from_seconds
@@ -32,10 +31,10 @@ _RECONNECT_BEFORE_HAND_PROBABILITY = 0.8
 
 @dataclass(frozen=True, slots=True)
 class DecisionWait:
-    """A wait for a turn's decision, which times out at `until`."""
+    """A wait for a turn's decision, which times out at the time `arrival`."""
 
     turn_id: str
-    until: int
+    arrival: int
 
 
 Decision = Mapping[str, Any]
@@ -52,7 +51,8 @@ class _OpenTurn:
     player: Player
     seconds: float
     bank: float
-    timeline: Timeline
+    phases: Mapping[Phase, tuple[int, int]]
+    """When each phase begins and ends."""
     plan: Plan
     is_closed: bool = False
 
@@ -61,36 +61,25 @@ class Table:
     """A table that plays a sequence of hands."""
 
     def __init__(
-        self,
-        table_id: str,
-        deals: Sequence[Deal],
-        *,
-        timing: Timing,
-        policy: Policy,
-        rng: random.Random,
-        start: int,
-        last_start: int | None = None,
+        self, table_id: str, timing: Timing, policy: Policy, rng: random.Random, start: int
     ) -> None:
-        """Seat the players. `deals` must not be empty; no hand starts after `last_start`."""
         self.id = table_id
-        self._deals = deals
         self._timing = timing
         self._policy = policy
         self._rng = rng
         self._now = start
-        self._last_start = last_start
         self._players = seat_players(table_id, rng)
         self._ids = count(1)
         self._events: EventFactory
         """Replaced for each hand."""
-        self._deal = deals[0]
+        self._deal: Deal
         self._hand_id = ""
         self._turn_count = 0
 
-    def play(self) -> TableRun:
-        """Play all the hands."""
-        for number, deal in enumerate(self._deals, 1):
-            if self._last_start is not None and self._now > self._last_start:
+    def play(self, deals: Sequence[Deal], last_start: int | None) -> TableRun:
+        """Play one or more hands, but start none after `last_start`."""
+        for number, deal in enumerate(deals, 1):
+            if last_start is not None and self._now > last_start:
                 break
             self._hand_id = f"{self.id}-{number}"
             self._turn_count = 0
@@ -168,19 +157,14 @@ class Table:
             if bank:
                 conditions.add("bank")
         conditions.add("betting" if isinstance(turn, BettingTurn) else "discard")
-        timeline = script.build_timeline(
-            start,
-            before=_BEFORE_DISCARD,
-            turn=from_seconds(seconds),
-            bank=from_seconds(bank),
-            buffer=self._policy.buffer,
-            grace=grace,
-        )
+        lengths = (_BEFORE_DISCARD, *map(from_seconds, (seconds, bank)), self._policy.buffer, grace)
+        bounds = accumulate(lengths, initial=start - _BEFORE_DISCARD)
+        phases = dict(zip(Phase, pairwise(bounds), strict=True))
         plan = script.choose_plan(
             frozenset(conditions), self._rng, exclude_uneventful=self._deal.is_partial
         )
         return _OpenTurn(
-            turn, f"{self._hand_id}-{self._turn_count}", player, seconds, bank, timeline, plan
+            turn, f"{self._hand_id}-{self._turn_count}", player, seconds, bank, phases, plan
         )
 
     def _start_turn(self, current: _OpenTurn) -> InputEvent:
@@ -199,13 +183,13 @@ class Table:
         return self._events.create(Trigger.TURN_STARTED, self._now, data, seat=current.player.seat)
 
     def _wait_for_decision(self, current: _OpenTurn) -> DecisionWait:
-        _, last = current.timeline.phases[Phase.GRACE]
+        _, last = current.phases[Phase.GRACE]
         return DecisionWait(current.turn_id, last + from_seconds(self._timing.decision_timeout))
 
     def _close(self, current: _OpenTurn, decision: Decision | None) -> InputEvent:
         """Apply the decision, or check or fold if none arrived."""
         if decision is None:
-            self._now = max(self._now, self._wait_for_decision(current).until)
+            self._now = max(self._now, self._wait_for_decision(current).arrival)
             action = self._events.game.apply_decision(current.turn, "check")
             return self._report_action(current, action, "engine")
         due = from_rfc3339(decision["deadline"]) + from_seconds(self._timing.reaction)
@@ -222,8 +206,14 @@ class Table:
 
     def _pick_arrival_time(self, step: Step, current: _OpenTurn) -> int:
         if step.arrives_in:
-            return current.timeline.pick_time(step.arrives_in, MIDDLE, self._rng)
-        return current.timeline.pick_time(step.phase, step.window, self._rng)
+            return self._pick_time(current, step.arrives_in, MIDDLE)
+        return self._pick_time(current, step.phase, step.window)
+
+    def _pick_time(self, current: _OpenTurn, phase: Phase, window: Window) -> int:
+        """Pick a random time, rounded to the millisecond."""
+        start, end = current.phases[phase]
+        time = start + (end - start) * self._rng.uniform(*window)
+        return round(time / MILLISECOND) * MILLISECOND
 
     def _perform(self, step: Step, current: _OpenTurn) -> Iterator[InputEvent]:
         player, events, now = current.player, self._events, self._now
@@ -235,7 +225,7 @@ class Table:
             case Action.RECONNECT | Action.OPEN_TAB | Action.REPLACE:
                 yield events.connect(player, now, sole=step.action is Action.REPLACE)
             case Action.DISCONNECT:
-                timestamp = current.timeline.pick_time(step.phase, step.window, self._rng)
+                timestamp = self._pick_time(current, step.phase, step.window)
                 while player.sessions:
                     yield events.disconnect(player, now, timestamp if step.arrives_in else now)
             case Action.CLOSE:
@@ -296,74 +286,45 @@ class Engine:
             start: When the first table starts.
             last_start: No hand starts after this time. By default all hands are played.
         """
-        starts = [start + number * from_seconds(timing.stagger) for number in range(len(deals))]
-        tables = [
-            Table(
-                f"demo-{run}-{number}",
-                hands,
-                timing=timing,
-                policy=policy,
-                rng=random.Random(f"{seed}/{number}"),  # noqa: S311 - not used for security
-                start=starts[number - 1],
-                last_start=last_start,
-            )
-            for number, hands in enumerate(deals, 1)
-        ]
-        self.table_ids = frozenset(table.id for table in tables)
-        self._runs = [table.play() for table in tables]
-        # Tables start lazily, which keeps start-up fast when there are hundreds.
-        self._pending: list[InputEvent | DecisionWait | None] = [
-            DecisionWait("", time) for time in starts
-        ]
-        self._schedule = [(time, index) for index, time in enumerate(starts)]
-        """A heap of (time, table index). Stale entries are dropped lazily."""
-        self._waiting_tables: dict[str, int] = {}
+        self.table_ids: set[str] = set()
+        self._pending: dict[TableRun, InputEvent | DecisionWait] = {}
+        """What each unfinished table does next."""
         self._decisions: dict[str, Decision] = {}
+        for number, hands in enumerate(deals, 1):
+            table_id = f"demo-{run}-{number}"
+            rng = random.Random(f"{seed}/{number}")  # noqa: S311 - not used for security
+            at = start + (number - 1) * from_seconds(timing.stagger)
+            self.table_ids.add(table_id)
+            # Tables start lazily, which keeps start-up fast when there are hundreds.
+            table = Table(table_id, timing, policy, rng, at)
+            self._pending[table.play(hands, last_start)] = DecisionWait("", at)
 
     def next_time(self) -> int | None:
         """Return the time of the next event, table start or timeout; None when finished."""
-        while self._schedule:
-            time, index = self._schedule[0]
-            pending = self._pending[index]
-            if pending is not None and time == _due_time(pending):
-                return time
-            heapq.heappop(self._schedule)
-        return None
+        return min((pending.arrival for pending in self._pending.values()), default=None)
 
     def advance(self) -> InputEvent | None:
         """Advance to `next_time` and return the event that is due then, if there is one."""
-        _, index = heapq.heappop(self._schedule)
-        pending = self._pending[index]
-        if isinstance(pending, DecisionWait):
-            self._waiting_tables.pop(pending.turn_id, None)
-        self._resume(index, None)
+        table, pending = min(self._pending.items(), key=lambda item: item[1].arrival)
+        self._resume(table, None)
         return pending if isinstance(pending, InputEvent) else None
 
     def receive_decision(self, decision: Decision) -> None:
         """Accept the data of a `decision.made` event. Duplicates are ignored."""
-        turn_id = decision["turn_id"]
-        self._decisions.setdefault(turn_id, decision)
-        index = self._waiting_tables.pop(turn_id, None)
-        if index is not None:
-            self._resume(index, decision)
+        self._decisions.setdefault(decision["turn_id"], decision)
+        for table, pending in tuple(self._pending.items()):
+            if isinstance(pending, DecisionWait) and pending.turn_id == decision["turn_id"]:
+                self._resume(table, decision)
 
-    def _resume(self, index: int, decision: Decision | None) -> None:
+    def _resume(self, table: TableRun, decision: Decision | None) -> None:
         """Run a table until its next event, or until it waits for a decision."""
         try:
-            pending = self._runs[index].send(decision)
+            pending = table.send(decision)
             while isinstance(pending, DecisionWait) and pending.turn_id in self._decisions:
-                pending = self._runs[index].send(self._decisions[pending.turn_id])
+                pending = table.send(self._decisions[pending.turn_id])
+            self._pending[table] = pending
         except StopIteration:
-            self._pending[index] = None
-            return
-        self._pending[index] = pending
-        if isinstance(pending, DecisionWait):
-            self._waiting_tables[pending.turn_id] = index
-        heapq.heappush(self._schedule, (_due_time(pending), index))
-
-
-def _due_time(pending: InputEvent | DecisionWait) -> int:
-    return pending.arrival if isinstance(pending, InputEvent) else pending.until
+            del self._pending[table]
 
 
 def run_in_virtual_time(engine: Engine, shard: Shard) -> Iterator[InputEvent | Output]:

@@ -6,7 +6,6 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from decimal import Decimal
-from importlib import resources
 from pathlib import Path
 
 from pokerkit import HandHistory
@@ -62,13 +61,8 @@ class RecordedHand:
 
 def load_bundled_hands() -> list[RecordedHand]:
     """Return the bundled hands that have blinds."""
-    folder = resources.files("actors.demo") / "hands"
-    files = sorted(file.name for file in folder.iterdir() if file.name.endswith(".phhs"))
-    return [
-        record
-        for name in files
-        for record in parse_hands((folder / name).read_text("utf-8"), Path(name).stem)
-    ]
+    files = sorted(Path(__file__).with_name("hands").glob("*.phhs"))
+    return [record for file in files for record in read_hands(file)]
 
 
 def read_hands(path: Path) -> list[RecordedHand]:

@@ -99,13 +99,7 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
                 await LiveRun(engine, connection, clock, listeners, hold).run()
             hold(None)
             comparison = recorder.compare(policies)
-            print_summary(
-                console,
-                recorder,
-                comparison,
-                time.monotonic() - started_at,
-                is_terminal=is_terminal,
-            )
+            print_summary(console, recorder, comparison, time.monotonic() - started_at)
         return not comparison.differences and not recorder.rejections
 
     succeeded = asyncio.run(play())

@@ -5,11 +5,8 @@ period), so that jitter in a live run cannot change the decision.
 """
 
 import random
-from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum, auto
-
-from statecharts.base.time import MILLISECOND
 
 
 class Action(StrEnum):
@@ -30,7 +27,7 @@ class Action(StrEnum):
 
 
 class Phase(StrEnum):
-    """A part of a turn."""
+    """The consecutive parts of a turn."""
 
     BEFORE = "before"
     TURN = "turn"
@@ -140,36 +137,6 @@ def choose_plan(
     plans = [plan for plan in PLANS if not (exclude_uneventful and plan is UNEVENTFUL)]
     candidates = [plan for plan in plans if plan.preconditions <= conditions]
     return rng.choices(candidates, [plan.weight for plan in candidates])[0]
-
-
-@dataclass(frozen=True, slots=True)
-class Timeline:
-    """When each phase of a turn begins and ends, in microseconds since 1970."""
-
-    phases: Mapping[Phase, tuple[int, int]]
-
-    def pick_time(self, phase: Phase, window: Window, rng: random.Random) -> int:
-        """Pick a random time, rounded to the millisecond."""
-        start, end = self.phases[phase]
-        time = start + (end - start) * rng.uniform(*window)
-        return round(time / MILLISECOND) * MILLISECOND
-
-
-def build_timeline(
-    start: int, *, before: int, turn: int, bank: int, buffer: int, grace: int
-) -> Timeline:
-    """Return the consecutive phases of a turn. Durations are in microseconds."""
-    turn_end = start + turn
-    end = turn_end + bank
-    return Timeline(
-        {
-            Phase.BEFORE: (start - before, start),
-            Phase.TURN: (start, turn_end),
-            Phase.BANK: (turn_end, end),
-            Phase.BUFFER: (end, end + buffer),
-            Phase.GRACE: (end + buffer, end + buffer + grace),
-        }
-    )
 
 
 @dataclass(frozen=True, slots=True)

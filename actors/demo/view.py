@@ -264,18 +264,18 @@ class PlainView:
 
 
 def print_summary(
-    console: Console,
-    recorder: RunRecorder,
-    comparison: Comparison,
-    seconds: float,
-    *,
-    is_terminal: bool,
+    console: Console, recorder: RunRecorder, comparison: Comparison, seconds: float
 ) -> None:
-    """Print the summary: a table on a terminal, plain lines elsewhere."""
-    if is_terminal:
-        console.print(_summary_table(recorder))
-    else:
-        console.out(_summary_lines(recorder))
+    """Print the decisions by rule, the totals, and any mismatches and rejections."""
+    table = Table(box=SIMPLE_HEAD, pad_edge=False, show_edge=False)
+    table.add_column("rule", no_wrap=True)
+    table.add_column("count", justify="right")
+    table.add_column("clause", no_wrap=True)
+    table.add_column("message to the player")
+    for rule, rationale in RATIONALES.items():
+        if recorder.by_rule[rule]:
+            table.add_row(rule, str(recorder.by_rule[rule]), rationale.source, rationale.sentence)
+    console.print("", table, "")
     console.out(
         f"Hands: {len(recorder.hands)}, turns: {recorder.turns}, duration: {seconds:.0f} s\n"
         f"Player actions: {recorder.player_actions}, "
@@ -287,26 +287,6 @@ def print_summary(
         console.out(f"  {difference}")
     for rejection in recorder.rejections[:MAX_PROBLEMS_SHOWN]:
         console.out(f"  rejected: {rejection}")
-
-
-def _summary_table(recorder: RunRecorder) -> Table:
-    table = Table(box=SIMPLE_HEAD, pad_edge=False)
-    table.add_column("rule", no_wrap=True)
-    table.add_column("count", justify="right")
-    table.add_column("clause", no_wrap=True)
-    table.add_column("message to the player")
-    for rule, rationale in RATIONALES.items():
-        if recorder.by_rule[rule]:
-            table.add_row(rule, str(recorder.by_rule[rule]), rationale.source, rationale.sentence)
-    return table
-
-
-def _summary_lines(recorder: RunRecorder) -> str:
-    return "\n".join(
-        f"{rule:<17}{recorder.by_rule[rule]:>5}  {rationale.sentence} ({rationale.source})"
-        for rule, rationale in RATIONALES.items()
-        if recorder.by_rule[rule]
-    )
 
 
 def _format_action(decision: Mapping[str, Any]) -> str:
