@@ -435,7 +435,7 @@ class Pipe:
             self._waiting.popleft()()
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass
 class MemoryTransport:
     """A `Transport` that connects to a `MemoryBroker` as the given user."""
 
