@@ -256,7 +256,7 @@ class Connection(Protocol):
     async def delete(self, queue: str) -> bool:
         """Delete a queue if it has no messages or consumers, and return whether it is gone.
 
-        Streams are never deleted, because RabbitMQ does not reliably report them as empty.
+        The service's streams are never deleted: RabbitMQ's counts for a stream are unreliable.
 
         Raises:
             TransportError: As for `queue_stats`.

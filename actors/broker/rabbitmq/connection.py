@@ -31,7 +31,6 @@ from actors.broker.transport import (
     QueueStats,
     StreamPosition,
     Topology,
-    TopologyConflictError,
     TransportError,
     UnavailableError,
 )
@@ -176,7 +175,7 @@ class RabbitConnection:
         stats = await self.queue_stats(queue)
         if stats is None:
             return True
-        if stats.messages or stats.consumers or await self._is_stream(queue):
+        if stats.messages or stats.consumers or is_stream(queue):
             return False
         await self._request(lambda channel: channel.queue_delete(queue))
         return True
@@ -269,23 +268,6 @@ class RabbitConnection:
         except TransportError as error:
             return str(error).removeprefix("PRECONDITION_FAILED - ")
         return None
-
-    async def _is_stream(self, queue: str) -> bool:
-        """Detect a stream by subscribing at an offset, which other queue types reject."""
-
-        async def ignore(_: object) -> None:
-            """Discard a delivery, which removes nothing from a stream."""
-
-        async def subscribe(channel: AbstractChannel) -> None:
-            await channel.basic_qos(prefetch_count=1)
-            await channel.basic_consume(queue, ignore, arguments={STREAM_OFFSET: "next"})
-            await channel.close()
-
-        try:
-            await self._request(subscribe)
-        except TopologyConflictError:
-            return False
-        return True
 
 
 async def _bind(bindings: Sequence[Binding], channel: AbstractChannel) -> None:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from actors.broker.topology import AUDIT
 from actors.broker.transport import (
     Binding,
     Connection,
@@ -143,11 +144,11 @@ async def test_delete_keeps_a_queue_with_a_consumer(harness: Harness) -> None:
 
 async def test_delete_keeps_a_stream(harness: Harness) -> None:
     connection = await harness.connect()
-    await connection.declare(SHARD)
-    await connection.publish(Message("", "journal", b"kept"))
-    assert not await connection.delete("journal")
+    await connection.declare(Topology(queues=(Queue(AUDIT, "stream"),)))
+    await connection.publish(Message("", AUDIT, b"kept"))
+    assert not await connection.delete(AUDIT)
     inbox = Inbox(harness)
-    await connection.read("journal", inbox, since="first", prefetch=1)
+    await connection.read(AUDIT, inbox, since="first", prefetch=1)
     assert await inbox.bodies(1) == [b"kept"]
 
 
