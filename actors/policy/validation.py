@@ -12,7 +12,7 @@ from pydantic import ValidationError
 from actors.policy.documents import Document, KeyPath, PolicyError, Problem
 from actors.policy.reference import describe_values, find_schema
 from statecharts.policies.fields import GraceTier, NestedValueError, find_tier_problems
-from statecharts.policies.policy import ConflictError, Policy, assumed_keys, find_conflicts, is_set
+from statecharts.policies.policy import Policy, assumed_keys, find_conflicts, is_set
 
 _MAX_REPORTED_ERRORS = 100
 
@@ -77,10 +77,6 @@ class _Validator:
         for detail in error.errors(include_url=False):
             path: KeyPath = tuple(detail["loc"])
             cause = detail.get("ctx", {}).get("error")
-            if isinstance(cause, ConflictError):
-                for conflict in cause.conflicts:
-                    yield self._problem((conflict.key, *conflict.within), conflict.reason)
-                continue
             self._invalid.add(path)
             if path in already_reported:
                 continue
@@ -90,7 +86,7 @@ class _Validator:
             if count >= _MAX_REPORTED_ERRORS:
                 continue
             if isinstance(cause, NestedValueError):
-                for nested_path, reason in cause.problems:
+                for nested_path, reason, _ in cause.problems:
                     yield self._problem((*path, *nested_path), reason)
             else:
                 yield self._problem(path, _describe_error(detail, path))
@@ -101,7 +97,7 @@ class _Validator:
         invalid = [path for path in self._invalid if path[:1] == ("grace",)]
         if not isinstance(tiers, list) or not invalid or ("grace",) in invalid:
             return
-        for path, reason in find_tier_problems([_parse_tier(tier) for tier in tiers]):
+        for path, reason, _ in find_tier_problems([_parse_tier(tier) for tier in tiers]):
             yield self._problem(("grace", *path), reason)
 
     def _check_remaining_keys(self) -> Iterator[Problem]:
@@ -116,7 +112,7 @@ class _Validator:
             return
         for conflict in find_conflicts(policy, has_valid_tiers="grace" in valid):
             if conflict.other not in invalid:
-                yield self._problem((conflict.key, *conflict.within), conflict.reason)
+                yield self._problem(conflict.path, conflict.reason)
 
     def _check_assumed(self) -> Iterator[Problem]:
         """Yield entries of `assumed` that name a key that the file does not set."""

@@ -56,6 +56,11 @@ class NestedProblem(NamedTuple):
 
     path: tuple[str | int, ...]
     reason: str
+    other: str = ""
+    """In a conflict between keys, the second key, if that is not `grace`."""
+
+    def __str__(self) -> str:
+        return ": ".join(filter(None, (".".join(map(str, self.path)), self.reason)))
 
 
 class NestedValueError(ValueError):
@@ -63,7 +68,7 @@ class NestedValueError(ValueError):
 
     def __init__(self, problems: Iterable[NestedProblem]) -> None:
         self.problems = tuple(problems)
-        super().__init__("; ".join(problem.reason for problem in self.problems))
+        super().__init__("; ".join(map(str, self.problems)))
 
 
 def check_unique(values: tuple[T, ...], info: ValidationInfo) -> tuple[T, ...]:

@@ -9,7 +9,7 @@ Field docstrings are user documentation: they appear in the JSON Schema and in `
 
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
-from typing import Annotated, Any, Literal, NamedTuple, Self
+from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, Field, ValidationInfo, model_validator
 
@@ -25,6 +25,8 @@ from statecharts.policies.fields import (
     Count,
     Duration,
     GraceTier,
+    NestedProblem,
+    NestedValueError,
     PositiveSeconds,
     Seconds,
     Section,
@@ -211,7 +213,7 @@ class Policy(Section):
     @model_validator(mode="after")
     def _check_consistency(self, info: ValidationInfo) -> Self:
         if not is_from_journal(info) and (conflicts := tuple(find_conflicts(self))):
-            raise ConflictError(conflicts)
+            raise NestedValueError(conflicts)
         return self
 
     @classmethod
@@ -345,26 +347,7 @@ class Policies:
         return self.default if name is None else self.by_name.get(name)
 
 
-class Conflict(NamedTuple):
-    """A key that conflicts with another, and the reason."""
-
-    key: str
-    reason: str
-    within: tuple[str | int, ...] = ()
-    """The path within the key's value, if the conflict concerns only a part."""
-    other: str = ""
-    """The key that it conflicts with, if that is not `grace`."""
-
-
-class ConflictError(ValueError):
-    """A policy has keys that are valid individually but not together."""
-
-    def __init__(self, conflicts: tuple[Conflict, ...]) -> None:
-        super().__init__("; ".join(f"{item.key}: {item.reason}" for item in conflicts))
-        self.conflicts = conflicts
-
-
-def find_conflicts(policy: Policy, *, has_valid_tiers: bool = True) -> Iterator[Conflict]:
+def find_conflicts(policy: Policy, *, has_valid_tiers: bool = True) -> Iterator[NestedProblem]:
     """Yield the keys that conflict with each other or have no effect.
 
     Args:
@@ -384,10 +367,10 @@ def find_conflicts(policy: Policy, *, has_valid_tiers: bool = True) -> Iterator[
     yield from _check_advice(policy)
 
 
-def _check_with_grace(policy: Policy) -> Iterator[Conflict]:
+def _check_with_grace(policy: Policy) -> Iterator[NestedProblem]:
     if policy.buffer_for == "disconnected" and not policy.buffer_seconds:
         reason = "has no effect because buffer_seconds is 0; remove it"
-        yield Conflict("buffer_for", reason, other="buffer_seconds")
+        yield NestedProblem(("buffer_for",), reason, other="buffer_seconds")
     maximum = policy.max_seconds_after_return
     for other, minimum in (
         ("buffer_seconds", policy.buffer_seconds),
@@ -395,18 +378,19 @@ def _check_with_grace(policy: Policy) -> Iterator[Conflict]:
     ):
         if maximum is not None and maximum < minimum:
             reason = f"must be at least {other} ({minimum:g})"
-            yield Conflict("max_seconds_after_return", reason, other=other)
+            yield NestedProblem(("max_seconds_after_return",), reason, other=other)
     if policy.grace_starts_at == "disconnect" and policy.buffer_seconds:
         reason = "the grace period would overlap the buffer; set buffer_seconds to 0"
-        yield Conflict("grace_starts_at", reason, other="buffer_seconds")
+        yield NestedProblem(("grace_starts_at",), reason, other="buffer_seconds")
     if policy.budget and policy.min_seconds_after_return:
         reason = "could give more time than `budget` allows; remove one of the two"
-        yield Conflict("min_seconds_after_return", reason, other="budget")
+        yield NestedProblem(("min_seconds_after_return",), reason, other="budget")
 
 
-def _check_tiers(policy: Policy) -> Iterator[Conflict]:
+def _check_tiers(policy: Policy) -> Iterator[NestedProblem]:
     if policy.grace_pot_basis == "main" and len(policy.grace) == 1:
-        yield Conflict("grace_pot_basis", "has no effect because `grace` has one tier; remove it")
+        reason = "has no effect because `grace` has one tier; remove it"
+        yield NestedProblem(("grace_pot_basis",), reason)
     durations = [tier.seconds for tier in policy.grace]
     maximum = policy.max_seconds_after_return
     if maximum is None or None in durations:  # A multiple of the turn time has no known maximum.
@@ -417,38 +401,39 @@ def _check_tiers(policy: Policy) -> Iterator[Conflict]:
             f"has no effect because the buffer and grace period last at most {longest:g} seconds; "
             "lower or remove it"
         )
-        yield Conflict("max_seconds_after_return", reason, other="buffer_seconds")
+        yield NestedProblem(("max_seconds_after_return",), reason, other="buffer_seconds")
 
 
-def _check_consecutive_grace(policy: Policy) -> Iterator[Conflict]:
+def _check_consecutive_grace(policy: Policy) -> Iterator[NestedProblem]:
     key, limits = "consecutive_grace_seconds", policy.consecutive_grace_seconds
     if not limits:
         return
     if limits[0] == limits[-1] or list(limits) != sorted(limits, reverse=True):
-        yield Conflict(key, "must go from longer to shorter, as in [240, 120, 60, 0]")
+        yield NestedProblem((key,), "must go from longer to shorter, as in [240, 120, 60, 0]")
     if all(tier.seconds is not None and tier.seconds < limits[0] for tier in policy.grace):
-        yield Conflict(key, "can only shorten the grace period; lower it or raise `grace`", (0,))
+        reason = "can only shorten the grace period; lower it or raise `grace`"
+        yield NestedProblem((key, 0), reason)
     if policy.grace_starts_at == "disconnect":
         reason = "needs a new grace period in each turn; set grace_starts_at to turn_end"
-        yield Conflict(key, reason, other="grace_starts_at")
+        yield NestedProblem((key,), reason, other="grace_starts_at")
 
 
-def _check_budget(policy: Policy) -> Iterator[Conflict]:
+def _check_budget(policy: Policy) -> Iterator[NestedProblem]:
     budget = policy.budget
     if budget is None:
         return
     if budget.per == "hand" and (budget.refill_every_hands or budget.refill_seconds):
         key = "refill_every_hands" if budget.refill_every_hands else "refill_seconds"
         reason = "has no effect because the budget resets every hand; remove it"
-        yield Conflict("budget", reason, (key,))
+        yield NestedProblem(("budget", key), reason)
     elif budget.refill_seconds is not None and budget.refill_every_hands is None:
-        yield Conflict("budget", "requires refill_every_hands", ("refill_seconds",))
+        yield NestedProblem(("budget", "refill_seconds"), "requires refill_every_hands")
     elif budget.refill_seconds is not None and budget.refill_seconds >= budget.seconds:
         reason = "must be less than budget.seconds; omit it for a full refill"
-        yield Conflict("budget", reason, ("refill_seconds",))
+        yield NestedProblem(("budget", "refill_seconds"), reason)
 
 
-def _check_advice(policy: Policy) -> Iterator[Conflict]:
+def _check_advice(policy: Policy) -> Iterator[NestedProblem]:
     for index, advice in enumerate(policy.advice):
         for other_index, other in enumerate(policy.advice):
             if index == other_index or not other.comes_before(advice):
@@ -457,18 +442,18 @@ def _check_advice(policy: Policy) -> Iterator[Conflict]:
                 continue  # Of two simultaneous entries, report only the second.
             if other.advise in (advice.advise, "vacate"):
                 reason = f"has no effect because advice[{other_index}] applies first; remove it"
-                yield Conflict("advice", reason, (index,))
+                yield NestedProblem(("advice", index), reason)
                 break
 
 
-def _check_without_grace(policy: Policy) -> Iterator[Conflict]:
+def _check_without_grace(policy: Policy) -> Iterator[NestedProblem]:
     if policy.buffer_seconds:
-        yield Conflict("buffer_seconds", "must be 0 or omitted when `grace` is empty")
+        yield NestedProblem(("buffer_seconds",), "must be 0 or omitted when `grace` is empty")
     if policy.free_check == "after_grace":
-        yield Conflict("free_check", "must be at_turn_end or never when `grace` is empty")
+        yield NestedProblem(("free_check",), "must be at_turn_end or never when `grace` is empty")
     if policy.time_bank_while_disconnected == "if_grace_eligible":
         reason = "must be always, never or with_money_in_pot when `grace` is empty"
-        yield Conflict("time_bank_while_disconnected", reason)
+        yield NestedProblem(("time_bank_while_disconnected",), reason)
     for key in (
         "grace_eligibility",
         "grace_pot_basis",
@@ -483,7 +468,7 @@ def _check_without_grace(policy: Policy) -> Iterator[Conflict]:
         "budget",
     ):
         if getattr(policy, key) != Policy.model_fields[key].default:
-            yield Conflict(key, "has no effect because `grace` is empty; remove it")
+            yield NestedProblem((key,), "has no effect because `grace` is empty; remove it")
 
 
 def is_set(name: str, keys: Mapping[Any, Any]) -> bool:
