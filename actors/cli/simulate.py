@@ -9,7 +9,7 @@ import typer
 from actors import policy as policies
 from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, PolicyOption, exit_with_error
 from actors.policy import PolicyError, scenarios
-from actors.policy.simulate import InputCounts, run
+from actors.policy.simulate import InputCounts, run_outputs
 from actors.shard.shard import Shard
 from statecharts.base.time import SECOND, from_seconds
 from statecharts.model.context import MAX_CLOCK_LAG
@@ -48,8 +48,8 @@ def simulate(
     counts = InputCounts()
     with lines:
         try:
-            for line in run(lines, Shard(available, max_clock_lag=lag), counts):
-                stdout.write(line)
+            for output in run_outputs(lines, Shard(available, max_clock_lag=lag), counts):
+                stdout.write(output.encode() + b"\n")
             stdout.flush()
         except BrokenPipeError:
             raise  # The reader, such as `head`, has closed the pipe. Typer exits silently.

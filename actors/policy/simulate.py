@@ -20,12 +20,6 @@ class InputCounts:
     malformed: int = 0
 
 
-def run(lines: Iterable[bytes], shard: Shard, counts: InputCounts | None = None) -> Iterator[bytes]:
-    """Yield the results of `run_outputs` as JSON lines."""
-    for output in run_outputs(lines, shard, counts):
-        yield output.encode() + b"\n"
-
-
 def run_outputs(
     lines: Iterable[bytes], shard: Shard, counts: InputCounts | None = None
 ) -> Iterator[Output]:

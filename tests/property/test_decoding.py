@@ -105,11 +105,14 @@ def test_arbitrary_messages_do_not_affect_other_tables(bodies: list[bytes]) -> N
 
 @given(lines=st.lists(BODIES.filter(lambda body: b"\n" not in body), max_size=8))
 def test_simulator_is_deterministic_on_arbitrary_input(lines: list[bytes]) -> None:
-    first = [*simulate.run(lines, Shard(POLICIES))]
-    assert first == [*simulate.run(lines, Shard(POLICIES))]
+    first, second = (
+        [output.encode() for output in simulate.run_outputs(lines, Shard(POLICIES))]
+        for _ in range(2)
+    )
+    assert first == second
     for line in first:
         assert json.loads(line)["source"] == "/seatwarden"
-        assert line.endswith(b"\n")
+        assert b"\n" not in line
         assert line.count(b"\n") == 1
 
 
@@ -207,8 +210,8 @@ def test_timestamp_is_parsed_exactly_or_rejected(
         apply(shard, event, event.timestamp)
         for output in shard.fire(END_OF_TIME):
             check_output(output)
-    for line in simulate.run([json.dumps(message).encode()], Shard(POLICIES)):
-        assert json.loads(line)
+    for output in simulate.run_outputs([json.dumps(message).encode()], Shard(POLICIES)):
+        assert json.loads(output.encode())
 
 
 @pytest.mark.parametrize(
