@@ -92,6 +92,7 @@ class Connector:
         self._backoff = Backoff()
         self.last_error: str | None = None
         self.settled = asyncio.Event()
+        logging.getLogger("aiormq.connection").addFilter(_replace_traceback)  # added only once
 
     def mark_healthy(self) -> None:
         """Reset the backoff. Connecting is not enough, since the first operation may be denied."""
@@ -150,6 +151,15 @@ class Connector:
         if description != self.last_error:
             log.warning("%s: %s; retrying", self._name, description, exc_info=traceback)
         self.last_error = description
+
+
+def _replace_traceback(record: logging.LogRecord) -> bool:
+    """Reduce the traceback that aiormq logs for every lost connection to its cause."""
+    error = record.exc_info[1] if record.exc_info else None
+    if isinstance(error, CONNECTION_EXCEPTIONS):
+        record.msg, record.args = f"{record.getMessage()}: {error!r}", ()
+        record.exc_info = None
+    return True
 
 
 def raise_if_cancelled() -> None:
