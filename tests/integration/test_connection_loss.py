@@ -12,7 +12,9 @@ from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
 
 
-@pytest.mark.parametrize("fault", ["cut", "closed", pytest.param("silent", marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "fault", ["cut", *(pytest.param(name, marks=pytest.mark.slow) for name in ("closed", "silent"))]
+)
 async def test_no_traceback_is_logged(
     broker: Broker, fault: str, caplog: pytest.LogCaptureFixture
 ) -> None:
