@@ -113,7 +113,6 @@ def test_simulator_is_deterministic_on_arbitrary_input(lines: list[bytes]) -> No
     for line in first:
         assert json.loads(line)["source"] == "/seatwarden"
         assert b"\n" not in line
-        assert line.count(b"\n") == 1
 
 
 # -- Size limits

@@ -8,8 +8,7 @@ from typing import Any
 import pytest
 
 from actors.admin.topology import backend_queue, backend_topology
-from actors.broker.memory import MemoryTransport
-from actors.broker.memory import MemoryConnection, MemoryConsumer
+from actors.broker.memory import MemoryConnection, MemoryConsumer, MemoryTransport
 from actors.broker.slots import BROADCAST_KEY, HEARTBEAT_KEY
 from actors.broker.topology import EVENTS, HEARTBEATS
 from actors.broker.transport import Delivery, Message
