@@ -161,8 +161,6 @@ class Delivery(Struct, frozen=True, gc=False):
     headers: Headers = {}
     offset: int | None = None
     """The stream offset, or None for a queue. Offsets increase from 0 but can have gaps."""
-    persistent: bool | None = None
-    """Whether the message was published as persistent, if known."""
     user: str | None = None
     """The `user_id` property, if the publisher set it. The broker has validated it."""
     reply_to: str | None = None

@@ -222,7 +222,6 @@ def _to_delivery(message: DeliveredMessage) -> Delivery:
         kind=properties.message_type,
         headers={name: value for name, value in headers.items() if isinstance(value, str | int)},
         offset=offset if isinstance(offset, int) else None,
-        persistent=properties.delivery_mode == _PERSISTENT,
         user=properties.user_id or None,
         reply_to=properties.reply_to or None,
         correlation_id=properties.correlation_id or None,

@@ -110,6 +110,7 @@ async def test_gateway_lifecycle(url: str, queue: AbstractQueue) -> None:
 
 async def test_heartbeats_wait_for_a_stuck_disconnect(url: str, channel: AbstractChannel) -> None:
     queue = await bound_queue(channel, "all")
+    await queue.bind(EVENTS, "heartbeat")
     async with Gateway(url, "/gateway/1", heartbeat_seconds=0.01) as gateway:
         with gateway.session("p1") as session:
             session.join("t1", 1)
@@ -119,6 +120,7 @@ async def test_heartbeats_wait_for_a_stuck_disconnect(url: str, channel: Abstrac
         await queue.bind(EVENTS, "#")
         messages = (await receive(queue, 3))[:3]
     assert names(messages) == ["connected", "disconnected", "heartbeat"]
+    assert messages[2].routing_key == "heartbeat"
     assert datetime.fromisoformat(json.loads(messages[2].body)["time"]) > repaired
 
 

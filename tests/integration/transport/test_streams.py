@@ -47,6 +47,17 @@ async def test_read_from_first(
     assert [(delivery.offset, delivery.tag) for delivery in await inbox.receive()] == [(3, 4)]
 
 
+async def test_stream_keeps_the_route_and_the_publisher(harness: Harness) -> None:
+    connection = await _set_up_stream(harness, b"direct")
+    await connection.declare(Topology((Exchange("events"),), (), (Binding("journal", "events"),)))
+    forged = {"x-exchange": "", "x-routing-key": "journal"}
+    await connection.publish(Message("events", "key", b"", headers=forged, user=connection.user))
+    inbox = Inbox(harness)
+    await connection.read("journal", inbox, since="first", prefetch=10)
+    routes = [(each.exchange, each.routing_key, each.user) for each in await inbox.receive(2)]
+    assert routes == [("", "journal", None), ("events", "key", connection.user)]
+
+
 async def test_reading_removes_nothing(harness: Harness) -> None:
     connection = await _set_up_stream(harness, b"a", b"b")
     for _ in range(2):

@@ -34,7 +34,7 @@ SERVICE_QUEUES = (
 BACKEND_USERS = ("engine", "gateway", "reader")
 BACKEND_QUEUES = ("engine./engine/1", "gateway./gateway/1", "reader.decisions")
 ENGINE_KEYS = ("4.engine", "255.engine.ring-3.t1")
-GATEWAY_KEYS = ("4.gateway", "0.gateway.eu-1", "all")
+GATEWAY_KEYS = ("4.gateway", "0.gateway.eu-1", "all", "heartbeat")
 OTHER_KEYS = (
     "",
     "4",

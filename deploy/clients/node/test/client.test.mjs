@@ -20,7 +20,7 @@ beforeEach(async () => {
   cleanups = [() => connection.close()];
   operator = await connection.createChannel();
   const { queue } = await operator.assertQueue(`seatwarden.${randomUUID()}`, { exclusive: true });
-  for (const key of ['all', '*.engine', '*.gateway']) {
+  for (const key of ['all', 'heartbeat', '*.engine', '*.gateway']) {
     await operator.bindQueue(queue, 'seatwarden.events', key);
   }
   await operator.consume(queue, ({ content, fields }) => {
@@ -261,6 +261,7 @@ test('an outage skips heartbeats, but keeps disconnects even with a full buffer'
   assert.deepEqual(heartbeats().filter((time) => from < time && time < to), []);
   const names = published.map(({ type }) => type.split('.')[2]);
   assert.deepEqual(names.slice(0, 2), ['reset', 'heartbeat']);
+  assert.deepEqual([keys[1], keys[names.lastIndexOf('heartbeat')]], ['all', 'heartbeat']);
   const others = names.filter((name) => name !== 'heartbeat');
   assert.deepEqual(others, ['reset', 'connected', 'disconnected', 'reset']);
 });
