@@ -32,6 +32,7 @@ from actors.broker.transport import (
 )
 from actors.shard import operations
 from actors.worker.messages import FIRST_REJECTED, PUBLISHER, REDRIVEN, TRUNCATED, relay_headers
+from actors.worker.permissions import SIGNATURE
 from statecharts.base.digests import digest128
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
@@ -129,6 +130,8 @@ class DeadLetter:
     """The readable CloudEvents attributes."""
     is_truncated: bool = False
     """Whether `body` is only the start of an oversized message."""
+    signature: str = ""
+    """The worker's proof of `publisher`, which a redrive returns to it."""
 
     @property
     def table(self) -> str | None:
@@ -185,6 +188,7 @@ def parse_dead_letter(delivery: Delivery) -> DeadLetter:
         event=event,
         attributes=_read_attributes(event),
         is_truncated=TRUNCATED in delivery.headers,
+        signature=_text_header(delivery, SIGNATURE),
     )
 
 
@@ -423,6 +427,8 @@ async def redrive(
         }
         if letter.first_rejected:
             headers[FIRST_REJECTED] = letter.first_rejected
+        if letter.signature:
+            headers[SIGNATURE] = letter.signature
         message = Message(
             EVENTS, letter.routing_key, letter.body, letter.content_type, headers=headers
         )

@@ -217,7 +217,9 @@ class Settings(BaseSettings):
         """The settings that a `Worker` uses."""
         values = self.model_dump(include={option.name for option in fields(Options)})
         if self.publishers is not None:
-            values["publishers"] = parse_publishers(self.publishers, url_user(self.amqp_urls[0]))
+            url = self.amqp_urls[0]
+            password = unquote(urlsplit(url).password or "")
+            values["publishers"] = parse_publishers(self.publishers, url_user(url), password)
         return Options(**values, audit=self.audit)
 
     def without_secrets(self) -> dict[str, Any]:

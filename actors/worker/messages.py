@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from actors.broker.slots import BROADCAST_KEY, GROUPS, SLOTS, routing_key, slot_of
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Headers, Message
-from actors.worker.permissions import Publishers
+from actors.worker.permissions import SIGNATURE, Publishers
 from statecharts.base.time import to_rfc3339
 from statecharts.messages import batches, events
 from statecharts.messages.errors import EventRejectedError
@@ -79,7 +79,11 @@ def find_sender(delivery: Delivery) -> str | None:
 
 
 def dead_letter(
-    delivery: Delivery, rejection: EventRejectedError, received: int, principal: str | None = None
+    delivery: Delivery,
+    rejection: EventRejectedError,
+    received: int,
+    principal: str | None = None,
+    signature: str | None = None,
 ) -> Message:
     """Return a dead letter with the body, truncated if oversized, and the rejection.
 
@@ -88,12 +92,14 @@ def dead_letter(
         rejection: The error code and details.
         received: When the worker processed the delivery, in microseconds since the epoch.
         principal: The broker user that originally published the event, if known.
+        signature: The proof of that, if publishers are authorized.
     """
     headers = {
         "code": rejection.code.value,
         "detail": rejection.detail,
         "received": to_rfc3339(received),
         **({} if principal is None else {PUBLISHER: principal}),
+        **({} if signature is None else {SIGNATURE: signature}),
         **_redrive_headers(delivery),
     }
     delivery = truncate_oversized(delivery)  # An element of a batch is still complete.

@@ -3,11 +3,13 @@
 RabbitMQ rejects a message whose `user_id` is not the connection's user, so that property can be
 trusted. A republished event (rerouted, split from a batch or redriven) names its original publisher
 in a header. The service's headers are trusted only from its own user and from users with the
-`relays` permission, so republishing neither adds nor removes permissions.
+`relays` permission, so republishing neither adds nor removes permissions. Workers sign dead
+letters, so that a user with `redrives` can republish those but cannot make up an event.
 """
 
+import hmac
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 
 from msgspec.structs import replace
@@ -20,6 +22,8 @@ from statecharts.messages.payloads import Producer
 EXAMPLE = "engine:turns@/engines/,gateway:sessions@/gateways/,operator:relays"
 PERMISSIONS = {Producer.ENGINE: Permission.TURNS, Producer.GATEWAY: Permission.SESSIONS}
 """The permission needed to publish each producer's events."""
+SIGNATURE = "seatwarden-signature"
+"""Header of a dead letter and its redrive, with `Publishers.sign` of its publisher and body."""
 _HEADER_PREFIX = "seatwarden-"
 
 
@@ -33,6 +37,8 @@ class Publishers:
     """The user that owns the sources with each prefix. No prefix starts with another."""
     service_user: str
     """The worker's own broker user, which may always relay."""
+    secret: str = field(repr=False)
+    """The key that signs dead letters. Without one, no signature is valid."""
 
     def permissions_of(self, user: str | None) -> frozenset[Permission]:
         """Return the permissions of a user's own entry, or else of the first matching pattern."""
@@ -59,10 +65,22 @@ class Publishers:
         """Return whether a user may republish events for others."""
         return user == self.service_user or Permission.RELAYS in self.permissions_of(user)
 
+    def may_redrive(self, user: str | None) -> bool:
+        """Return whether a user may republish dead letters, and have such operations recorded."""
+        return self.is_relay(user) or Permission.REDRIVES in self.permissions_of(user)
+
+    def sign(self, user: object, body: bytes) -> str:
+        """Return the proof that a worker has received this body from this user."""
+        return hmac.new(self.secret.encode(), b"%a%b" % (user, body), "sha256").hexdigest()
+
     def drop_untrusted_headers(self, delivery: Delivery) -> Delivery:
-        """Remove the service's own headers from a delivery, unless a relay published it."""
+        """Remove the service's own headers, unless a relay sent them or a signature backs them."""
         if not delivery.headers or self.is_relay(delivery.user):
             return delivery
+        if self.secret and self.may_redrive(delivery.user):
+            expected = self.sign(delivery.headers.get(ORIGINAL_PUBLISHER_HEADER), delivery.body)
+            if hmac.compare_digest(ascii(delivery.headers.get(SIGNATURE)), ascii(expected)):
+                return replace(delivery, user=self.service_user)
         headers = delivery.headers.items()
         kept = {name: value for name, value in headers if not name.startswith(_HEADER_PREFIX)}
         return replace(delivery, headers=kept)
@@ -93,6 +111,11 @@ class Publishers:
             return "the message has no user_id: set it to your broker user name"
         if not granted:
             return f"user {user!r} is not listed in SEATWARDEN_PUBLISHERS"
+        if granted == {Permission.REDRIVES}:
+            return (
+                f"user {user!r} can only redrive dead letters that are unchanged and were signed"
+                " with the workers' current broker password; the publisher must send it again"
+            )
         needed = {PERMISSIONS[producer] for producer in event.type.producers}
         if not needed & granted:
             return (
@@ -117,7 +140,7 @@ class Publishers:
         return ",".join(entries)
 
 
-def parse_publishers(text: str, service_user: str) -> Publishers:
+def parse_publishers(text: str, service_user: str, secret: str = "") -> Publishers:
     """Parse the `SEATWARDEN_PUBLISHERS` setting.
 
     >>> str(parse_publishers("engine:turns@/engines/, backend-*:turns+sessions", "seatwarden"))
@@ -127,6 +150,7 @@ def parse_publishers(text: str, service_user: str) -> Publishers:
         text: Comma-separated `user:permission` entries. Join several permissions with `+`. A user
             owns the sources under `/<user>/`, and those with a prefix that is appended after `@`.
         service_user: The user in the worker's broker URL.
+        secret: That user's password, which all workers share and no other user knows.
 
     Raises:
         ValueError: If an entry is malformed or repeated, prefixes overlap, the service user has a
@@ -146,7 +170,7 @@ def parse_publishers(text: str, service_user: str) -> Publishers:
         if at:
             _check_prefix(user, f"/{path}", prefixes)
             prefixes[f"/{path}"] = user
-    publishers = Publishers(allowed, prefixes, service_user)
+    publishers = Publishers(allowed, prefixes, service_user, secret)
     if forbidden := publishers.permissions_of(service_user) - {Permission.RELAYS}:
         raise ValueError(
             f"user {service_user!r} is the service's own user (in SEATWARDEN_AMQP_URL) and cannot"

@@ -207,8 +207,9 @@ class DeliveryProcessor:
 
     def _record_operation(self, delivery: Delivery, now: int) -> list[Message]:
         """Write the audit record of a redrive or a drop."""
-        if self._publishers is not None and not self._publishers.is_relay(delivery.user):
-            detail = f"user {delivery.user!r} needs the permission relays to record an operation"
+        user = self._user(delivery)
+        if self._publishers is not None and not self._publishers.may_redrive(user):
+            detail = f"user {user!r} needs the permission redrives to record an operation"
             rejection = EventRejectedError(RejectionCode.FORBIDDEN_PUBLISHER, detail)
             return self._reject(delivery, rejection, now)
         try:
@@ -216,7 +217,7 @@ class DeliveryProcessor:
         except ValidationError as error:
             rejection = EventRejectedError(RejectionCode.INVALID, format_errors(error, "body")[0])
             return self._reject(delivery, rejection, now)
-        self.audit.append(operations.Operation(request, delivery.user, now))
+        self.audit.append(operations.Operation(request, user, now))
         return []
 
     def fire(self, before: int, now: int) -> list[Message]:
@@ -474,7 +475,9 @@ class DeliveryProcessor:
             id=rejection.identity.id,
             user=self._user(delivery),
         )
-        return messages.dead_letter(delivery, rejection, now, self._user(delivery))
+        user, publishers = self._user(delivery), self._publishers
+        signature = publishers.sign(user, delivery.body) if publishers and user else None
+        return messages.dead_letter(delivery, rejection, now, user, signature)
 
     # -- Publisher identity
 

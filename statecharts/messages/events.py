@@ -79,7 +79,9 @@ class Permission(StrEnum):
     SESSIONS = "sessions"
     """Connects, disconnects, and gateway heartbeats and resets."""
     RELAYS = "relays"
-    """Other users' events, as republished by `dead-letters redrive` and `reshard`."""
+    """Any event in any user's name, which `reshard` needs."""
+    REDRIVES = "redrives"
+    """Unchanged dead letters, in the name of their publishers."""
 
 
 class Event(Struct, frozen=True, gc=False):

@@ -28,7 +28,7 @@ DISCARD = {
 
 def bundled_options(extra: str = "") -> Options:
     """Return a worker's options with the bundled permissions, followed by `extra`."""
-    return Options(publishers=parse_publishers(BUNDLED + extra, "guest"))
+    return Options(publishers=parse_publishers(BUNDLED + extra, "guest", "secret"))
 
 
 def foreign_slot(table_id: str, shards: int) -> int:
