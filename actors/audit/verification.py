@@ -95,17 +95,9 @@ def find_forgeries(db: sa.Connection) -> list[VerificationError]:
 
 
 def is_expired(before: int) -> sa.ColumnElement[bool]:
-    """Select what a prune removes: old records, except those of a turn that has a newer one."""
-    newer = records.alias()
-    return sa.and_(
-        records.c.kind.in_(set(Kind) - {*chain.SUPPORTING_KINDS, Kind.TOMBSTONE}),
-        records.c.time < before,
-        ~sa.exists().where(
-            newer.c.turn_key == records.c.turn_key,
-            newer.c.time >= before,
-            newer.c.started_at <= records.c.time,  # not a later turn that reuses the ids
-        ),
-    )
+    """Select what a prune removes. Only the time counts, because an exception could be forged."""
+    kinds = set(Kind) - {*chain.SUPPORTING_KINDS, Kind.TOMBSTONE}
+    return records.c.kind.in_(kinds) & (records.c.time < before)
 
 
 def summarize(db: sa.Connection) -> str:
@@ -157,13 +149,19 @@ def _check_removal(row: sa.RowMapping, through: Head, prunes: dict[int, int]) ->
 def _check_prunes(db: sa.Connection, prunes: dict[int, int]) -> None:
     """Check that each prune removed everything before its cutoff, and not only chosen records."""
     for seq, before in prunes.items():
-        spared = sa.select(records.c.seq).where(is_expired(before), records.c.seq + 0 < seq)
+        is_earlier = records.c.seq + 0 < seq  # The addition keeps SQLite on the index by time.
+        removed = sa.select(sa.func.max(records.c.time)).where(
+            records.c.kind == Kind.TOMBSTONE, is_earlier
+        )
+        # An archiver that was behind continues after the removed records, and not among them.
+        was_put_back = records.c.time < (db.scalar(removed) or 0)
+        spared = sa.select(records.c.seq).where(is_expired(before), is_earlier | was_put_back)
         if (survivor := db.scalar(spared.limit(1))) is not None:
             raise VerificationError(
                 "prune_selective",
                 seq,
-                f"claims to prune everything before {to_rfc3339(before)}, but spared record"
-                f" {survivor}",
+                f"claims to prune everything before {to_rfc3339(before)}, but record {survivor}"
+                " was spared or put back",
             )
 
 

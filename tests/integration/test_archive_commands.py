@@ -20,10 +20,10 @@ from actors.audit.records import to_record, turn_key
 from actors.audit.schema import Kind, players, records, state, unreadable
 from actors.audit.verification import Head, VerificationError, verify
 from actors.shard import audit_messages
-from statecharts.base.time import to_rfc3339
+from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.cli import invoke
 from tests.support.dead_letters import BY
-from tests.support.histories import FOLDED, POLICIES, play
+from tests.support.histories import FOLDED, POLICIES, START, play
 
 NOW = 1000
 REASON = "--user", BY.user, "--reason", BY.reason
@@ -175,12 +175,19 @@ def forge_prune(archive: Archive, before: int, through: int = 0, now: int = NOW)
     )
 
 
-def test_a_forged_prune_cannot_remove_a_chosen_turn(archive: Archive) -> None:
-    saved = head_of(archive)
+@pytest.mark.parametrize("others", ["left", "continued", "put back"])
+def test_a_forged_prune_cannot_remove_a_chosen_turn(archive: Archive, others: str) -> None:
+    saved, older = head_of(archive), [turn(10, "ann"), turn(20), turn(30)]
+    if others == "continued":  # so that they seem to span the cutoff
+        append(archive, *({**item, "id": f"{item['id']}+", "time": 70} for item in older))
     forge_prune(archive, 51)
+    prune = max(rows(archive))
     with archive.write() as db:
-        db.execute(edit(4, **chain.tombstone(rows(archive)[4])))
-    assert failure(archive, saved=saved) == ("prune_selective", 7)
+        for seq in (2, 3, 4, 5) if others == "put back" else (4,):
+            db.execute(edit(seq, **chain.tombstone(rows(archive)[seq])))
+    if others == "put back":
+        append(archive, *older)
+    assert failure(archive, saved=saved) == ("prune_selective", prune)
     assert invoke("archive", "verify", "--head", str(saved)).exit_code == 1
     result = invoke("explain", "--turn", "u50")
     assert (result.exit_code, to_rfc3339(51) in result.stderr) == (1, True)
@@ -220,24 +227,28 @@ def test_prunes_and_erasures_name_the_user_and_the_reason(archive: Archive) -> N
     assert prune["pruned_before"] == to_rfc3339(40)
 
 
-def test_prune_keeps_whole_turns_and_their_players(archive: Archive) -> None:
-    append(
-        archive,
-        turn(33, turn_key="k", started_at=32),
-        turn(39, turn_key="k", kind="decision"),
-        turn(41, turn_key="k", started_at=35, body={"entries": [{"player_id": "successor"}]}),
-    )
+def test_prune_keeps_the_players_of_remaining_records(archive: Archive) -> None:
+    append(archive, turn(39), turn(41, body={"entries": [{"player_id": "successor"}]}))
     with archive.write() as db:
         db.execute(state.update().values(covered_since=10, covered_until=60))
         db.execute(unreadable.insert(), [{"id": id_, "content": b""} for id_ in ("r30", "r50")])
     options = "--before", to_rfc3339(40), "--no-verify", *REASON
     assert invoke("archive", "prune", *options, stdin="y\n").exit_code == 0
-    assert [row["id"] for row in exported("--player", "bob")] == ["r50", "r39", "r41"]
+    assert [row["id"] for row in exported("--player", "bob")] == ["r50", "r41"]
     with archive.read() as db:
         verify(db)
         assert set(db.scalars(sa.select(players.c.player_id))) == {"bob", "cy", "successor"}
         assert db.scalars(sa.select(unreadable.c.id)).all() == ["r50"]
         assert db.scalar(sa.select(state.c.covered_since)) == 40
+
+
+def test_a_turn_that_spans_the_cutoff_keeps_its_complete_history(archive: Archive) -> None:
+    append(archive, *filter(None, map(to_record, play(*FOLDED).records)))
+    explained, cutoff = invoke("explain", "--turn", "h77-12").stdout, START + 49 * SECOND
+    retention.prune(archive, cutoff, cutoff, BY)
+    assert len(exported("--turn", "h77-12")) == 1
+    assert invoke("explain", "--turn", "h77-12").stdout == explained
+    assert invoke("archive", "verify").exit_code == 0
 
 
 def test_refused_commands_change_nothing(archive: Archive) -> None:
