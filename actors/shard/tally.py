@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from actors.shard.history import Facts, Tally
 from statecharts.admission import Admission
-from statecharts.base.states import PRESENCE_TRIGGERS
+from statecharts.base.states import PRESENCE_TRIGGERS, Trigger
 from statecharts.base.time import from_seconds
 from statecharts.machine import Outcome
 from statecharts.messages.payloads import TurnExtended
@@ -24,6 +24,7 @@ from statecharts.model.presence import (
 )
 from statecharts.model.seat import Seat
 from statecharts.model.step import Step
+from statecharts.model.turn import Turn
 
 
 def start_tally(seat: Seat) -> Tally:
@@ -40,6 +41,8 @@ def update_tally(tally: Tally, outcome: Outcome) -> Tally:
         return tally
     if outcome.trigger in PRESENCE_TRIGGERS and not outcome.admission.is_ignored:
         tally = _follow_presence(tally, outcome)
+    if outcome.trigger is Trigger.GATEWAY_EXPIRED and _was_abandoned(outcome, old):
+        tally = _cut_off(tally, old, outcome.date)
     if old.grace is None:
         if new.grace or new.decision:  # The turn time is over.
             is_held = new.grace is not None and new.grace.is_held
@@ -99,13 +102,30 @@ def _follow_presence(tally: Tally, outcome: Outcome) -> Tally:
             return replace(tally, is_cut_off=False)
         failures.append(session.since)
     if failures:
-        tally = replace(tally, gateway_failed=True, is_cut_off=True)
-        return _excuse(tally, turn.clock.reading(min(failures))) if turn.grace else tally
+        return _cut_off(tally, turn, min(failures))
     is_second_session = (
         outcome.admission is Admission.RECONNECTED
         and outcome.before.presence() is Presence.CONNECTED
     )
     return replace(tally, is_cut_off=False) if is_second_session else tally
+
+
+def _was_abandoned(expiry: Outcome, turn: Turn) -> bool:
+    """Return whether a `sole` connect had already replaced the player's only, silent sessions."""
+    seat, last_heartbeat = expiry.seat, expiry.date
+    own = [item for item in seat.sessions if item.player == seat.player]
+    live = [item for item in own if _was_live(item, last_heartbeat)]
+    return bool(live) and all(
+        item.source == _view(expiry, seat).source
+        and item.status is SessionStatus.KILLED
+        and item.since > turn.clock.started
+        for item in live
+    )
+
+
+def _cut_off(tally: Tally, turn: Turn, failed_at: int) -> Tally:
+    tally = replace(tally, gateway_failed=True, is_cut_off=True)
+    return _excuse(tally, turn.clock.reading(failed_at)) if turn.grace else tally
 
 
 def _find_loss(seat: Seat) -> Session | None:
