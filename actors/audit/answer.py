@@ -10,7 +10,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from actors.audit.facts import Ending, find_decision, find_ending, has_no_session, is_applied
+from actors.audit.facts import (
+    Ending,
+    find_decision,
+    find_ending,
+    has_no_session,
+    is_applied,
+    was_paused,
+)
 from actors.shard.late_reports import ENTRY_KIND, TOO_LATE
 from actors.shard.timeline import session_digest
 from statecharts.admission import Admission
@@ -212,7 +219,9 @@ def _describe_late_disconnect(entries: list[Entry]) -> Iterator[str]:
 
 def _describe_wait(data: TurnData, decision: Entry) -> Iterator[str]:
     timeout = data.get("connected_timeout")
-    if timeout and (wait := elapsed(timeout["at"], decision["deadline"])) > 0:
+    if timeout and elapsed(timeout["at"], decision["deadline"]) > 0:
+        # The turn's clock leaves out any pause or outage.
+        wait = (data["facts"]["elapsed_ms"] - data["facts"]["turn_time_ms"]) * MILLISECOND
         yield (
             f"The turn ended at {format_time_of_day(timeout['at'])}, and the service waited"
             f" {format_duration(wait)} for events in transit."
@@ -363,6 +372,8 @@ def _describe_postponements(entries: list[Entry]) -> Iterator[str]:
             f" {format_duration(elapsed(hold['at'], hold['until']))},"
             f" from {format_time_of_day(hold['at'])} to {format_time_of_day(hold['until'])}."
         )
+    if was_paused(entries):
+        yield "The table was paused during the turn, which stopped its clock."
     for entry in entries:
         if entry["kind"] == "outage" and entry["until"]:
             until = format_time_of_day(entry["until"])

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Any, NamedTuple
 
-from statecharts.base.states import State
+from statecharts.base.states import OPEN_STATES, State
 from statecharts.base.time import from_rfc3339
 from statecharts.model.presence import Presence
 from statecharts.policies.rules import Action
@@ -84,6 +84,11 @@ def is_applied(decision: Event, ending: Ending | None) -> bool:
         return False
     name = (ending.action or "").lower().replace("-", "_").replace(" ", "_")
     return name == decision["action"] or name not in _POKER_ACTIONS
+
+
+def was_paused(entries: list[Event]) -> bool:
+    """Return whether a turn's record shows that a pause of the table stopped its clock."""
+    return any(entry.get("to") in OPEN_STATES and entry["until"] is None for entry in entries)
 
 
 def has_no_session(data: Event) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from actors.audit.answer import Entry, TurnData, elapsed
-from actors.audit.facts import Ending, find_decision, find_ending, is_applied
+from actors.audit.facts import Ending, find_decision, find_ending, is_applied, was_paused
 from actors.shard.late_reports import ENTRY_KIND, TOO_LATE
 from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day
 from statecharts.base.time import MILLISECOND
@@ -34,6 +34,7 @@ def write_reply(data: TurnData) -> str | None:
             f" {started[:10]}."
         ),
         _describe_time(facts, decision),
+        *(["The table was paused, and that time did not count."] if was_paused(entries) else []),
         *_describe_connection(facts),
         *_describe_outcome(decision, ending),
         *_describe_faults(data, ending),

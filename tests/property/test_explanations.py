@@ -21,7 +21,7 @@ from actors.audit.formatting import format_decision, format_turn
 from actors.audit.queries import TurnFilter, find_decisions, find_turns
 from actors.audit.reply import write_reply
 from actors.audit.report import build_report
-from tests.property.turns import SCRIPTS, TURN_TIME, Script, Table, Truth, reconnects, to_time
+from tests.property.turns import SCRIPTS, Script, Table, Truth, reconnects, to_time
 from tests.support.audit import archived
 
 PAST_TENSES = {"fold": "Folded", "check": "Checked", "all_in": "Treated as all-in"}
@@ -52,8 +52,8 @@ def is_applied(truth: Truth) -> bool:
 
 
 def end_of_turn(truth: Truth) -> int:
-    end = TURN_TIME
-    for start, stop in truth.outages:
+    end = truth.turn_time
+    for start, stop in sorted(truth.outages + truth.pauses):
         end += stop - start if start < end else 0
     return end
 
@@ -174,7 +174,7 @@ def check_time(text: str, values: list[Any], table: Table) -> bool | None:
     truth, end = table.truth, end_of_turn(table.truth)
     return {
         "The turn ended at _, and the service waited _ for events in transit": (
-            values == [end, (truth.ended or 0) - end]
+            values == [end, truth.reading(truth.ended or 0) - truth.turn_time]
         ),
         "A reconnect shortly before the turn ended gave the player until _ to act": (
             table.script.policy == "minimum"
@@ -183,6 +183,7 @@ def check_time(text: str, values: list[Any], table: Table) -> bool | None:
         ),
         "The deadline moved to _, because a service outage or handover stopped the turn's clock"
         " from _ to _": tuple(values[1:]) in truth.outages and values[0] in truth.deadlines,
+        "The table was paused during the turn, which stopped its clock": bool(truth.pauses),
         "The report counts _ of extra time for this turn": values == [truth.extra_time],
     }.get(text)
 
@@ -209,13 +210,13 @@ def expect_reply(table: Table) -> list[tuple[str, list[Any]]]:
         ("Your turn in hand h77 started at _ UTC on 2026-03-01", [0])
     ]
     if truth.decision is None:
-        reply.append(("You had _ to act", [TURN_TIME]))
-    elif wait := truth.reading(ended) - TURN_TIME:
+        reply.append(("You had _ to act", [truth.turn_time]))
+    elif wait := truth.reading(ended) - truth.turn_time:
         reply.append(
-            ("You had _ to act, and we waited another _, until _", [TURN_TIME, wait, ended])
+            ("You had _ to act, and we waited another _, until _", [truth.turn_time, wait, ended])
         )
     else:
-        reply.append(("You had _ to act, and your turn ended at _", [TURN_TIME, ended]))
+        reply.append(("You had _ to act, and your turn ended at _", [truth.turn_time, ended]))
     if truth.presence != "connected" and truth.loss:
         how = "ended at" if truth.loss[1] == "drop" else "failed on our side at about"
         reply.append((f"Your connection {how} _", [truth.loss[0]]))
@@ -243,7 +244,7 @@ def expect_reply(table: Table) -> list[tuple[str, list[Any]]]:
     return reply
 
 
-def check_reply(reply: str | None, table: Table) -> None:
+def check_reply(reply: str | None, table: Table, *, is_shortened: bool) -> None:
     truth, expected = table.truth, expect_reply(table)
     if truth.closing and truth.closing[0] == "player":
         assert reply is None
@@ -251,7 +252,9 @@ def check_reply(reply: str | None, table: Table) -> None:
     assert reply is not None
     fault = " That was our fault, not yours."
     assert (fault in reply) == (truth.gateway_failed or find_missed(table) is not None)
-    sentences = [parse(sentence) for sentence in reply.replace(fault, "").split(". ")]
+    pause = " The table was paused, and that time did not count."
+    assert (pause in reply) == bool(truth.pauses) or (is_shortened and pause not in reply)
+    sentences = [parse(item) for item in reply.replace(fault, "").replace(pause, "").split(". ")]
     assert [sentence for sentence in sentences if sentence in expected] == expected
     rule = " ".join(sentence[0] for sentence in sentences if sentence not in expected)
     action = truth.decision["action"] if truth.decision and is_applied(truth) else None
@@ -273,7 +276,9 @@ def check_explanation(record: Any, table: Table) -> None:
     assert ("of extra time" in text) == bool(truth.extra_time)
     if table.script.policy != "adda52":
         assert not any("clause" in line.text for line in format_turn(record))
-    check_reply(write_reply(record["data"]), table)
+    check_reply(
+        write_reply(record["data"]), table, is_shortened=record["data"]["omitted_entries"] > 0
+    )
 
 
 def expect_report(tables: list[Table]) -> dict[str, Any]:
@@ -341,6 +346,7 @@ def check_archive(url: str | Path, scripts: list[Script]) -> tuple[list[str], di
 @example([Script([(1000, "drop"), (24_000, "connect"), *reconnects(40), (9000, "crash")])])
 @example([Script([(24_000, "silence"), (100, "connect")])])
 @example([Script([(18_000, "silence"), (2000, "drop")], before="connect")])
+@example([Script([(21_000, "pause")]), Script([(21_000, "extend")], time_bank=8000)])
 def test_explanations_and_report_are_true(scripts: list[Script]) -> None:
     with TemporaryDirectory() as directory:
         check_archive(Path(directory, "archive.db"), scripts)
@@ -381,6 +387,7 @@ def test_report_names_cheats_and_not_victims(archive_url: str) -> None:
         Script([(21_000, "connect")], policy="protection", player="protected"),
         Script([(19_000, "crash"), (27_000, "connect"), (1000, "act")], player="victim"),
         Script([(18_000, "crash"), (900, "connect")], policy="minimum", player="victim"),
+        Script([(21_000, "switch"), (26_000, "act")], player="victim"),
         Script([(5000, "crash")], policy="protection", player="victim"),
         Script([DROP, (900, "outage")], player="victim"),
         Script([], late_report=True),

@@ -17,7 +17,9 @@ from statecharts.model.step import Outage
 from statecharts.policies.policy import Policies, Policy
 from tests.support.histories import POLICIES, START, TURN, ShardDriver, TimedEvent
 
+TURN_IDS = {name: TURN[name] for name in ("hand_id", "turn_id")}
 TURN_TIME = 20_000
+EXTENSION = 4000
 DETECTION = 20
 """How long after its last heartbeat a gateway is reset or expires."""
 GRACE: dict[str, Any] = {"name": "house", "grace": [{"seconds": 25}]}
@@ -29,6 +31,7 @@ HOUSE_RULES: dict[str, dict[str, Any]] = {
     "protection": {**GRACE, **PROTECTION, "grace": []},
     "both": {**GRACE, **PROTECTION},
 }
+TURN_STATES = {"acting", "time_bank"}
 EXTRA_STATES = {"disconnection_grace", "returned"}
 
 
@@ -46,6 +49,7 @@ class Script:
     """A move to make before the turn."""
     late_report: bool = False
     """Whether open sessions turn out, after the decision, to have been dead."""
+    time_bank: int = 0
 
 
 def reconnects(count: int) -> list[tuple[int, str]]:
@@ -54,7 +58,10 @@ def reconnects(count: int) -> list[tuple[int, str]]:
 
 
 _WAITS = (100, 900, 2000, 6000, 18_000, 21_000)
-_MOVES = ("drop", "drop", "connect", "connect", "crash", "silence", "outage", "recover")
+_MOVES = (
+    *("drop", "drop", "connect", "connect", "crash", "silence", "switch", "recover"),
+    *("outage", "pause", "extend"),
+)
 _EPISODES = [
     *([(wait, move)] for wait in _WAITS for move in _MOVES),
     *(reconnects(count) for count in (1, 2, 27, 40)),
@@ -75,6 +82,7 @@ SCRIPTS = st.builds(
     to_call=st.sampled_from([100, 100, 100, 0]),
     before=st.sampled_from([None, None, "drop", "crash", "connect"]),
     late_report=st.booleans(),
+    time_bank=st.sampled_from([0, 0, 8000]),
 )
 
 
@@ -106,6 +114,9 @@ class Truth:
     connects: list[int] = field(default_factory=list)
     recoveries: list[tuple[str, int]] = field(default_factory=list)
     outages: list[tuple[int, int]] = field(default_factory=list)
+    pauses: list[tuple[int, int]] = field(default_factory=list)
+    turn_time: int = TURN_TIME
+    """With the extensions and the time bank that the service has announced."""
     deadlines: list[int] = field(default_factory=list)
     """The deadlines that were announced to the engine."""
     has_extra_time: bool = False
@@ -122,14 +133,14 @@ class Truth:
 
     def reading(self, time: int) -> int:
         """Return how long the turn's clock had run at a time."""
-        return time - sum(end - start for start, end in self.outages if end <= time)
+        return time - sum(end - start for start, end in self.outages + self.pauses if end <= time)
 
     @property
     def extra_time(self) -> int:
         """The time after the turn that the player's own connection earned."""
         assert self.ended is not None
         end = self.ended if self.excused_from is None else min(self.ended, self.excused_from)
-        return max(0, self.reading(end) - TURN_TIME) if self.has_extra_time else 0
+        return max(0, self.reading(end) - self.turn_time) if self.has_extra_time else 0
 
 
 class Table:
@@ -143,7 +154,7 @@ class Table:
         self.driver = ShardDriver(Shard(available, histories="all"), Shard(available))
         self.sessions: list[Session] = []
         self.now, self._received = -9000, 0
-        self._is_cut_off = self._was_silent_at_end = False
+        self._is_cut_off = self._was_silent_at_end = self._has_used_bank = False
         self._play()
 
     # -- Moves
@@ -170,6 +181,24 @@ class Table:
             self._send_heartbeat(session, DETECTION / 1000)
             self.now += DETECTION + 1
 
+    def switch(self) -> None:
+        """Move from a gateway that has died to another, before its heartbeat expires."""
+        if [session.cause for session in self.sessions].count(None) != 1 or self._has_silent:
+            return
+        lost, truth = self._end_oldest("switch"), self.truth
+        assert lost is not None
+        self._send_heartbeat(lost, DETECTION / 1000)
+        self.sessions.append(session := Session(f"s{len(self.sessions)}", self.now + 1))
+        if self._is_open:
+            truth.connects.append(session.opened)
+        self.now += 1
+        self._send_session("player.connected", session, self.now, sole=True)
+        self._wait(DETECTION)
+        if self._is_open:
+            truth.gateway_failed = self._is_cut_off = True
+            if truth.has_extra_time:
+                self._excuse(session.opened - 1)
+
     def recover(self) -> None:
         if session := next((item for item in self.sessions if item.cause == "silence"), None):
             session.ended = session.cause = None
@@ -184,6 +213,17 @@ class Table:
         outage = Outage(START + start * MILLISECOND, START + self.now * MILLISECOND)
         self.driver.control.apply_outage(outage, outage.end)
         self.driver.outputs += self.driver.shard.apply_outage(outage, outage.end)
+
+    def pause(self) -> None:
+        start = self.now
+        self._send("table.paused", {}, self.id)
+        self.now += 5000
+        if self._is_open:
+            self.truth.pauses.append((start, self.now))
+        self._send("table.resumed", {}, self.id)
+
+    def extend(self) -> None:
+        self._send("turn.extended", {**TURN_IDS, "seconds": EXTENSION / 1000})
 
     def act(self) -> None:
         if self._is_open:
@@ -201,7 +241,8 @@ class Table:
         if script.before:
             self._move(3000, script.before)
         self._wait(-self.now)
-        self._send("turn.started", {**TURN, "player_id": script.player, "to_call": script.to_call})
+        start = {**TURN, "player_id": script.player, "to_call": script.to_call}
+        self._send("turn.started", {**start, "time_bank_seconds": script.time_bank / 1000})
         self._observe_presence("start")
         self.now = 10  # Events never coincide with a deadline.
         for wait, move in script.moves:
@@ -248,14 +289,17 @@ class Table:
     def _close(self, by: str, action: str) -> None:
         self.truth.closing = by, action, self.now
         self.truth.ended = self.truth.ended or self.now
-        ids = {name: TURN[name] for name in ("hand_id", "turn_id")}
-        self._send("turn.acted", {**ids, "by": by, "action": action})
+        self._send("turn.acted", {**TURN_IDS, "by": by, "action": action})
 
     # -- The record
 
     @property
     def _is_open(self) -> bool:
         return self.now >= 0 and self.truth.ended is None
+
+    @property
+    def _has_silent(self) -> bool:
+        return any(session.cause == "silence" for session in self.sessions)
 
     @property
     def _presence(self) -> str:
@@ -290,7 +334,12 @@ class Table:
             data = message["data"]
             if data.get("until"):
                 truth.deadlines.append(to_time(data["until"]))
-            if data.get("from") == "acting" and data["to"] != "acting":
+            if data.get("trigger") == "turn.extended":
+                truth.turn_time += EXTENSION
+            if data.get("to") == "time_bank" and not self._has_used_bank:
+                self._has_used_bank = True
+                truth.turn_time += self.script.time_bank
+            if data.get("from") in TURN_STATES and data["to"] not in TURN_STATES:
                 self._was_silent_at_end = truth.presence == "unknown"
             if data.get("to") in EXTRA_STATES and not truth.has_extra_time:
                 truth.has_extra_time = True
@@ -325,8 +374,8 @@ class Table:
         subject = f"{self.id}/4" if subject is None else subject
         self.driver.send(TimedEvent(name, self.now / 1000, data, source=source, subject=subject))
 
-    def _send_session(self, name: str, session: Session, time: int) -> None:
-        data = {"player_id": self.script.player, "session_id": session.id}
+    def _send_session(self, name: str, session: Session, time: int, **more: bool) -> None:
+        data = {"player_id": self.script.player, "session_id": session.id, **more}
         source, subject = session.gateway, f"{self.id}/4"
         self.driver.send(TimedEvent(name, time / 1000, data, self.now / 1000, "", source, subject))
 
