@@ -49,7 +49,7 @@ def update_tally(tally: Tally, outcome: Outcome) -> Tally:
             if tally.is_cut_off or is_held or is_in_doubt(_view(outcome, outcome.seat)):
                 return _excuse(tally, 0)
     elif new.grace and new.grace.is_held:
-        return _excuse(tally, new.clock.reading(outcome.at))
+        tally = _excuse(tally, new.clock.reading(outcome.at))
     if old.grace and outcome.admission is Admission.EXTENDED:
         seconds = _view(outcome, outcome.seat).payload(TurnExtended).seconds
         return replace(tally, late_extension=tally.late_extension + from_seconds(seconds))
