@@ -13,6 +13,8 @@ import sqlalchemy as sa
 
 from actors.audit import chain
 from actors.audit.database import ArchiveError
+from actors.audit.queries import hide_cards
+from actors.audit.records import MALFORMED
 from actors.audit.schema import Kind, records
 from statecharts.base.time import to_rfc3339
 
@@ -33,7 +35,7 @@ class Format(StrEnum):
 def export(
     db: sa.Connection, file: BinaryIO, format_: Format, *where: sa.ColumnElement[bool]
 ) -> int:
-    """Write the matching records in chain order, and return their number."""
+    """Write the matching records in chain order, without live cards, and return their number."""
     out = codecs.getwriter("utf-8")(file)
     # Quoting all text also protects spreadsheets that split at semicolons.
     writer = csv.writer(out, quoting=csv.QUOTE_NONNUMERIC)
@@ -43,7 +45,8 @@ def export(
     with closing(chain.scan(db, records.c.kind != Kind.TOMBSTONE, *where)) as batches:
         for batch in batches:
             bodies = chain.load_bodies(db, (row["body"] for row in batch))
-            for fields in map(_to_fields, batch, bodies):
+            for row, body in zip(batch, bodies, strict=True):
+                fields = _to_fields(db, row, body)
                 if format_ is Format.CSV:
                     writer.writerow(map(_to_cell, fields.values()))
                 else:
@@ -52,8 +55,9 @@ def export(
     return count
 
 
-def _to_fields(row: sa.RowMapping, body: dict[str, Any]) -> dict[str, Any]:
+def _to_fields(db: sa.Connection, row: sa.RowMapping, body: dict[str, Any]) -> dict[str, Any]:
     try:
+        hide_cards(db, body.get("data", {}))
         return {
             **{name: row.get(name) for name in _FIELDS},
             **{name: to_rfc3339(row[name]) for name in _TIMES if row[name] is not None},
@@ -61,7 +65,7 @@ def _to_fields(row: sa.RowMapping, body: dict[str, Any]) -> dict[str, Any]:
             "body": body,
             "hash": row["hash"].hex(),
         }
-    except (AttributeError, OverflowError, TypeError) as error:
+    except (*MALFORMED, OverflowError) as error:
         raise ArchiveError(
             "archive_damaged", f"record {row['seq']} is damaged; run `seatwarden archive verify`"
         ) from error

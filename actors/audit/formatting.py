@@ -114,7 +114,8 @@ def _summary_fields(record: Event, *, verbose: bool) -> Iterator[tuple[str, str]
         for session in data["sessions"]:
             status = _SESSION_STATUSES.get(session["status"], "disconnected")
             name, since = session_name(data, session), format_time_of_day(session["since"])
-            yield "Session", f"{name}: {status} at the start of the turn, since {since}"
+            user = f", reported by user {session['user']}" if "user" in session else ""
+            yield "Session", f"{name}: {status} at the start of the turn, since {since}{user}"
             if name.startswith("#"):
                 yield "", "To match this digest to a session id: printf %s ID | b2sum -l 64"
 

@@ -159,7 +159,7 @@ def find_turns(
     combined = [(found[cursor], loaded[found[cursor]].turn_of(cursor.seq)) for cursor in page]
     unique = {(key, turn["data"]["started_at"]): turn for key, turn in combined}
     for turn in unique.values():
-        _hide_cards(db, turn["data"])
+        hide_cards(db, turn["data"])
     return Page([*unique.values()], page[-1] if len(found) > limit else None)
 
 
@@ -186,7 +186,7 @@ def find_decisions(
         entries = turn["data"]["entries"] if turn else []
         late = next((entry for entry in entries if entry["kind"] == ENTRY_KIND), None)
         contradictions = [item.as_json() for item in stored.contradictions]
-        _hide_cards(db, event["data"])
+        hide_cards(db, event["data"])
         decisions.append(Decision(event, find_ending(entries), late, contradictions))
     return decisions
 
@@ -247,7 +247,7 @@ def _assign_ids(turns: TurnFilter) -> Iterator[TurnFilter]:
         yield replace(turns, **ids)
 
 
-def _hide_cards(db: sa.Connection, data: dict[str, Any]) -> None:
+def hide_cards(db: sa.Connection, data: dict[str, Any]) -> None:
     """Replace the cards in a history or a decision, unless its hand is known to have ended."""
     places = [(data, "card")] if "card" in data else []
     for entry in data.get("entries", ()):

@@ -73,7 +73,7 @@ async def test_gateways_choice_of_a_card_not_held_has_no_effect(harness: WorkerH
 
 
 async def staff_views(console: Client) -> list[str]:
-    """Return the turn u1 in each form that the console and `explain` show it."""
+    """Return the turn u1 in each form that the console, `explain` and `archive export` show it."""
     await console.update_archive()
     assert console.monitor.archive
     views = [(await console.get("/api/turn?table=t1&turn=u1")).body.decode()]
@@ -86,6 +86,9 @@ async def staff_views(console: Client) -> list[str]:
         result = invoke("explain", *options.split(), "--archive", console.monitor.archive.name)
         assert result.exit_code == 0, result.output
         views.append(result.output)
+    for kind in ("turn", "decision"):
+        options = f"archive export --turn u1 --kind {kind} --archive {console.monitor.archive.name}"
+        views.append(invoke(*options.split()).output)
     return views
 
 
@@ -136,3 +139,13 @@ async def test_explain_shows_a_takeover(harness: WorkerHarness, console: Client)
     assert console.monitor.archive
     result = invoke("explain", "--table", "t1", "--archive", console.monitor.archive.name)
     assert "user engine-standby (/engine-standby/1) took over table t1" in result.output
+
+
+async def test_explain_names_the_user_of_an_earlier_session(
+    harness: WorkerHarness, console: Client
+) -> None:
+    await Backend(harness, "gateway-blue").connect()
+    await Backend(harness, "engine").send("turn.started", {**DISCARD, "cards": HAND})
+    await harness.advance(7)
+    _, verbose, *_ = await staff_views(console)
+    assert "reported by user gateway-blue" in verbose
