@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator
+from functools import reduce
 from itertools import islice
 from typing import Any, NamedTuple
 
@@ -95,21 +96,14 @@ class TurnRecords:
         """
         seq = next((c.accepted.seq for c in self.contradictions if c.rejected.seq == seq), seq)
         start = next(record.data["started_at"] for record in self._all if record.seq == seq)
-        turn, *later = (record.event for record in self._select(Kind.TURN, start))
-        for other in later:
-            turn = _combine(turn, other)
-        reports = late_reports.LateReportIndex()
-        ids = {name: turn["data"][name] for name in late_reports.ID_FIELDS}
-        reports.update(
-            {**report.event, "data": {**report.data, **ids}}  # The player may be erased in one.
-            for report in self._select(Kind.LATE_REPORT, start)[:1]
-        )
+        turn = reduce(_combine, (record.event for record in self._select(Kind.TURN, start)))
+        turn = late_reports.merge(turn, (item.event for item in self._select(Kind.LATE_REPORT)))
         starts = {record.data["started_at"] for record in self._select(Kind.TURN)}
         notes = {
             "contradictions": [item.as_json() for item in self.contradictions],
             "same_ids": sorted(starts - {start}),
         }
-        data = {**reports.merge(turn)["data"], **notes}
+        data = {**turn["data"], **notes}
         return {**turn, "data": {k: v for k, v in data.items() if v or k not in notes}}
 
     def decided_turn(self, deadline: str) -> Event | None:

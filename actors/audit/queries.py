@@ -26,7 +26,7 @@ Condition = sa.ColumnElement[bool]
 _ID_FIELDS = ("turn", "hand", "player", "table")
 HIDDEN_CARD = "[hidden until the hand ends]"
 _MAX_GAPS_SHOWN = 10
-_MAX_REFUSALS_SHOWN = 5
+_MAX_EVENTS_SHOWN = 5
 _other = records.alias("other")
 # An engine may reuse ids, so a turn is identified by its start or its deadline as well.
 _SAME_IDS = _other.c.turn_key == records.c.turn_key
@@ -146,7 +146,7 @@ def find_turns(
         limit: The page size.
         before: The `next` cursor of the previous page.
     """
-    query = _select(Kind.TURN, records.c.turn_key).where(_HAS_KEY, _IS_FIRST_RECORD)
+    query = _select(Kind.TURN).where(_HAS_KEY, _IS_FIRST_RECORD)
     if before is not None:
         query = query.where(sa.tuple_(records.c.time, records.c.seq) < tuple(before))
     found = {
@@ -174,7 +174,7 @@ def find_decisions(
         limit: The most decisions to return.
         unapplied: Whether to omit decisions for whose turn an engine has reported an action.
     """
-    query = _select(Kind.DECISION, records.c.turn_key).where(_HAS_KEY)
+    query = _select(Kind.DECISION).where(_HAS_KEY)
     if unapplied:
         decided = _SAME_IDS & (_other.c.decided_at == records.c.time)
         query = query.where(~sa.exists().where(decided, _other.c.ended_by.in_(ACKNOWLEDGED)))
@@ -193,33 +193,30 @@ def find_decisions(
 
 def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> list[Event]:
     """Return up to `limit` state changes in which an outage moved a deadline, newest first."""
-    rows = db.execute(_select(Kind.MOVED_DEADLINE).where(*turns.conditions()).limit(limit))
-    return load_bodies(db, [row.body for row in rows])
+    return _load(db, Kind.MOVED_DEADLINE, *turns.conditions(), limit=limit)
 
 
 def describe_takeovers(db: sa.Connection, turns: TurnFilter) -> list[str]:
     """Describe the latest takeovers, if the filter selects a table and not a part of it."""
-    query = _select(Kind.TAKEOVER).where(*turns.conditions()).limit(_MAX_REFUSALS_SHOWN)
+    events = _load(db, Kind.TAKEOVER, *turns.conditions(), limit=_MAX_EVENTS_SHOWN)
     line = "At {0}, user {user} ({source}) took over table {table_id} from user {previous_user}."
-    events = load_bodies(db, [row.body for row in db.execute(query)])
     return [escape_unprintable(line.format(item["time"], **item["data"])) for item in events[::-1]]
 
 
 def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
     """Describe the latest rejected events. A turn whose start was rejected has no other record."""
-    query = _select(Kind.REFUSAL).limit(_MAX_REFUSALS_SHOWN)
+    query = _select(Kind.REFUSAL).limit(_MAX_EVENTS_SHOWN)
     rows = {row for ids in _assign_ids(turns) for row in db.execute(query.where(*ids.conditions()))}
     line = "An event for turn {turn_id} was rejected at {0} ({code}): {detail}."
     return [
         escape_unprintable(line.format(event["time"], **event["data"]))
-        for event in load_bodies(db, [row.body for row in sorted(rows)[-_MAX_REFUSALS_SHOWN:]])
+        for event in load_bodies(db, [row.body for row in sorted(rows)[-_MAX_EVENTS_SHOWN:]])
     ]
 
 
 def policy_text(db: sa.Connection, digest: str) -> str | None:
     """Return the YAML text of the policy with this digest, or None if no stored text has it."""
-    rows = db.execute(_select(Kind.POLICY).where(records.c.id == digest))
-    for data in (event["data"] for event in load_bodies(db, [row.body for row in rows])):
+    for data in (event["data"] for event in _load(db, Kind.POLICY, records.c.id == digest)):
         if data["digest"] == digest and has_true_text(data):
             return str(data["text"])
     return None
@@ -228,14 +225,20 @@ def policy_text(db: sa.Connection, digest: str) -> str | None:
 def coverage(db: sa.Connection) -> Coverage:
     """Return the period that the archive covers."""
     since, until = db.execute(sa.select(state.c.covered_since, state.c.covered_until)).one()
-    gaps = load_bodies(db, [row.body for row in db.execute(_select(Kind.GAP))])
+    gaps = _load(db, Kind.GAP)
     unreadable = sa.select(sa.func.count()).where(records.c.kind == Kind.UNREADABLE)
     cutoff = sa.select(sa.func.max(records.c.pruned_before)).where(records.c.kind == Kind.PRUNE)
     return Coverage(since, until, gaps, db.execute(unreadable).scalar_one(), db.scalar(cutoff))
 
 
-def _select(kind: Kind, *extra: sa.ColumnElement[Any]) -> sa.Select[*tuple[Any, ...]]:
-    query = sa.select(records.c.time, records.c.seq, records.c.body, *extra)
+def _load(db: sa.Connection, kind: Kind, *where: Condition, limit: int | None = None) -> list[Any]:
+    return load_bodies(
+        db, [row.body for row in db.execute(_select(kind).where(*where).limit(limit))]
+    )
+
+
+def _select(kind: Kind) -> sa.Select[*tuple[Any, ...]]:
+    query = sa.select(records.c.time, records.c.seq, records.c.body, records.c.turn_key)
     return query.where(records.c.kind == kind).order_by(records.c.time.desc(), records.c.seq.desc())
 
 
@@ -255,15 +258,13 @@ def hide_cards(db: sa.Connection, data: dict[str, Any]) -> None:
         places += [
             (item, key) for item, key in ((entry, "card"), (payload, "chosen")) if key in item
         ]
-        if (
-            entry.get("type") == Trigger.CARD_CHOSEN
-        ):  # Without a card, it named one that is not held.
-            places.append((payload, "card"))
+        if entry.get("type") == Trigger.CARD_CHOSEN:
+            places.append((payload, "card"))  # Its absence would show that it is not held.
     if not places:
         return
     # An engine may have used the hand's id before.
     since = from_rfc3339(data.get("started_at") or data["deadline"])
     hand = TurnFilter(table=data["table_id"], hand=data["hand_id"], since=since)
-    if db.execute(_select(Kind.HAND_END).where(*hand.conditions()).limit(1)).first() is None:
+    if not _load(db, Kind.HAND_END, *hand.conditions(), limit=1):
         for item, key in places:
             item[key] = HIDDEN_CARD

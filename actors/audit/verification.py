@@ -20,6 +20,7 @@ from statecharts.base.time import from_rfc3339, to_rfc3339
 
 _CACHED_PLAYERS = 100_000
 _ID_COLUMNS = ("table_id", "seat", "hand_id", "turn_id")
+_PRUNES = records.select().where(records.c.kind == Kind.PRUNE).order_by(records.c.seq.desc())
 
 
 class Head(NamedTuple):
@@ -84,9 +85,8 @@ def verify(db: sa.Connection, saved: Head | None = None) -> Head:
 
 def find_forgeries(db: sa.Connection) -> list[VerificationError]:
     """Return an error for each record of an intact chain that is false or contradicts another."""
-    errors: list[VerificationError] = []
     with closing(chain.scan(db, records.c.kind.in_([*KINDS, Kind.POLICY]))) as batches:
-        errors += (error for batch in batches for row in batch for error in _check_content(row))
+        errors = [error for batch in batches for row in batch for error in _check_content(row)]
     for rejected, accepted, subject in find_contradictions(db):
         problem = f"contradicts record {accepted.seq} about {subject}"
         ids = f"table {accepted.data.get('table_id')!r}, turn {accepted.data.get('turn_id')!r}"
@@ -113,8 +113,7 @@ def summarize(db: sa.Connection) -> str:
 
 def find_pruned(db: sa.Connection) -> Head:
     """Return the last record deleted from the start of the chain, as the latest prune states."""
-    latest = records.select().where(records.c.kind == Kind.PRUNE).order_by(records.c.seq.desc())
-    if (row := db.execute(latest.limit(1)).mappings().first()) is None:
+    if (row := db.execute(_PRUNES.limit(1)).mappings().first()) is None:
         return Head(0, chain.GENESIS)
     _check_hash(row)
     try:
@@ -126,9 +125,8 @@ def find_pruned(db: sa.Connection) -> Head:
 
 def _find_cutoffs(db: sa.Connection) -> dict[int, int]:
     """Return the cutoff of each prune by its number, unless a later prune covers it."""
-    query = records.select().where(records.c.kind == Kind.PRUNE).order_by(records.c.seq.desc())
     cutoffs: dict[int, int] = {}
-    for row in db.execute(query).mappings().all():
+    for row in db.execute(_PRUNES).mappings().all():
         _check_hash(row)
         if not isinstance(before := row["pruned_before"], int) or before > row["time"]:
             raise VerificationError("record_altered", row["seq"], "is not a valid prune")

@@ -14,7 +14,7 @@ from actors.console.turns import NO_RECORD, describe_record
 from actors.console.views import Json
 from actors.policy import PolicyError, scenarios
 from actors.policy.scenarios import Scenario, ScenarioError
-from actors.shard.late_reports import LateReport, LateReportIndex
+from actors.shard.late_reports import LateReport, merge
 from actors.shard.shard import Observation, Shard, raise_errors
 from actors.shard.timeline import Timeline, entry_count
 from statecharts.base.states import Trigger
@@ -241,11 +241,10 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
 def _select_record(observed: list[Observation], turn_id: str | None) -> Json | None:
     """Return the most complete record of a turn, by default of the one that closed last."""
     timelines = [item for item in observed if isinstance(item, Timeline)]
-    reports = LateReportIndex()
-    reports.update(item.as_json() for item in observed if isinstance(item, LateReport))
+    reports = [item.as_json() for item in observed if isinstance(item, LateReport)]
     turn_id = turn_id or (timelines[-1].history.turn_id if timelines else None)
     records = [timeline.as_json() for timeline in timelines if timeline.history.turn_id == turn_id]
-    return max(map(reports.merge, records), key=entry_count, default=None)
+    return max((merge(record, reports) for record in records), key=entry_count, default=None)
 
 
 def _elapsed(time: int) -> float:

@@ -135,27 +135,13 @@ def find_timeout(outcome: Outcome) -> Timeout | None:
     return Timeout(*ids, turn.clock.started, ended_at, grace_after, excluded)
 
 
-class LateReportIndex:
-    """The audit records of late reports, by turn."""
-
-    def __init__(self) -> None:
-        """Create an empty index."""
-        self._entries: dict[tuple[object, ...], Record] = {}
-
-    def update(self, reports: Iterable[Record]) -> None:
-        """Add records of the type `TYPE`. Duplicates have no effect."""
-        for report in reports:
-            fields = dict(report["data"])
-            key = tuple(fields.pop(name) for name in ID_FIELDS)
-            self._entries[key] = {"kind": ENTRY_KIND, "at": report["time"], **fields}
-
-    def find(self, data: Record) -> Record | None:
-        """Return the late report for a turn as a history entry, if there is one."""
-        return self._entries.get(tuple(data[name] for name in ID_FIELDS))
-
-    def merge(self, record: Record) -> dict[str, Any]:
-        """Return a turn's record with any late report added to its entries."""
-        data = record["data"]
-        if (late := self.find(data)) is None:
-            return {**record}
-        return {**record, "data": {**data, "entries": [*data["entries"], late]}}
+def merge(turn: Record, reports: Iterable[Record]) -> dict[str, Any]:
+    """Return a turn's record with its first late report, if it has one, as a further entry."""
+    data = turn["data"]
+    for report in reports:
+        # The player is not compared, because one of the records may have been erased.
+        if all(report["data"][name] == data[name] for name in (*ID_FIELDS[:-1], "started_at")):
+            fields = {name: item for name, item in report["data"].items() if name not in ID_FIELDS}
+            entry = {"kind": ENTRY_KIND, "at": report["time"], **fields}
+            return {**turn, "data": {**data, "entries": [*data["entries"], entry]}}
+    return {**turn}

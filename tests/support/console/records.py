@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from actors.console.views import Json
 from actors.policy import parse, with_default
-from actors.shard.late_reports import LateReportIndex
+from actors.shard.late_reports import merge
 from actors.shard.shard import Shard
 from tests.support import histories
 
@@ -23,7 +23,6 @@ def record_turn(*events: histories.TimedEvent, policy: str | None = None) -> Jso
     if policy is not None:
         policies = with_default(parse(policy, "custom.yaml"))
         driver = histories.ShardDriver(Shard(policies, histories="all"), Shard(policies))
-    reports = LateReportIndex()
-    reports.update(driver.send(*events).finish().late_reports)
-    data: Json = reports.merge(driver.records[-1])["data"]
+    driver.send(*events).finish()
+    data: Json = merge(driver.records[-1], driver.late_reports)["data"]
     return data
