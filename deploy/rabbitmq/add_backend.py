@@ -39,6 +39,9 @@ def main() -> int:
         "--rabbitmqctl", default="rabbitmqctl", type=shlex.split, help="the command that runs it"
     )
     arguments = parser.parse_args()
+    if not (arguments.folder / "operator").is_file():
+        # In another folder, an existing user would get a new password and be locked out.
+        parser.error(f"{arguments.folder} is not the folder of passwords.py: it has no `operator`")
     try:
         version = run([*arguments.rabbitmqctl, "version"]).split()[-1]
         for source in arguments.sources:

@@ -6,6 +6,7 @@ import subprocess
 import sys
 from collections.abc import AsyncIterator, Iterator
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
 import aio_pika
@@ -79,6 +80,12 @@ def test_added_queues_match_those_of_the_operator(deployed: DeployedBroker) -> N
 def test_source_without_a_suitable_owner_is_not_added(deployed: DeployedBroker) -> None:
     assert topology(deployed, "add-engine /gateways/2") == 2
     assert add_backend(deployed, "/operator/1").returncode == 2
+
+
+def test_wrong_folder_does_not_replace_a_password(tmp_path: Path) -> None:
+    command = [sys.executable, str(RABBITMQ / "add_backend.py"), str(tmp_path), "/engine-blue/2"]
+    result = subprocess.run([*command, "--rabbitmqctl=echo 4.2"], capture_output=True, check=False)
+    assert (result.returncode, [*tmp_path.iterdir()]) == (2, [])
 
 
 @pytest.mark.parametrize("user", QUEUES)
