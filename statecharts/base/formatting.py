@@ -39,4 +39,6 @@ def escape_unprintable(text: object) -> str:
     >>> escape_unprintable("p\x1b[31m"), escape_unprintable("Jos\u00e9")
     ('p\\x1b[31m', 'José')
     """
-    return "".join(char if char.isprintable() else ascii(char)[1:-1] for char in str(text))
+    if (text := str(text)).isprintable():
+        return text
+    return "".join(char if char.isprintable() else ascii(char)[1:-1] for char in text)
