@@ -30,6 +30,7 @@ KINDS = (Kind.TURN, Kind.DECISION, Kind.LATE_REPORT, Kind.COMPARISON)
 """The kinds of record that state how a turn went."""
 BATCH_SIZE = 500
 _DECISION_FIELDS = ("action", "card", "rule", "deadline")
+_TIME_FIELDS = ("arrival", "at", "deadline")
 _ENTRY_FIELDS = (
     *("kind", "type", "id", "source", "user", "time", "arrival", "verdict"),
     *("at", "from", "to", "until", "presence", "start", "end", *_DECISION_FIELDS),
@@ -182,9 +183,10 @@ def _period(record: Stored) -> tuple[int, int]:
     """Return the period that a history or a decision accounts for, by the worker's clock."""
     if record.kind == Kind.DECISION:
         return (deadline := from_rfc3339(record.data["deadline"])), deadline
-    first = record.data["entries"][0]  # `started_at` may be earlier than the previous turn's end.
-    opened = first.get("arrival") or first.get("at") or first["deadline"]
-    return from_rfc3339(opened), from_rfc3339(record.event["time"])
+    # Only the entries count: they are what is shown, and `started_at` may be backdated.
+    entries = record.data["entries"]
+    times = [from_rfc3339(item[name]) for item in entries for name in _TIME_FIELDS if name in item]
+    return min(times), max(times)
 
 
 def _decision(record: Stored) -> dict[str, Any]:

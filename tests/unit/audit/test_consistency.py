@@ -109,6 +109,10 @@ FORGERIES = {
     "acted": forge(ACTED, omitted_entries=100),
     "acted, with another start": forge(ACTED, started_at="2026-03-01T20:15:00.250001Z"),
     "acted, with the start in another format": forge(ACTED, started_at="2026-03-01T20:15:00.25Z"),
+    "acted, with an envelope that claims an earlier period": {
+        **forge(ACTED, started_at="2026-03-01T20:15:00.250001Z"),
+        "time": "2026-03-01T20:15:00.000000Z",
+    },
     "another action": edit_entry(CLOSED, is_decision, action="check"),
     "another player": forge(CLOSED, player_id="p1"),
     "another policy": forge(CLOSED, policy={"name": "adda52", "digest": "0" * 16}),
