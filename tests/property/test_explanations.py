@@ -395,7 +395,7 @@ def test_report_names_cheats_and_not_victims(archive_url: str) -> None:
         Script([(21_000, "connect")], policy="protection", player="protected"),
         Script([(19_000, "crash"), (27_000, "connect"), (1000, "act")], player="victim"),
         Script([(18_000, "crash"), (900, "connect")], policy="minimum", player="victim"),
-        Script([(21_000, "switch"), (26_000, "act")], player="victim"),
+        Script([(18_000, "switch")], policy="minimum", player="victim"),
         Script([(5000, "crash")], policy="protection", player="victim"),
         Script([DROP, (900, "outage")], player="victim"),
         Script([], late_report=True),
