@@ -14,8 +14,10 @@ import pytest
 from aiormq.exceptions import ChannelAccessRefused
 
 from actors.broker.node import Installation
-from actors.broker.slots import slot_of
-from actors.broker.topology import EVENTS
+from actors.broker.rabbitmq import RabbitTransport
+from actors.broker.slots import HEARTBEAT_KEY, slot_of
+from actors.broker.topology import EVENTS, HEARTBEATS
+from actors.broker.transport import Delivery
 from seatwarden_client import Engine, Gateway
 from tests.support.cli import invoke
 from tests.support.clients import betting_turn
@@ -147,6 +149,24 @@ async def test_forged_turn_on_another_shard_folds_nobody(served: DeployedBroker)
         assert not any("action" in output for output in outputs)
         assert (await engine.query("t1")).seats[0].state == "acting"
         assert turn.act("call")
+
+
+async def test_gateway_cannot_pose_as_a_worker_in_the_heartbeat_stream(
+    deployed: DeployedBroker,
+) -> None:
+    """A stream stores the exchange, by which workers recognize each other, as an annotation."""
+    arrived: asyncio.Queue[Delivery] = asyncio.Queue()
+    reader = await RabbitTransport(deployed.url("seatwarden")).connect()
+    await reader.read(HEARTBEATS, arrived.put_nowait, since="first", prefetch=1000)
+    headers: dict[str, Any] = {"x-exchange": "", "x-routing-key": HEARTBEATS}
+    message = aio_pika.Message(b"forged", headers=headers, user_id="gateway")
+    async with await aio_pika.connect(deployed.url("gateway")) as connection, asyncio.timeout(60):
+        exchange = await (await connection.channel()).get_exchange(EVENTS, ensure=False)
+        await exchange.publish(message, HEARTBEAT_KEY)
+        while (delivery := await arrived.get()).body != message.body:
+            continue
+    await reader.close()
+    assert (delivery.exchange, delivery.user) == (EVENTS, "gateway")
 
 
 async def test_console_can_redrive_but_not_forge(served: DeployedBroker) -> None:
