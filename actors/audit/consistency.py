@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator
+from functools import reduce
 from itertools import islice
 from typing import Any, NamedTuple
 
@@ -29,6 +30,7 @@ KINDS = (Kind.TURN, Kind.DECISION, Kind.LATE_REPORT, Kind.COMPARISON)
 """The kinds of record that state how a turn went."""
 BATCH_SIZE = 500
 _DECISION_FIELDS = ("action", "card", "rule", "deadline")
+_TIME_FIELDS = ("arrival", "at", "deadline")
 _ENTRY_FIELDS = (
     *("kind", "type", "id", "source", "user", "time", "arrival", "verdict"),
     *("at", "from", "to", "until", "presence", "start", "end", *_DECISION_FIELDS),
@@ -95,21 +97,14 @@ class TurnRecords:
         """
         seq = next((c.accepted.seq for c in self.contradictions if c.rejected.seq == seq), seq)
         start = next(record.data["started_at"] for record in self._all if record.seq == seq)
-        turn, *later = (record.event for record in self._select(Kind.TURN, start))
-        for other in later:
-            turn = _combine(turn, other)
-        reports = late_reports.LateReportIndex()
-        ids = {name: turn["data"][name] for name in late_reports.ID_FIELDS}
-        reports.update(
-            {**report.event, "data": {**report.data, **ids}}  # The player may be erased in one.
-            for report in self._select(Kind.LATE_REPORT, start)[:1]
-        )
+        turn = reduce(_combine, (record.event for record in self._select(Kind.TURN, start)))
+        turn = late_reports.merge(turn, (item.event for item in self._select(Kind.LATE_REPORT)))
         starts = {record.data["started_at"] for record in self._select(Kind.TURN)}
         notes = {
             "contradictions": [item.as_json() for item in self.contradictions],
             "same_ids": sorted(starts - {start}),
         }
-        data = {**reports.merge(turn)["data"], **notes}
+        data = {**turn["data"], **notes}
         return {**turn, "data": {k: v for k, v in data.items() if v or k not in notes}}
 
     def decided_turn(self, deadline: str) -> Event | None:
@@ -188,9 +183,10 @@ def _period(record: Stored) -> tuple[int, int]:
     """Return the period that a history or a decision accounts for, by the worker's clock."""
     if record.kind == Kind.DECISION:
         return (deadline := from_rfc3339(record.data["deadline"])), deadline
-    first = record.data["entries"][0]  # `started_at` may be earlier than the previous turn's end.
-    opened = first.get("arrival") or first.get("at") or first["deadline"]
-    return from_rfc3339(opened), from_rfc3339(record.event["time"])
+    # Only the entries count: they are what is shown, and `started_at` may be backdated.
+    entries = record.data["entries"]
+    times = [from_rfc3339(item[name]) for item in entries for name in _TIME_FIELDS if name in item]
+    return min(times), max(times)
 
 
 def _decision(record: Stored) -> dict[str, Any]:
