@@ -19,7 +19,7 @@ from statecharts.model.clock import Interval, TurnClock
 from statecharts.model.stored import Stored
 
 MAX_GATEWAYS = 1024
-"""The number of gateways whose heartbeats, or whose resets, are remembered."""
+"""The number of gateways whose resets are remembered, or whose heartbeats per broker user."""
 CLOCK_STEP_EVIDENCE = 5 * SECOND
 """Outdated heartbeats that keep pace with time for this long mean that a clock was set back."""
 
@@ -49,6 +49,7 @@ class Gateway(Stored, frozen=True):
     """The timestamp and delay of the first in a series of equally delayed, outdated heartbeats."""
     published: int | None = None
     """The timestamp as published, which differs from `timestamp` if it was in the future."""
+    user: str | None = None
 
 
 class GatewayMonitor:
@@ -75,7 +76,7 @@ class GatewayMonitor:
         """Renew a gateway's TTL. Return False if the heartbeat is a duplicate or outdated.
 
         Raises:
-            EventRejectedError: If `MAX_GATEWAYS` other gateways are live.
+            EventRejectedError: If `MAX_GATEWAYS` other gateways of its user are live.
         """
         timestamp, last = date, self._gateways.get(event.source)
         if last is None:
@@ -92,7 +93,7 @@ class GatewayMonitor:
         seen_at, expires_at = max(timestamp, start - ttl), TurnClock(start, outages).instant(ttl)
         previous = last.seen_at if last and last.status is GatewayStatus.LIVE else None
         gateway = Gateway(event.source, event.id, timestamp, seen_at, ttl, expires_at, previous)
-        self._store(replace(gateway, published=event.timestamp))
+        self._store(replace(gateway, published=event.timestamp, user=event.user))
         return True
 
     def record_connect(self, source: str, arrival: int, outages: tuple[Interval, ...]) -> None:
@@ -153,10 +154,11 @@ class GatewayMonitor:
             self._no_expiry_before = min(self._no_expiry_before, gateway.expires_at)
 
     def _make_room(self, event: Event) -> None:
-        """Forget the gateway that has been down the longest, if the table is full."""
-        if len(self._gateways) < MAX_GATEWAYS:
+        """Forget the gateway that has been down the longest, if its user has too many."""
+        own = [gateway for gateway in self.snapshot() if gateway.user == event.user]
+        if len(own) < MAX_GATEWAYS:
             return
-        down = [(item.seen_at, item.source) for item in self.snapshot() if item.expires_at is None]
+        down = [(item.seen_at, item.source) for item in own if item.expires_at is None]
         if not down:
             detail = f"source: {MAX_GATEWAYS} gateways are already live; use one source per gateway"
             raise EventRejectedError(RejectionCode.INVALID, detail, event.identity)

@@ -14,7 +14,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from actors.broker.transport import Delivery
-from actors.worker.permissions import Publishers
+from actors.worker.permissions import Publishers, authorize
 from actors.worker.ticks import Ticker
 from statecharts.base.states import Trigger
 from statecharts.messages.events import Event, decode
@@ -38,7 +38,7 @@ def decode_heartbeat(
     with suppress(Exception):  # The first shard decodes it again, and reports the error.
         event = decode(delivery.body)
         if event.name is Trigger.GATEWAY_HEARTBEAT:
-            event = publishers.authorize(event, delivery) if publishers else event
+            event = authorize(event, delivery, publishers)
             # A shard may apply it a second later, and would date it then if its clock is ahead.
             return GatewayHeartbeat(delivery, replace(event, timestamp=min(event.timestamp, now)))
     return GatewayHeartbeat(delivery, None)

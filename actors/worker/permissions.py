@@ -140,6 +140,13 @@ class Publishers:
         return ",".join(entries)
 
 
+def authorize(event: Event, delivery: Delivery, publishers: Publishers | None) -> Event:
+    """Return `Publishers.authorize` or, if anyone may publish, the event with its user's name."""
+    if publishers is not None:
+        return publishers.authorize(event, delivery)
+    return replace(event, user=delivery.user) if delivery.user else event
+
+
 def parse_publishers(text: str, service_user: str, secret: str = "") -> Publishers:
     """Parse the `SEATWARDEN_PUBLISHERS` setting.
 

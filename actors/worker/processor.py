@@ -38,6 +38,7 @@ from actors.worker import messages, replies, ticks
 from actors.worker.heartbeats import GatewayHeartbeat
 from actors.worker.journal import Record
 from actors.worker.options import Options
+from actors.worker.permissions import authorize
 from actors.worker.rejections import BatchRejections
 from actors.worker.telemetry.metrics import UNDECODED, Metrics, SkipReason
 from statecharts.base.digests import digest128
@@ -361,7 +362,7 @@ class DeliveryProcessor:
         except EventRejectedError as rejection:
             return self._reject(extract(), rejection, now)
         try:
-            event = self._authorize(event, delivery)
+            event = authorize(event, delivery, self._publishers)
         except EventRejectedError as rejection:
             return self._reject(extract(), rejection, now, event.name)
         # The routing key proves nothing: a CC header delivers a copy to any other shard.
@@ -480,11 +481,6 @@ class DeliveryProcessor:
         return messages.dead_letter(delivery, rejection, now, user, signature)
 
     # -- Publisher identity
-
-    def _authorize(self, event: Event, delivery: Delivery) -> Event:
-        if self._publishers is not None:
-            return self._publishers.authorize(event, delivery)
-        return structs.replace(event, user=delivery.user) if delivery.user else event
 
     def _user(self, delivery: Delivery) -> str | None:
         """Return the user to name in records. A redrive publishes on that user's behalf."""

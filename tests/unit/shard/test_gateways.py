@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from actors.admin.resharding import repartition
 from actors.broker.topology import Layout
@@ -91,6 +92,15 @@ def test_only_dead_gateways_are_forgotten(shard: Shard, monkeypatch: pytest.Monk
     assert heartbeat(shard, 2, source="/c") is Verdict.REJECTED
     assert heartbeat(shard, 3, source="/c") is Verdict.APPLIED
     assert [gateway.source for gateway in shard.gateways.snapshot()] == ["/b", "/c"]
+
+
+def test_one_user_cannot_crowd_out_another(shard: Shard, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("actors.shard.gateways.MAX_GATEWAYS", 1)
+    verdicts = []
+    for user, source in (("a", "/a/1"), ("a", "/a/2"), ("b", "/b/1")):
+        body = encode_event("e", START, "gateway.heartbeat", {"ttl_seconds": 9, "source": source})
+        verdicts.append(shard.apply(replace(decode(body), user=user), START).verdict)
+    assert verdicts == [Verdict.APPLIED, Verdict.REJECTED, Verdict.APPLIED]
 
 
 @pytest.mark.parametrize("recovers", [False, True])
