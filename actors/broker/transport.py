@@ -62,10 +62,9 @@ class TopologyConflictError(TransportError):
 
 @dataclass(frozen=True, slots=True)
 class Exchange:
-    """A durable exchange."""
+    """A durable topic exchange."""
 
     name: str
-    kind: Literal["topic", "fanout"] = "topic"
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +76,6 @@ class Queue:
         kind: A `quorum` queue is durable and has no delivery limit. A `private` queue is exclusive
             and auto-deleted. A `stream` keeps its messages after they are read.
         single_active: Deliver to one consumer while the others stand by.
-        max_length: The number of messages at which a queue nacks publishers.
         max_bytes: The size at which a queue nacks publishers or a stream drops old segments.
         max_days: The age at which a stream drops segments.
         segment_bytes: The size of a stream segment. RabbitMQ's default is 500 MB.
@@ -86,7 +84,6 @@ class Queue:
     name: str
     kind: Literal["quorum", "private", "stream"] = "quorum"
     single_active: bool = False
-    max_length: int | None = None
     max_bytes: int | None = None
     max_days: int | None = None
     segment_bytes: int | None = None
@@ -164,8 +161,6 @@ class Delivery(Struct, frozen=True, gc=False):
     headers: Headers = {}
     offset: int | None = None
     """The stream offset, or None for a queue. Offsets increase from 0 but can have gaps."""
-    persistent: bool | None = None
-    """Whether the message was published as persistent, if known."""
     user: str | None = None
     """The `user_id` property, if the publisher set it. The broker has validated it."""
     reply_to: str | None = None
@@ -259,7 +254,7 @@ class Connection(Protocol):
     async def delete(self, queue: str) -> bool:
         """Delete a queue if it has no messages or consumers, and return whether it is gone.
 
-        Streams are never deleted, because RabbitMQ does not reliably report them as empty.
+        The service's streams are never deleted: RabbitMQ's counts for a stream are unreliable.
 
         Raises:
             TransportError: As for `queue_stats`.

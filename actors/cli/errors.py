@@ -8,11 +8,10 @@ from actors.broker.node import NodeError
 from actors.cli.settings import SettingsError
 from actors.policy import PolicyError
 from actors.policy.diagrams import GraphvizError
-from actors.policy.scenarios import ScenarioError
 from actors.worker.telemetry import TracingError
 from actors.worker.telemetry.endpoint import ListenError
 
-INVALID_INPUT = (ArchiveError, PolicyError, ScenarioError, SettingsError, TracingError)
+INVALID_INPUT = (ArchiveError, PolicyError, SettingsError, TracingError)
 FAILURES = (
     *BROKER_ERRORS,
     GraphvizError,

@@ -38,6 +38,7 @@ from actors.worker import messages, replies, ticks
 from actors.worker.heartbeats import GatewayHeartbeat
 from actors.worker.journal import Record
 from actors.worker.options import Options
+from actors.worker.permissions import authorize
 from actors.worker.rejections import BatchRejections
 from actors.worker.telemetry.metrics import UNDECODED, Metrics, SkipReason
 from statecharts.base.digests import digest128
@@ -207,8 +208,9 @@ class DeliveryProcessor:
 
     def _record_operation(self, delivery: Delivery, now: int) -> list[Message]:
         """Write the audit record of a redrive or a drop."""
-        if self._publishers is not None and not self._publishers.is_relay(delivery.user):
-            detail = f"user {delivery.user!r} needs the permission relays to record an operation"
+        user = self._user(delivery)
+        if self._publishers is not None and not self._publishers.may_redrive(user):
+            detail = f"user {user!r} needs the permission redrives to record an operation"
             rejection = EventRejectedError(RejectionCode.FORBIDDEN_PUBLISHER, detail)
             return self._reject(delivery, rejection, now)
         try:
@@ -216,7 +218,7 @@ class DeliveryProcessor:
         except ValidationError as error:
             rejection = EventRejectedError(RejectionCode.INVALID, format_errors(error, "body")[0])
             return self._reject(delivery, rejection, now)
-        self.audit.append(operations.Operation(request, delivery.user, now))
+        self.audit.append(operations.Operation(request, user, now))
         return []
 
     def fire(self, before: int, now: int) -> list[Message]:
@@ -360,7 +362,7 @@ class DeliveryProcessor:
         except EventRejectedError as rejection:
             return self._reject(extract(), rejection, now)
         try:
-            event = self._authorize(event, delivery)
+            event = authorize(event, delivery, self._publishers)
         except EventRejectedError as rejection:
             return self._reject(extract(), rejection, now, event.name)
         # The routing key proves nothing: a CC header delivers a copy to any other shard.
@@ -474,14 +476,11 @@ class DeliveryProcessor:
             id=rejection.identity.id,
             user=self._user(delivery),
         )
-        return messages.dead_letter(delivery, rejection, now, self._user(delivery))
+        user, publishers = self._user(delivery), self._publishers
+        signature = publishers.sign(user, delivery.body) if publishers and user else None
+        return messages.dead_letter(delivery, rejection, now, user, signature)
 
     # -- Publisher identity
-
-    def _authorize(self, event: Event, delivery: Delivery) -> Event:
-        if self._publishers is not None:
-            return self._publishers.authorize(event, delivery)
-        return structs.replace(event, user=delivery.user) if delivery.user else event
 
     def _user(self, delivery: Delivery) -> str | None:
         """Return the user to name in records. A redrive publishes on that user's behalf."""

@@ -31,7 +31,6 @@ from actors.broker.transport import (
     QueueStats,
     StreamPosition,
     Topology,
-    TopologyConflictError,
     TransportError,
     UnavailableError,
 )
@@ -176,7 +175,7 @@ class RabbitConnection:
         stats = await self.queue_stats(queue)
         if stats is None:
             return True
-        if stats.messages or stats.consumers or await self._is_stream(queue):
+        if stats.messages or stats.consumers or is_stream(queue):
             return False
         await self._request(lambda channel: channel.queue_delete(queue))
         return True
@@ -240,7 +239,7 @@ class RabbitConnection:
     ) -> None:
         if isinstance(entity, Exchange):
             await channel.exchange_declare(
-                entity.name, exchange_type=entity.kind, durable=True, passive=passive
+                entity.name, exchange_type="topic", durable=True, passive=passive
             )
             return
         private = entity.kind == "private"
@@ -269,23 +268,6 @@ class RabbitConnection:
         except TransportError as error:
             return str(error).removeprefix("PRECONDITION_FAILED - ")
         return None
-
-    async def _is_stream(self, queue: str) -> bool:
-        """Detect a stream by subscribing at an offset, which other queue types reject."""
-
-        async def ignore(_: object) -> None:
-            """Discard a delivery, which removes nothing from a stream."""
-
-        async def subscribe(channel: AbstractChannel) -> None:
-            await channel.basic_qos(prefetch_count=1)
-            await channel.basic_consume(queue, ignore, arguments={STREAM_OFFSET: "next"})
-            await channel.close()
-
-        try:
-            await self._request(subscribe)
-        except TopologyConflictError:
-            return False
-        return True
 
 
 async def _bind(bindings: Sequence[Binding], channel: AbstractChannel) -> None:
@@ -318,11 +300,9 @@ def queue_arguments(queue: Queue, version: str) -> FieldTable:
         arguments["x-queue-type"] = "stream"
     if queue.single_active:
         arguments["x-single-active-consumer"] = True
-    if queue.max_length is not None:
-        arguments["x-max-length"] = queue.max_length
     if queue.max_bytes is not None:
         arguments["x-max-length-bytes"] = queue.max_bytes
-    if queue.kind != "stream" and (queue.max_length or queue.max_bytes):
+    if queue.kind != "stream" and queue.max_bytes:
         arguments["x-overflow"] = "reject-publish"
     if queue.max_days is not None:
         arguments["x-max-age"] = f"{queue.max_days}D"

@@ -6,6 +6,7 @@ import subprocess
 import sys
 from collections.abc import AsyncIterator, Iterator
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
 import aio_pika
@@ -13,8 +14,10 @@ import pytest
 from aiormq.exceptions import ChannelAccessRefused
 
 from actors.broker.node import Installation
-from actors.broker.slots import slot_of
-from actors.broker.topology import EVENTS
+from actors.broker.rabbitmq import RabbitTransport
+from actors.broker.slots import HEARTBEAT_KEY, slot_of
+from actors.broker.topology import EVENTS, HEARTBEATS
+from actors.broker.transport import Delivery
 from seatwarden_client import Engine, Gateway
 from tests.support.cli import invoke
 from tests.support.clients import betting_turn
@@ -81,6 +84,12 @@ def test_source_without_a_suitable_owner_is_not_added(deployed: DeployedBroker) 
     assert add_backend(deployed, "/operator/1").returncode == 2
 
 
+def test_wrong_folder_does_not_replace_a_password(tmp_path: Path) -> None:
+    command = [sys.executable, str(RABBITMQ / "add_backend.py"), str(tmp_path), "/engine-blue/2"]
+    result = subprocess.run([*command, "--rabbitmqctl=echo 4.2"], capture_output=True, check=False)
+    assert (result.returncode, [*tmp_path.iterdir()]) == (2, [])
+
+
 @pytest.mark.parametrize("user", QUEUES)
 async def test_backend_can_read_and_purge_only_its_own_queue(
     deployed: DeployedBroker, user: str
@@ -140,6 +149,47 @@ async def test_forged_turn_on_another_shard_folds_nobody(served: DeployedBroker)
         assert not any("action" in output for output in outputs)
         assert (await engine.query("t1")).seats[0].state == "acting"
         assert turn.act("call")
+
+
+async def test_gateway_cannot_pose_as_a_worker_in_the_heartbeat_stream(
+    deployed: DeployedBroker,
+) -> None:
+    """A stream stores the exchange, by which workers recognize each other, as an annotation."""
+    arrived: asyncio.Queue[Delivery] = asyncio.Queue()
+    reader = await RabbitTransport(deployed.url("seatwarden")).connect()
+    await reader.read(HEARTBEATS, arrived.put_nowait, since="first", prefetch=1000)
+    headers: dict[str, Any] = {"x-exchange": "", "x-routing-key": HEARTBEATS}
+    message = aio_pika.Message(b"forged", headers=headers, user_id="gateway")
+    async with await aio_pika.connect(deployed.url("gateway")) as connection, asyncio.timeout(60):
+        exchange = await (await connection.channel()).get_exchange(EVENTS, ensure=False)
+        await exchange.publish(message, HEARTBEAT_KEY)
+        while (delivery := await arrived.get()).body != message.body:
+            continue
+    await reader.close()
+    assert (delivery.exchange, delivery.user) == (EVENTS, "gateway")
+
+
+async def test_console_can_redrive_but_not_forge(served: DeployedBroker) -> None:
+    def run(user: str, command: str) -> str:
+        result = invoke("dead-letters", *command.split(), "--amqp", served.url(user))
+        return result.stdout
+
+    async def wait_for_publishers(redriven: int) -> list[str]:
+        async with asyncio.timeout(60):
+            while True:
+                lines = (await asyncio.to_thread(run, "operator", "show --json")).splitlines()
+                letters = [item for item in map(json.loads, lines) if item["redriven"] == redriven]
+                if len(letters) == 2:
+                    return [letter["publisher"] for letter in letters]
+
+    await asyncio.to_thread(run, "operator", "drop --all --yes --reason=test")
+    for user in ("gateway", "console"):
+        await forge_turn(
+            served, user, f"{slot_of('t1')}.gateway", {"seatwarden-publisher": "engine"}
+        )
+    assert await wait_for_publishers(redriven=0) == ["gateway", "console"]
+    await asyncio.to_thread(run, "console", "redrive --code=forbidden-publisher --reason=test")
+    assert await wait_for_publishers(redriven=1) == ["gateway", "console"]
 
 
 async def test_added_backends_play_without_restarting_a_worker(served: DeployedBroker) -> None:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from actors.broker.topology import AUDIT
 from actors.broker.transport import (
     Binding,
     Connection,
@@ -16,7 +17,7 @@ from actors.broker.transport import (
 from tests.integration.transport.harness import Harness, Inbox, eventually
 
 SHARD = Topology(
-    exchanges=(Exchange("events"), Exchange("all", "fanout")),
+    exchanges=(Exchange("events"), Exchange("all")),
     queues=(Queue("shard", single_active=True), Queue("journal", kind="stream", max_days=9)),
     bindings=(Binding("shard", "events", "4.#"), Binding("shard", "events", "5.#")),
 )
@@ -97,17 +98,6 @@ async def test_unbind_stops_routing(harness: Harness) -> None:
     assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.CONFIRMED
 
 
-async def test_fanout_routes_until_the_last_binding_is_removed(harness: Harness) -> None:
-    connection = await harness.connect()
-    first, second = Binding("shard", "all", "first"), Binding("shard", "all", "second")
-    await connection.declare(SHARD)
-    await connection.declare(Topology(bindings=(first, second)))
-    await connection.unbind([first])
-    assert await connection.publish(Message("all", "any", b"")) is PublishResult.CONFIRMED
-    await connection.unbind([second])
-    assert await connection.publish(Message("all", "any", b"")) is PublishResult.RETURNED
-
-
 async def test_unbind_ignores_missing_bindings(harness: Harness) -> None:
     connection = await harness.connect()
     await connection.declare(SHARD)
@@ -154,11 +144,11 @@ async def test_delete_keeps_a_queue_with_a_consumer(harness: Harness) -> None:
 
 async def test_delete_keeps_a_stream(harness: Harness) -> None:
     connection = await harness.connect()
-    await connection.declare(SHARD)
-    await connection.publish(Message("", "journal", b"kept"))
-    assert not await connection.delete("journal")
+    await connection.declare(Topology(queues=(Queue(AUDIT, "stream"),)))
+    await connection.publish(Message("", AUDIT, b"kept"))
+    assert not await connection.delete(AUDIT)
     inbox = Inbox(harness)
-    await connection.read("journal", inbox, since="first", prefetch=1)
+    await connection.read(AUDIT, inbox, since="first", prefetch=1)
     assert await inbox.bodies(1) == [b"kept"]
 
 
@@ -183,11 +173,10 @@ async def test_differences_reports_mismatches_without_changing_them(harness: Har
     connection = await harness.connect()
     await connection.declare(SHARD)
     changed = Topology(
-        exchanges=(Exchange("events", "fanout"), Exchange("all", "fanout")),
+        exchanges=(Exchange("events"), Exchange("all")),
         queues=(Queue("shard"), Queue("journal", kind="stream", max_days=10)),
     )
-    exchange, shard, journal = await connection.differences(changed)
-    assert exchange.startswith("exchange 'events': inequivalent arg 'type'")
+    shard, journal = await connection.differences(changed)
     assert shard.startswith("queue 'shard': inequivalent arg")
     assert "single" in shard
     assert journal.startswith("queue 'journal': inequivalent arg")
