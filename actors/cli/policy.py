@@ -12,7 +12,7 @@ import yaml
 from actors import policy as policies
 from actors.cli.common import EXIT_USAGE, PolicyDirectoryOption, exit_with_error
 from actors.cli.simulate import run_scenarios
-from actors.policy import reference
+from actors.policy import PolicyError, reference
 from actors.policy.descriptions import describe_policy
 from actors.policy.diff import diff_policies
 from actors.policy.registry import SUFFIXES, read_file, read_folder

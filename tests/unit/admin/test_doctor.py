@@ -12,7 +12,7 @@ from actors.admin.doctor import (
 )
 from actors.admin.findings import CheckContext, Finding, Level
 from actors.admin.integration import check_integration
-from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
+from actors.broker.memory import MemoryConnection, MemoryTransport
 from actors.broker.topology import AUDIT, LAYOUT, Layout
 from actors.broker.transport import Connection, Message, PublishResult
 from actors.shard.shard import Shard
@@ -21,6 +21,7 @@ from actors.worker.options import Options
 from statecharts.base.time import SECOND
 from statecharts.policies.policy import Policies
 from tests.support.audit import audit_with
+from tests.support.broker import FaultyBroker
 from tests.support.clock import VirtualClock
 from tests.support.histories import (
     FOLDED,
@@ -116,7 +117,7 @@ async def test_explicit_policy_is_not_counted_as_a_default() -> None:
 
 
 async def test_empty_or_missing_audit_stream() -> None:
-    broker = MemoryBroker()
+    broker = FaultyBroker()
     connection = await MemoryTransport(broker).connect()
     assert await check_policies(connection, context()) == []
     broker.delete(AUDIT)
