@@ -81,13 +81,17 @@ class ConsoleSettings(BaseSettings):
     """Where the console listens and who may use it."""
 
     model_config = SettingsConfigDict(
-        env_prefix=PREFIX, env_ignore_empty=True, extra="ignore", frozen=True
+        env_prefix=PREFIX,
+        env_ignore_empty=True,
+        extra="ignore",
+        frozen=True,
+        use_attribute_docstrings=True,
     )
 
     console: Annotated[str, checked_by(parse_address)] = DEFAULT_ADDRESS
     """The host:port to listen on."""
     console_token: Annotated[str, AfterValidator(_parse_token)] | None = Field(None, repr=False)
-    """The access token. Required unless the console listens on loopback."""
+    """An access token of 16 or more characters. Required unless the console listens on loopback."""
     console_token_file: Annotated[Path, checked_by(_read_token)] | None = None
     """A file that contains the access token."""
     console_origin: Annotated[str, checked_by(_check_origins)] = ""
