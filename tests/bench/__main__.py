@@ -13,7 +13,7 @@ from pathlib import Path
 from rich.console import Console
 
 from seatwarden_client import ClientError
-from tests.bench.parts import PARTS, Benchmark, Size
+from tests.bench.parts import DISTURBED, PARTS, Benchmark, Size
 from tests.bench.report import BenchmarkError, Figure, Result, tabulate_figures, tabulate_results
 from tests.support.rabbitmq.nodes import BrokerMissingError, find
 
@@ -73,6 +73,9 @@ def main() -> None:
             arguments.json.write_text(json.dumps(report, indent=2) + "\n")
     if figures:
         console.print(tabulate_figures(figures))
+    for results in report.values():
+        for name in {each["name"] for each in results if DISTURBED in each["name"]}:
+            console.print(f"Warning: {name}. Repeat that part on an idle machine.")
 
 
 if __name__ == "__main__":

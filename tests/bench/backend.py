@@ -181,7 +181,7 @@ class Backend:
         """Record when a turn is decided. The client then closes it with one more event."""
         outcome = await turn
         if outcome.decision is None:
-            raise BenchmarkError(f"turn {turn.event.turn_id} had no decision: {outcome}")
+            raise BenchmarkError(f"the engine gave up waiting for {turn.event.turn_id}: {outcome}")
         self.arrivals.append(Arrival(outcome.decision.deadline.timestamp(), time.time()))
         self.events += 1
 
@@ -264,15 +264,25 @@ class Backend:
 @asynccontextmanager
 async def open_backend(service: Service, gateways: int = 1) -> AsyncIterator[Backend]:
     """Connect a backend, and verify its decisions after the block."""
+    barrier = asyncio.Barrier(LANES + 1)
+
+    async def keep_open(clients: Iterable[Engine | Gateway]) -> None:
+        async with AsyncExitStack() as stack:
+            for client in clients:
+                await stack.enter_async_context(client)
+            await barrier.wait()
+            await barrier.wait()
+
     try:
-        async with AsyncExitStack() as clients:
-            tasks = asyncio.TaskGroup()
+        async with asyncio.TaskGroup() as tasks:
             backend = Backend(service.url, gateways, tasks)
-            for client in (backend.engine, *backend.gateways):
-                await clients.enter_async_context(client)
-            async with tasks:
-                yield backend
-                await backend.verify(service)
+            clients: list[Engine | Gateway] = [backend.engine, *backend.gateways]
+            for lane in range(LANES):  # One after another, many gateways would take minutes.
+                tasks.create_task(keep_open(clients[lane::LANES]))
+            await barrier.wait()
+            yield backend
+            await backend.verify(service)
+            await barrier.wait()
     except ExceptionGroup as errors:
         raise errors.exceptions[0] from errors
 

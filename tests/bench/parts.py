@@ -38,6 +38,7 @@ from tests.support.rabbitmq.nodes import Node, find
 LATENCY_SHARE = 1 / 3
 SHARE_PER_SHARD = 1 / 256
 GATEWAYS_SHARE = 1 / 10
+DISTURBED = "disturbed by"
 QUIET_SECONDS = 5
 """The time between the start of a storm's last turn and its first deadline."""
 
@@ -340,7 +341,7 @@ def _disturbances(name: str, usage: Counters) -> Iterator[Result]:
     """Yield what should not have happened, and makes the other results less meaningful."""
     for counter in ("outages", "leases_lost", "gateway_expiries", "redeliveries"):
         if count := usage[f"{counter}_total"]:
-            yield Result(f"{name}: DISTURBED by {counter.replace('_', ' ')}", count)
+            yield Result(f"{name}: {DISTURBED} {counter.replace('_', ' ')}", count)
 
 
 PARTS = {
