@@ -35,7 +35,8 @@ class Entry(NamedTuple):
 
     def arrival(self, table: str) -> int:
         """Return the arrival time of a table's last event in this record, or 0."""
-        return next((at for name, at, *_ in self.record["tables"] if name == table), 0)
+        _, last_arrival, *_ = self.record["tables"].get(table, (None, 0))
+        return int(last_arrival)
 
 
 class Step(NamedTuple):
