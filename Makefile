@@ -35,13 +35,14 @@ test: .venv/ready ## Run the fast tests, installing RabbitMQ and PostgreSQL if n
 	$(PYTEST) -m "not slow" tests/integration tests/simulation tests/property tests/unit $(ARGS)
 
 # Chaos tests run separately: on an overloaded machine a slow worker looks like a failed one.
-test-all: export SEATWARDEN_TEST_LONG = 1
-test-all: .venv/ready ## Run every test, on RabbitMQ 4.2 and 3.10
+# RabbitMQ 3.10 repeats only what depends on the broker's version, in the short form.
+test-all: .venv/ready ## Run every test on RabbitMQ 4.2, and the broker tests on 3.10
 	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 postgresql browser node go namespaces tools
-	SEATWARDEN_TEST_RABBITMQ=4.2 $(PYTEST) --ignore tests/system/chaos
-	SEATWARDEN_TEST_RABBITMQ=4.2 $(PYTEST) tests/system/chaos
+	SEATWARDEN_TEST_RABBITMQ=4.2 SEATWARDEN_TEST_LONG=1 $(PYTEST) --ignore tests/system/chaos
+	SEATWARDEN_TEST_RABBITMQ=4.2 SEATWARDEN_TEST_LONG=1 $(PYTEST) tests/system/chaos
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) -m broker tests/integration tests/system/deployment
-	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) tests/system/chaos
+	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) tests/system/chaos \
+		-k "not (test_archiver or test_host_loss or 2000)"
 
 clients: .venv/ready ## Test the Node.js client, AMQP 1.0, the examples and the reference backend
 	@tests/setup.sh rabbitmq node go

@@ -38,6 +38,7 @@ for name in ("before_cursor_execute", "commit"):
     sqlalchemy.event.listen(sqlalchemy.Engine, name, step)
 main()
 """
+CRASH_POINTS = 5
 RECORDS_PER_ROUND = 60
 
 
@@ -57,9 +58,9 @@ def database_outage(archive: Archive, request: pytest.FixtureRequest) -> Iterato
         server.start()
 
 
-@pytest.mark.parametrize("kills", [pytest.param(4, marks=pytest.mark.smoke), 20])
+@pytest.mark.smoke
 async def test_every_record_is_stored_once(
-    broker: Broker, archive_url: str, kills: int, request: pytest.FixtureRequest
+    broker: Broker, archive_url: str, request: pytest.FixtureRequest
 ) -> None:
     events = simulated_records(MixedWorkload(1000, 60, timeout_share=1).events(START))
     sent = 0
@@ -79,9 +80,9 @@ async def test_every_record_is_stored_once(
 
         first = await stack.enter_async_context(archiver_process(broker.url, archive_url))
         first.kill()
-        for kill in range(kills):
+        for point in range(CRASH_POINTS):
             await publish()
-            first.start(["-c", CRASHING_MAIN, str(kill % 5)])
+            first.start(["-c", CRASHING_MAIN, str(point)])
             assert await first.wait_for_exit() == -signal.SIGKILL
 
         seen = len(first.log_lines())

@@ -214,11 +214,9 @@ class Case:
 
 
 CASES = {
-    **{
-        f"node-{lost + 1}-{'for-30-s' if heals else 'for-good'}": Case(lost, heals=heals)
-        for lost in range(3)
-        for heals in (True, False)
-    },
+    **{f"node-{lost + 1}-for-good": Case(lost) for lost in range(3)},
+    # The first node returns with old leaders and a worker's consumers, the last with the backend's.
+    **{f"node-{lost + 1}-for-30-s": Case(lost, heals=True) for lost in (0, 2)},
     "everyone-on-lost-node": Case(0, workers=(0, 0), backend=0, restarts_engine=True),
     "everyone-on-isolated-node": Case(0, workers=(0, 0), backend=0, is_reachable=True),
     "only-leaders-on-lost-node": Case(0, workers=(1, 2)),
