@@ -65,6 +65,8 @@ def describe(error: BaseException | None) -> str:
     if isinstance(error, asyncio.CancelledError):
         return "missed heartbeats from the broker"
     detail = [part for part in error.args if isinstance(part, str)] if error else []
+    if detail == ["INTERNAL_ERROR"]:
+        return "INTERNAL_ERROR in the broker; see its log for the cause"
     return " ".join(detail) or "the connection closed unexpectedly"
 
 

@@ -23,5 +23,6 @@ def deployed(deployed_node: DeployedBroker) -> Iterator[DeployedBroker]:
         result = invoke("topology", *command.split(), "--amqp", url, SEATWARDEN_SHARDS="2")
         assert result.exit_code == 0, result.output
     yield deployed_node
+    print(deployed_node.node.log[-10_000:])  # noqa: T201 - shown if the test failed
     deployed_node.node.eval(f'ok = rabbit_vhost:delete(<<"{VHOST}">>, <<"tests">>)')
     assert deployed_node.import_definitions(DEFINITIONS) == "ok"

@@ -10,7 +10,8 @@ import aio_pika
 import pytest
 from aio_pika.abc import AbstractChannel, AbstractIncomingMessage
 
-from actors.broker import topology
+from actors.broker import streams, topology
+from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, Layout
 from actors.shard import audit_messages
 from statecharts.messages.batches import MAX_BYTES
@@ -82,6 +83,13 @@ async def test_idle_worker_restores_the_topology(
     assert (await asyncio.to_thread(invoke, *command, SEATWARDEN_SHARDS="2")).exit_code == 0
 
 
+async def test_heartbeat_stream_can_be_deleted(service: Service, channel: AbstractChannel) -> None:
+    mark = len(service.log_lines())
+    await channel.queue_delete(topology.HEARTBEATS)
+    await service.wait_for("ready", after=mark)
+    await read(channel, topology.HEARTBEATS, 1)
+
+
 async def test_worker_is_unready_and_keeps_messages_until_it_can_restore(
     deployed: DeployedBroker, service: Service, channel: AbstractChannel
 ) -> None:
@@ -120,6 +128,12 @@ async def test_recreated_shard_queue_is_data_loss_and_an_outage(
 
 
 async def test_broker_crash_is_not_data_loss(deployed: DeployedBroker, service: Service) -> None:
+    # RabbitMQ 3.10 corrupts a stream if it is killed while writing the first message, which the
+    # worker sends just now, and loses what was declared in the last second.
+    connection = await RabbitTransport(deployed.url("seatwarden")).connect()
+    await streams.find_end_offset(connection, topology.HEARTBEATS)
+    await connection.close()
+    deployed.node.eval("[dets:sync(Table) || Table <- dets:all()]")
     mark = len(service.log_lines())
     deployed.node.kill()
     deployed.node.start()
