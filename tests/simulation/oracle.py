@@ -28,8 +28,9 @@ from statecharts.base.states import Trigger
 from statecharts.base.time import from_seconds
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import Event, decode
+from statecharts.messages.payloads import TurnStarted
 from statecharts.model.clock import Interval, TurnClock
-from statecharts.model.context import MAX_CLOCK_LAG
+from statecharts.model.context import MAX_CLOCK_LAG, TICK_INTERVAL
 from tests.simulation.plan import START
 from tests.simulation.recorder import (
     DeadlinesFired,
@@ -38,7 +39,7 @@ from tests.simulation.recorder import (
     Operation,
     OutageApplied,
 )
-from tests.simulation.replay import Arrival, Replay, end_without_faults
+from tests.simulation.replay import Arrival, Replay, TurnKey, end_without_faults
 from tests.simulation.world import BACKEND, World
 from tests.support.audit import audit_records, find_contradictions
 
@@ -324,9 +325,15 @@ class Oracle:
             events = (arrival.event for arrival in arrivals if arrival.event)
             paused = {event.table_id for event in events if event.name is Trigger.TABLE_PAUSED}
             baseline = {turn: at for turn, at in baseline.items() if turn[0] not in paused}
+        # A late start counts from the last tick, which a stall that is no outage can delay.
+        stalls: dict[TurnKey, int] = {}
+        for arrival in arrivals:
+            if (event := arrival.event) and isinstance(event.data, TurnStarted):
+                late = max(0, arrival.at - event.timestamp - MAX_CLOCK_LAG)
+                stall = min(late, self._threshold - TICK_INTERVAL)
+                stalls.setdefault((event.table_id, event.data.turn_id), stall)
         for turn, at in replay.decided.items():
-            # To a fast clock, a punctual start looks delayed.
-            earliest = at + min(max(0, replay.clock_errors[turn]), MAX_CLOCK_LAG)
+            earliest = at + replay.clock_errors[turn] + stalls.get(turn, 0)
             if earliest >= baseline.get(turn, 0):
                 continue
             so_far = [arrival for arrival in arrivals if arrival.at <= at]

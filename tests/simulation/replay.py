@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from actors.broker.transport import Message
@@ -13,7 +13,9 @@ from statecharts.base.states import OPEN_STATES, State, Trigger
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
 from statecharts.messages.payloads import TurnStarted
+from statecharts.model.context import MAX_CLOCK_LAG
 from statecharts.model.turn import Turn
+from statecharts.policies.policy import Policy
 from tests.simulation.plan import Plan
 from tests.simulation.recorder import DeadlinesFired, EventApplied, Operation, OutageApplied
 
@@ -42,7 +44,7 @@ class Replay:
         self.decided: dict[TurnKey, int] = {}
         """The real time of the tick that decided each turn."""
         self.clock_errors: dict[TurnKey, int] = {}
-        """How far the worker's clock was ahead when each turn started."""
+        """How much each turn may lose to a fast clock, to which punctual events look delayed."""
         shard = Shard(plan.policies, all_changes=plan.options.all_changes)
         for operation in operations:
             if isinstance(operation, EventApplied):
@@ -53,7 +55,9 @@ class Replay:
                     self.rejected.append(event)
                 elif isinstance(event.data, TurnStarted):
                     turn = event.table_id, event.data.turn_id
-                    self.clock_errors.setdefault(turn, operation.arrival - operation.real)
+                    ahead = operation.arrival - operation.real
+                    limit = _max_backdating(shard._resolve_policy(event))
+                    self.clock_errors.setdefault(turn, min(max(0, ahead), limit))
             elif isinstance(operation, DeadlinesFired):
                 outputs = shard.fire(operation.before, limit=operation.limit)
                 self.outputs += outputs
@@ -64,15 +68,33 @@ class Replay:
                 self.outputs += shard.apply_outage(operation.outage, operation.at)
 
 
-def end_without_faults(plan: Plan, arrivals: Iterable[Arrival]) -> dict[TurnKey, int]:
+def end_without_faults(plan: Plan, arrivals: Sequence[Arrival]) -> dict[TurnKey, int]:
     """Return when each turn is decided or closed if every event is processed without delay.
 
-    Missing information gives a player extra time, and a delayed worker may not miss it. Heartbeats
-    are therefore left out, as are turns with a presence report that a timer has overtaken.
+    Missing information gives a player extra time, and a delayed worker may not miss it. Turns with
+    a presence report that a timer has overtaken are therefore left out. A gateway's expiry can add
+    a grace period or start it sooner, so this is the earlier result with and without heartbeats.
     """
+    others = [
+        arrival
+        for arrival in arrivals
+        if arrival.event and arrival.event.name is not Trigger.GATEWAY_HEARTBEAT
+    ]
+    ends = _find_ends(plan, arrivals)
+    return {turn: min(at, ends.get(turn, at)) for turn, at in _find_ends(plan, others).items()}
+
+
+def _max_backdating(policy: Policy) -> int:
+    """Return how long before its event's arrival a turn's time may start to run."""
+    if policy.grace_starts_at == "disconnect":
+        return max(MAX_CLOCK_LAG, policy.report_wait)
+    return MAX_CLOCK_LAG
+
+
+def _find_ends(plan: Plan, arrivals: Iterable[Arrival]) -> dict[TurnKey, int]:
     shard, outputs, uncertain = Shard(plan.policies), [], set()
     for arrival in arrivals:
-        if (event := arrival.event) is None or event.name is Trigger.GATEWAY_HEARTBEAT:
+        if (event := arrival.event) is None:
             continue
         outputs += shard.fire(arrival.at)
         for seat in (actor.seat for actor in shard._store.affected_actors(event)):
