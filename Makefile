@@ -85,9 +85,10 @@ lock: .venv/created ## Update the lock files from pyproject.toml (ARGS=--upgrade
 diagrams: .venv/ready ## Regenerate the statechart diagrams
 	.venv/bin/seatwarden diagram --write
 
-schemas: .venv/ready ## Regenerate the JSON Schemas, AsyncAPI document and policy key reference
+schemas: .venv/ready ## Regenerate the JSON Schemas, AsyncAPI document, and policy key and settings references
 	.venv/bin/seatwarden schema --write
 	.venv/bin/seatwarden policy keys > statecharts/policies/keys.md
+	.venv/bin/python -m tests.support.settings > deploy/settings.md
 
 clean: ## Remove the virtual environment and caches
 	rm -rf .venv .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache dist

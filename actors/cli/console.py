@@ -43,13 +43,17 @@ class ConsoleSettings(BaseSettings):
     """Where the console listens and who may use it."""
 
     model_config = SettingsConfigDict(
-        env_prefix=PREFIX, env_ignore_empty=True, extra="ignore", frozen=True
+        env_prefix=PREFIX,
+        env_ignore_empty=True,
+        extra="ignore",
+        frozen=True,
+        use_attribute_docstrings=True,
     )
 
     console: str = DEFAULT_ADDRESS
     """The host:port to listen on."""
     console_token: SecretStr | None = None
-    """The access token. Required unless the console listens on loopback."""
+    """An access token of 16 or more characters. Required unless the console listens on loopback."""
     console_token_file: Path | None = None
     """A file that contains the access token."""
     console_origin: str = ""

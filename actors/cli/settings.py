@@ -40,13 +40,15 @@ class SettingsError(Exception):
 
 
 class Settings(BaseSettings):
-    """Settings for workers and operator commands. See deploy/settings.md.
+    """Settings for workers and operator commands. deploy/settings.md is generated from these.
 
-    Durations are in seconds. Field order matters: the validator of `amqp_url` reads the file
-    settings declared before it.
+    Durations are in seconds. Field order matters: the validator of `amqp_url` adds the file
+    settings declared before it to each URL.
     """
 
-    model_config = SettingsConfigDict(env_prefix=PREFIX, extra="ignore", frozen=True)
+    model_config = SettingsConfigDict(
+        env_prefix=PREFIX, extra="ignore", frozen=True, use_attribute_docstrings=True
+    )
 
     amqp_password_file: Path | None = None
     """File containing the broker password, for a URL without one. Read once at start-up."""
@@ -59,9 +61,9 @@ class Settings(BaseSettings):
     amqp_key_password_file: Path | None = None
     """File containing the private key's password."""
     amqp_url: str = Field("amqp://guest:guest@127.0.0.1:5672/", validate_default=True, repr=False)
-    """Comma-separated broker URLs. Validation adds the password and TLS paths set above."""
+    """The broker's URL with its virtual host, or a comma-separated URL for each node."""
     publishers: str | None = None
-    """What each broker user may publish, for example `engine:turns,gateway-*:sessions`."""
+    """What each broker user may publish, such as `engine:turns`. Unrestricted if unset."""
     policy: str = DEFAULT
     """Name or file of the policy for turns that do not specify one."""
     policies: Path | None = None
@@ -75,7 +77,7 @@ class Settings(BaseSettings):
     )
     """Time between batches under load. Deadlines and queries do not wait for it."""
     max_clock_lag: float = Field(2.0, ge=0, le=600, allow_inf_nan=False)
-    """A turn is treated as having started at most this long before its event arrived."""
+    """A turn's timer starts at most this many seconds before its `turn.started` arrived."""
     outage_threshold_seconds: float = Field(3.0, ge=0.5, le=60, allow_inf_nan=False)
     """The gap in processing that counts as an outage, and the recovery time added after one."""
     heartbeat_seconds: int = Field(2, ge=1, le=60)
@@ -85,15 +87,15 @@ class Settings(BaseSettings):
     shards: int = Field(8, ge=1, le=SLOTS)
     """Number of shards to create on a new broker. `seatwarden reshard` changes it later."""
     audit_days: int = Field(DEFAULT_RETENTION.days, ge=1, le=36_500)
-    """Maximum age of records in the audit stream."""
+    """Maximum age of records in the audit stream. Does not change an existing stream."""
     audit_gib: int = Field(DEFAULT_RETENTION.gib, ge=1, le=1_000_000)
-    """Maximum size of the audit stream in GiB."""
+    """Maximum size of the audit stream in GiB. Does not change an existing stream."""
     archive_url_file: Path | None = None
-    """File containing the archive's URL, which is used unless `archive_url` is set."""
+    """File containing the archive's URL, used unless `SEATWARDEN_ARCHIVE_URL` is set."""
     archive_url: str | None = Field(None, validate_default=True, repr=False)
     """The archive: the path of an SQLite file, or a PostgreSQL URL. Workers do not use it."""
     audit_all_turns: bool = False
-    """Also record the history of turns that a connected player played in time."""
+    """Also record the timelines of turns that a connected player played in time."""
     all_changes: bool = False
     """Also publish `seat.changed` for changes between `idle` and `acting` or `discarding`."""
     reconnect_timeout_seconds: float = Field(300.0, ge=0, le=86_400, allow_inf_nan=False)
@@ -103,10 +105,11 @@ class Settings(BaseSettings):
     health: str | None = None
     """The host:port that serves /live, /ready and /metrics. Requires the `http` extra."""
     traces: Literal["otlp"] | None = None
-    """Export traces as configured by `OTEL_EXPORTER_OTLP_*`. Requires the `traces` extra."""
+    """`otlp` exports traces as configured by `OTEL_EXPORTER_OTLP_*`. Needs the `traces` extra."""
     log_format: Literal["auto", "console", "json"] = "auto"
     """`auto` selects `console` on a terminal and `json` otherwise."""
     log_level: Literal["debug", "info", "warning", "error"] = "info"
+    """`debug`, `info`, `warning` or `error`. Logs go to standard error."""
 
     @field_validator(
         "amqp_password_file",

@@ -1,4 +1,4 @@
-# Each alert has a runbook in deploy/README.md. The workers' scrape job must be named `seatwarden`.
+# Each alert has a runbook in deploy/runbooks.md. The workers' scrape job must be named `seatwarden`.
 groups:
   - name: seatwarden
     rules:
@@ -8,7 +8,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: No worker is processing any shard, so no decisions are being made.
-          runbook: deploy/README.md#noliveshards
+          runbook: deploy/runbooks.md#noliveshards
 
       - alert: ShardsUnowned
         expr: max(sum by (instance) (seatwarden_shards)) > sum(seatwarden_shards{state="live"})
@@ -16,7 +16,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: Some shards have no active worker, so their tables get no decisions.
-          runbook: deploy/README.md#shardsunowned
+          runbook: deploy/runbooks.md#shardsunowned
 
       - alert: WorkerNotReady
         expr: seatwarden_ready == 0 or up{job="seatwarden"} == 0
@@ -24,21 +24,21 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} is not ready or is unreachable."
-          runbook: deploy/README.md#workernotready
+          runbook: deploy/runbooks.md#workernotready
 
       - alert: DecisionsUnroutable
         expr: increase(seatwarden_unrouted_decisions_total[5m]) > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} has made decisions that matched no queue."
-          runbook: deploy/README.md#decisionsunroutable
+          runbook: deploy/runbooks.md#decisionsunroutable
 
       - alert: DecisionsUnapplied
         expr: sum by (engine) (seatwarden_unapplied_decisions) > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.engine }} has left {{ $value }} decisions unapplied for over 30 seconds."
-          runbook: deploy/README.md#decisionsunapplied
+          runbook: deploy/runbooks.md#decisionsunapplied
 
       - alert: DecisionsLate
         expr: >-
@@ -48,7 +48,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: The 99th percentile of decision latency is above one second.
-          runbook: deploy/README.md#decisionslate
+          runbook: deploy/runbooks.md#decisionslate
 
       - alert: BrokerBlocked
         expr: seatwarden_blocked == 1
@@ -56,7 +56,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: The broker is blocking publishers because of a memory or disk alarm.
-          runbook: deploy/README.md#brokerblocked
+          runbook: deploy/runbooks.md#brokerblocked
 
       - alert: BacklogHigh
         expr: max by (shard) (seatwarden_backlog_messages) > 5000
@@ -64,21 +64,21 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} messages are waiting for shard {{ $labels.shard }}."
-          runbook: deploy/README.md#backloghigh
+          runbook: deploy/runbooks.md#backloghigh
 
       - alert: InternalErrors
         expr: increase(seatwarden_internal_errors_total[10m]) > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} has logged an internal error."
-          runbook: deploy/README.md#internalerrors
+          runbook: deploy/runbooks.md#internalerrors
 
       - alert: MessagesDropped
         expr: increase(seatwarden_dropped_messages_total[10m]) > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} dropped messages that the broker repeatedly rejected."
-          runbook: deploy/README.md#messagesdropped
+          runbook: deploy/runbooks.md#messagesdropped
 
       # The loss can be found at start-up, before the first scrape, which increase() would miss.
       - alert: ShardDataLost
@@ -88,28 +88,28 @@ groups:
         labels: {severity: page}
         annotations:
           summary: A shard queue was deleted or purged, and any events in it were lost.
-          runbook: deploy/README.md#sharddatalost
+          runbook: deploy/runbooks.md#sharddatalost
 
       - alert: LeasesLost
         expr: sum(increase(seatwarden_leases_lost_total{reason!="connection"}[15m])) > 3
         labels: {severity: ticket}
         annotations:
           summary: Workers lost shard ownership {{ $value }} times in 15 minutes.
-          runbook: deploy/README.md#leaseslost
+          runbook: deploy/runbooks.md#leaseslost
 
       - alert: OutageDetected
         expr: sum(increase(seatwarden_outages_total[10m])) > 0
         labels: {severity: ticket}
         annotations:
           summary: Processing was interrupted, and any affected deadlines were postponed.
-          runbook: deploy/README.md#outagedetected
+          runbook: deploy/runbooks.md#outagedetected
 
       - alert: GatewayExpired
         expr: sum(increase(seatwarden_gateway_expiries_total[10m])) > 0
         labels: {severity: ticket}
         annotations:
           summary: A gateway stopped sending heartbeats, and its players were counted as disconnected.
-          runbook: deploy/README.md#gatewayexpired
+          runbook: deploy/runbooks.md#gatewayexpired
 
       - alert: EventsRejected
         expr: sum by (code) (rate(seatwarden_rejected_events_total[10m])) > 0.1
@@ -117,14 +117,14 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Events are being rejected with the code {{ $labels.code }}."
-          runbook: deploy/README.md#eventsrejected
+          runbook: deploy/runbooks.md#eventsrejected
 
       - alert: ClockSkew
         expr: increase(seatwarden_future_dated_events_total[10m]) > 0
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} is receiving timestamps more than 2 seconds in the future."
-          runbook: deploy/README.md#clockskew
+          runbook: deploy/runbooks.md#clockskew
 
       # A gateway's series starts with its first late report, which increase() would miss.
       - alert: DisconnectsReportedLate
@@ -135,7 +135,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Players on {{ $labels.gateway }} timed out before their disconnects were reported."
-          runbook: deploy/README.md#disconnectsreportedlate
+          runbook: deploy/runbooks.md#disconnectsreportedlate
 
       - alert: EventLoopLag
         expr: >-
@@ -145,7 +145,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has more than 200 ms of event loop lag."
-          runbook: deploy/README.md#eventlooplag
+          runbook: deploy/runbooks.md#eventlooplag
 
   - name: seatwarden-archive
     rules:
@@ -155,7 +155,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: No archiver is working, so recent turns cannot be explained.
-          runbook: deploy/README.md#archiverdown
+          runbook: deploy/runbooks.md#archiverdown
 
       - alert: ArchiveBehind
         expr: min(seatwarden_archive_lag_seconds) > 3600 or absent_over_time(seatwarden_archive_lag_seconds[1h])
@@ -163,7 +163,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: The archive is over an hour behind. Records are lost if the audit stream drops them first.
-          runbook: deploy/README.md#archivebehind
+          runbook: deploy/runbooks.md#archivebehind
 
       # A gap is usually found at start-up, which delta() would miss. `>= 0` drops the initial NaN.
       - alert: ArchiveGap
@@ -173,7 +173,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: Audit records were removed from the broker before they were archived.
-          runbook: deploy/README.md#archivegap
+          runbook: deploy/runbooks.md#archivegap
 
       - alert: ArchiveRecordsUnreadable
         expr: >-
@@ -182,7 +182,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: The archiver has set aside records that it cannot read.
-          runbook: deploy/README.md#archiverecordsunreadable
+          runbook: deploy/runbooks.md#archiverecordsunreadable
 
   # These need the rabbitmq_prometheus plugin and the scrape jobs in prometheus.yaml.
   - name: seatwarden-broker
@@ -193,7 +193,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.queue }} has no consumers, so decisions are not being applied."
-          runbook: deploy/README.md#noengineconsumers
+          runbook: deploy/runbooks.md#noengineconsumers
 
       - alert: BrokerDiskLow
         expr: rabbitmq_disk_space_available_bytes < 3 * rabbitmq_disk_space_available_limit_bytes
@@ -201,4 +201,4 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left."
-          runbook: deploy/README.md#brokerdisklow
+          runbook: deploy/runbooks.md#brokerdisklow

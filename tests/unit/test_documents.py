@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from actors.cli.console import ConsoleSettings
-from actors.cli.settings import PREFIX, Settings
+from statecharts.messages.errors import RejectionCode
+from tests.support.settings import render_reference
 
 ROOT = Path(__file__).parents[2]
 FOLDERS = ("actors", "deploy", "statecharts", "tests")
@@ -72,9 +72,19 @@ def test_sections_cited_in_comments_exist() -> None:
         assert section in HEADING.findall((ROOT / document).read_text("utf-8")), document
 
 
-def test_documented_settings_match_the_code() -> None:
-    documented = re.findall(
-        r"^\| `(\w+)` \|", (ROOT / "deploy/settings.md").read_text("utf-8"), re.MULTILINE
-    )
-    names = Settings.model_fields | ConsoleSettings.model_fields
-    assert sorted(documented) == sorted(f"{PREFIX}{name.upper()}" for name in names)
+def test_references_in_deployment_files_exist() -> None:
+    files = [path for path in (ROOT / "deploy").glob("*/*") if path.is_file()]
+    text = "".join(path.read_text("utf-8") for path in [*files, ROOT / "deploy/compose.yaml"])
+    references = re.findall(r'"([^"\n]+)" in (deploy/[\w/]+\.md)', text)
+    assert references
+    for section, document in references:
+        assert section in HEADING.findall((ROOT / document).read_text("utf-8")), document
+
+
+def test_settings_reference_is_current() -> None:
+    assert (ROOT / "deploy/settings.md").read_text("utf-8") == render_reference(), "make schemas"
+
+
+def test_every_refusal_code_is_documented() -> None:
+    protocol = (ROOT / "deploy/clients/protocol.md").read_text("utf-8")
+    assert [code for code in RejectionCode if f"`{code}`" not in protocol] == []

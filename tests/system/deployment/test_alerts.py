@@ -23,10 +23,10 @@ def test_every_alert_is_tested_firing_and_inactive() -> None:
 
 
 def test_every_alert_has_a_runbook() -> None:
-    readme = (ROOT / "deploy" / "README.md").read_text()
-    sections = {title.lower() for title in re.findall(r"^### (\w+)$", readme, re.MULTILINE)}
+    page = (ROOT / "deploy" / "runbooks.md").read_text()
+    sections = {title.lower() for title in re.findall(r"^### (\w+)$", page, re.MULTILINE)}
     runbooks = {alert["annotations"]["runbook"] for alert in alerts()}
-    assert runbooks == {f"deploy/README.md#{alert['alert'].lower()}" for alert in alerts()}
+    assert runbooks == {f"deploy/runbooks.md#{alert['alert'].lower()}" for alert in alerts()}
     assert {runbook.partition("#")[2] for runbook in runbooks} == sections
 
 

@@ -14,13 +14,13 @@ from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import slot_of
 from tests.system.deployment.broker import DeployedBroker
 
-README = (Path(__file__).parents[3] / "deploy" / "README.md").read_text()
+RUNBOOKS = (Path(__file__).parents[3] / "deploy" / "runbooks.md").read_text()
 QUEUE = "seatwarden.shard.1.0"
 
 
 def commands(section: str) -> list[list[str]]:
     """Return the commands in a section's code blocks as argument lists."""
-    text = README.partition(f"### {section}\n")[2].partition("\n### ")[0]
+    text = RUNBOOKS.partition(f"### {section}\n")[2].partition("\n### ")[0]
     blocks = re.findall(r"^```\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
     return [line.split(" #")[0].split() for block in blocks for line in block.splitlines()]
 
@@ -56,7 +56,7 @@ def test_list_queue_sizes(deployed: DeployedBroker) -> None:
 
 @pytest.mark.parametrize("table", ["t1", "table-7"])
 def test_slot_command(table: str) -> None:
-    [program] = re.findall(r"`python3 -c '([^']+)' TABLE`", README)
+    [program] = re.findall(r"`python3 -c '([^']+)' TABLE`", RUNBOOKS)
     result = subprocess.run(
         [sys.executable, "-c", program, table], capture_output=True, text=True, check=True
     )

@@ -76,6 +76,13 @@ def test_documented_example_is_current() -> None:
     assert print_on_terminal(play(*FOLDED), 100) in page
 
 
+def test_readme_excerpt_is_current() -> None:
+    readme = (Path(__file__).parents[3] / "README.md").read_text("utf-8")
+    [excerpt] = re.findall(r"\$ seatwarden explain .*?\n(.*?)```", readme, re.DOTALL)
+    pattern = ".*".join(map(re.escape, excerpt.split("...\n")))
+    assert re.fullmatch(pattern, print_on_terminal(play(*FOLDED), 100), re.DOTALL)
+
+
 @pytest.mark.parametrize("width", [60, 80])
 def test_wraps_to_terminal_width(width: int) -> None:
     text = print_on_terminal(play(*FOLDED), width)

@@ -1,4 +1,4 @@
-/** An error with a stable `code`. The README lists the codes. */
+/** An error with a stable `code`. index.d.ts lists the codes. */
 export class ClientError extends Error {
   name = 'ClientError';
 

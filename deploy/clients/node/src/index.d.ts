@@ -149,8 +149,13 @@ export interface Socket {
 export class ClientError extends Error {
   private constructor();
   readonly code:
-    | 'authentication' | 'permission' | 'source-in-use'
-    | 'invalid' | 'buffer-full' | 'timeout' | 'closed';
+    | 'authentication' // The user name or password is wrong.
+    | 'permission' // The user lacks a permission, or the operator must create the queue.
+    | 'source-in-use' // Other processes use all of the client's sources.
+    | 'invalid' // An option, table id or amount is invalid, or an event exceeds 64 KiB.
+    | 'buffer-full' // Too many events are unconfirmed, so this one was dropped.
+    | 'timeout' // `query` or `close` took too long. An unconfirmed event may still take effect.
+    | 'closed'; // The client is not running.
 }
 
 /** Return the name of a source's queue. */
