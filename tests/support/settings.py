@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+
 from pydantic.fields import FieldInfo
 
 from actors.cli.console import ConsoleSettings
@@ -35,4 +37,4 @@ def _render_row(name: str, field: FieldInfo) -> str:
 
 
 if __name__ == "__main__":
-    print(render_reference(), end="")
+    sys.stdout.write(render_reference())
