@@ -75,7 +75,7 @@ class Settings(BaseSettings):
     commit_interval_seconds: float = Field(
         COMMIT_INTERVAL_SECONDS, ge=0, le=0.5, allow_inf_nan=False
     )
-    """Time between batches under load. Deadlines and queries do not wait for it."""
+    """Time between batches under load. Deadlines do not wait for it."""
     max_clock_lag: float = Field(2.0, ge=0, le=600, allow_inf_nan=False)
     """A turn's timer starts at most this many seconds before its `turn.started` arrived."""
     outage_threshold_seconds: float = Field(3.0, ge=0.5, le=60, allow_inf_nan=False)
