@@ -6,7 +6,7 @@ The names exported here are the public API. See this package's `README.md` for e
 from statecharts.base.states import State
 from statecharts.base.time import from_rfc3339, from_seconds, to_rfc3339
 from statecharts.machine import Outcome, step
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged, TurnUncovered
 from statecharts.model.context import ShardContext
@@ -21,13 +21,13 @@ __all__ = [
     "Action",
     "DecisionMade",
     "Event",
-    "EventRejectedError",
+    "EventRefusedError",
     "GraceTier",
     "Outage",
     "Outcome",
     "Output",
     "Policy",
-    "RejectionCode",
+    "RefusalCode",
     "Rule",
     "Seat",
     "SeatChanged",

@@ -2,7 +2,7 @@
 
 Whatever needs no state change is recorded here, such as sessions, card choices and pauses. Dates
 are compared only between events from the same source, because the clocks of different sources may
-disagree. The exception is the choice between ignoring and rejecting the start of a finished turn.
+disagree. The exception is the choice between ignoring and refusing the start of a finished turn.
 """
 
 import math
@@ -29,7 +29,7 @@ from statecharts.base.states import (
 )
 from statecharts.base.time import from_seconds
 from statecharts.messages import payloads
-from statecharts.messages.errors import STALE_AFTER, EventRejectedError, RejectionCode
+from statecharts.messages.errors import STALE_AFTER, EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
 from statecharts.model import accounts, presence
 from statecharts.model.entitlements import turn_end_date
@@ -96,7 +96,7 @@ def admit(step: Step) -> Admission:
     """Classify a step's input and record its data.
 
     Raises:
-        EventRejectedError: If the event cannot be applied.
+        EventRefusedError: If the event cannot be applied.
     """
     cause, seat = step.cause, step.seat
     if isinstance(cause, Event):
@@ -131,8 +131,8 @@ def _hashed_fields(model: type[payloads.Payload]) -> Callable[[dict[str, object]
     return itemgetter(*sorted(model.model_fields.keys() - {"connected", "time_bank_seconds"}))
 
 
-def _reject(step: Step, code: RejectionCode, detail: str) -> EventRejectedError:
-    return EventRejectedError(code, detail, step.event.identity)
+def _refuse(step: Step, code: RefusalCode, detail: str) -> EventRefusedError:
+    return EventRefusedError(code, detail, step.event.identity)
 
 
 def _admit_start(step: Step) -> Admission:
@@ -142,32 +142,32 @@ def _admit_start(step: Step) -> Admission:
         if _is_same_turn(step, start):
             return Admission.DUPLICATE_START
         detail = "a different turn in this seat had this turn_id; use a new id for every turn"
-        raise _reject(step, RejectionCode.TURN_ID_REUSED, detail)
+        raise _refuse(step, RefusalCode.TURN_ID_REUSED, detail)
     if table.ended_hands and digest64(start.hand_id) in table.ended_hands:
         # The table stores no time per hand, but a new turn follows the end of every hand.
         if any(step.date <= ended.latest for ended in table.hand_watermarks):
             return Admission.HAND_CLOSED
         detail = "a hand with this hand_id ended before the turn; use a new id for every hand"
-        raise _reject(step, RejectionCode.HAND_ID_REUSED, detail)
+        raise _refuse(step, RefusalCode.HAND_ID_REUSED, detail)
     # A delayed start looks the same as a new turn from an engine whose clock has stepped back.
     if _is_superseded(step):
         detail = "the turn is dated before this seat's latest turn; check the engine's clock"
-        raise _reject(step, RejectionCode.OUT_OF_ORDER, detail)
+        raise _refuse(step, RefusalCode.OUT_OF_ORDER, detail)
     for left in (*seat.departures, *table.closings):
         is_own = left.source == step.source and left.player in (0, digest64(start.player_id))
         if is_own and left.date > step.date:
             detail = "the turn is dated before the player left or the table closed"
-            raise _reject(step, RejectionCode.OUT_OF_ORDER, f"{detail}; check the engine's clock")
+            raise _refuse(step, RefusalCode.OUT_OF_ORDER, f"{detail}; check the engine's clock")
     return Admission.TURN_STARTED
 
 
 def _validate_start(step: Step, start: payloads.TurnStarted) -> None:
     if step.date < step.at - STALE_AFTER:
         detail = "the turn began more than 10 minutes before the message arrived"
-        raise _reject(step, RejectionCode.STALE, detail)
+        raise _refuse(step, RefusalCode.STALE, detail)
     if start.kind == "betting" and start.stack is not None and money.is_zero(start.stack):
         detail = "a betting turn requires a stack above 0"
-        raise _reject(step, RejectionCode.NO_DECISION_TO_MAKE, detail)
+        raise _refuse(step, RefusalCode.NO_DECISION_TO_MAKE, detail)
     if isinstance(start, payloads.DiscardTurn):
         _validate_card(step, start.chosen, start.cards)
 
@@ -559,7 +559,7 @@ def _as_choice(
 def _validate_card(step: Step, card: str | None, held: tuple[str, ...]) -> None:
     if card not in (None, *held):
         detail = "the chosen card is not one of the player's cards"
-        raise _reject(step, RejectionCode.UNKNOWN_CARD, detail)
+        raise _refuse(step, RefusalCode.UNKNOWN_CARD, detail)
 
 
 _HANDLERS: Mapping[Trigger, Callable[[Step], Admission]] = {

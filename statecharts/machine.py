@@ -166,7 +166,7 @@ def step(seat: Seat, cause: Cause, at: int, policy: Policy, context: ShardContex
         The record of the step, which includes the new seat.
 
     Raises:
-        EventRejectedError: If the event cannot be applied.
+        EventRefusedError: If the event cannot be applied.
     """
     date = date_event(cause.timestamp, at, context.latest_date) if isinstance(cause, Event) else at
     draft = Step(copy(seat), cause, at, date, policy, context, context.table)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event, Permission
 from statecharts.messages.payloads import (
     CardChosen,
@@ -34,13 +34,13 @@ def check(event: Event, table: Table, seat: Seat | None) -> None:
         seat: Its seat, or None if it names none or the seat is unknown.
 
     Raises:
-        EventRejectedError: With the code `forbidden-publisher`.
+        EventRefusedError: With the code `forbidden-publisher`.
     """
     if event.permissions is None or not event.table_id:
         return
     if problem := _find_problem(event, table, seat):
         detail = f"user {event.user!r} {problem}"
-        raise EventRejectedError(RejectionCode.FORBIDDEN_PUBLISHER, detail, event.identity)
+        raise EventRefusedError(RefusalCode.FORBIDDEN_PUBLISHER, detail, event.identity)
 
 
 def _find_problem(event: Event, table: Table, seat: Seat | None) -> str | None:

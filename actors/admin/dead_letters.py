@@ -33,7 +33,7 @@ from actors.broker.transport import (
     close_consumer,
 )
 from actors.shard import operations
-from actors.worker.messages import FIRST_REJECTED, PUBLISHER, REDRIVEN, TRUNCATED, relay_headers
+from actors.worker.messages import FIRST_REFUSED, PUBLISHER, REDRIVEN, TRUNCATED, relay_headers
 from actors.worker.permissions import SIGNATURE
 from statecharts.base.digests import digest128
 from statecharts.base.formatting import escape_unprintable
@@ -41,7 +41,7 @@ from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
 from statecharts.messages import batches, events
 from statecharts.messages.batches import Batch, is_batch
-from statecharts.messages.errors import STALE_AFTER, EventRejectedError, RejectionCode
+from statecharts.messages.errors import STALE_AFTER, EventRefusedError, RefusalCode
 from statecharts.messages.events import TABLE_ID_PATTERN, decode
 from statecharts.messages.payloads import EVENT_TYPES, Scope, full_type
 
@@ -49,7 +49,7 @@ PREFETCH = 65_535
 """The AMQP maximum. A smaller value would reorder the queue."""
 TIMEOUT_SECONDS = 5.0
 """How long to wait for the next delivery, or for another consumer to close."""
-RETRYABLE_CODES = frozenset({RejectionCode.FAILED, RejectionCode.UNKNOWN_CARD})
+RETRYABLE_CODES = frozenset({RefusalCode.FAILED, RefusalCode.UNKNOWN_CARD})
 """Codes for which an unchanged message may succeed on retry."""
 MAX_SOURCES_SHOWN = 3
 MAX_BYTES_SHOWN = 2000
@@ -61,10 +61,10 @@ _ATTRIBUTES = ("id", "source", "type", "time", "subject")
 _TABLE = re.compile(TABLE_ID_PATTERN)
 _BROADCASTS = [full_type(name) for name, kind in EVENT_TYPES.items() if kind.scope is Scope.GLOBAL]
 _ANY_SLOT = "0.unreadable"
-"""Routing key for a message without a readable table. Any shard can reject it."""
+"""Routing key for a message without a readable table. Any shard can refuse it."""
 _OPERATIONS_KEY = "0.operation"
-_REJECTIONS: Mapping[str, Mapping[str, str]] = yaml.safe_load(
-    Path(__file__).with_name("rejections.yaml").read_bytes()
+_REFUSALS: Mapping[str, Mapping[str, str]] = yaml.safe_load(
+    Path(__file__).with_name("refusals.yaml").read_bytes()
 )
 
 
@@ -83,16 +83,16 @@ class DeadLetter:
     tag: int
     """The delivery tag."""
     id: str
-    """A stable identifier: a digest of the code, rejection time and body."""
+    """A stable identifier: a digest of the code, refusal time and body."""
     body: bytes
     code: str
     detail: str
     received: str
-    """When the message was last rejected, in RFC 3339 format."""
+    """When the message was last refused, in RFC 3339 format."""
     redriven: int
     """How many times the message has been redriven."""
-    first_rejected: str
-    """When the message was first rejected, in RFC 3339 format, or empty if unknown."""
+    first_refused: str
+    """When the message was first refused, in RFC 3339 format, or empty if unknown."""
     publisher: str
     """The broker user that published the event, if verified by the broker."""
     event: Any = field(repr=False)
@@ -110,8 +110,8 @@ class DeadLetter:
         return _parse_table_id(self.attributes)
 
     @property
-    def rejected_at(self) -> int | None:
-        """The rejection time in microseconds since 1970, if known."""
+    def refused_at(self) -> int | None:
+        """The refusal time in microseconds since 1970, if known."""
         try:
             return from_rfc3339(self.received)
         except ValueError:
@@ -154,7 +154,7 @@ def parse_dead_letter(delivery: Delivery) -> DeadLetter:
         detail=detail,
         received=received,
         redriven=redriven,
-        first_rejected=_parse_first_rejected(delivery) if redriven else received,
+        first_refused=_parse_first_refused(delivery) if redriven else received,
         publisher=_text_header(delivery, PUBLISHER),
         event=event,
         attributes=_read_attributes(event),
@@ -173,9 +173,9 @@ def _parse_table_id(attributes: Mapping[str, str]) -> str | None:
     return table if _TABLE.fullmatch(table) else None
 
 
-def _parse_first_rejected(delivery: Delivery) -> str:
+def _parse_first_refused(delivery: Delivery) -> str:
     """Return the header if it is a valid timestamp; publishers can set it to anything."""
-    value = _text_header(delivery, FIRST_REJECTED)
+    value = _text_header(delivery, FIRST_REFUSED)
     try:
         from_rfc3339(value)
     except ValueError:
@@ -199,7 +199,7 @@ class Filter(NamedTuple):
     type: str | None = None
     """The event type, with or without `seatwarden.` and `.v1`."""
     since: int | None = None
-    """Inclusive lower bound of the rejection time in microseconds; `until` is exclusive."""
+    """Inclusive lower bound of the refusal time in microseconds; `until` is exclusive."""
     until: int | None = None
 
     @property
@@ -221,18 +221,18 @@ class Filter(NamedTuple):
             and self.source in (None, attributes.get("source"))
             and self.table in (None, letter.table)
             and self._matches_type(attributes.get("type", ""))
-            and self._matches_time(letter.rejected_at)
+            and self._matches_time(letter.refused_at)
         )
 
     def _matches_type(self, type_: str) -> bool:
         return self.type in (None, type_, type_.removeprefix("seatwarden.").removesuffix(".v1"))
 
-    def _matches_time(self, rejected_at: int | None) -> bool:
+    def _matches_time(self, refused_at: int | None) -> bool:
         if self.since is None and self.until is None:
             return True
-        if rejected_at is None:
+        if refused_at is None:
             return False
-        return (self.since or 0) <= rejected_at and (self.until is None or rejected_at < self.until)
+        return (self.since or 0) <= refused_at and (self.until is None or refused_at < self.until)
 
 
 class FetchResult(NamedTuple):
@@ -322,9 +322,9 @@ class RedrivePlan(NamedTuple):
     """Which of the selected dead letters to redrive."""
 
     to_send: list[DeadLetter]
-    """In the order in which they were rejected."""
-    expected_rejections: list[tuple[DeadLetter, str]]
-    """Messages in `to_send` that will be rejected again, with the code."""
+    """In the order in which they were refused."""
+    expected_refusals: list[tuple[DeadLetter, str]]
+    """Messages in `to_send` that will be refused again, with the code."""
     skipped: list[tuple[DeadLetter, str]]
     """Messages that stay in the queue, with the reason."""
 
@@ -342,8 +342,8 @@ def plan_redrive(
     """
     plan = RedrivePlan([], [], [])
     override = "(use --code or --id to force)"
-    for letter in sorted(letters, key=lambda letter: (letter.rejected_at or 0, letter.tag)):
-        predicted = predict_rejection(letter, now)
+    for letter in sorted(letters, key=lambda letter: (letter.refused_at or 0, letter.tag)):
+        predicted = predict_refusal(letter, now)
         if letter.is_truncated:
             plan.skipped.append((letter, "the body was truncated and cannot be redriven"))
         elif letter.redriven and not include_redriven:
@@ -351,27 +351,27 @@ def plan_redrive(
         elif not selection.is_explicit and letter.code not in RETRYABLE_CODES:
             plan.skipped.append((letter, f"code {letter.code!r} is not retryable {override}"))
         elif predicted and not selection.is_explicit:
-            plan.skipped.append((letter, f"would be rejected as {predicted} {override}"))
+            plan.skipped.append((letter, f"would be refused as {predicted} {override}"))
         else:
             plan.to_send.append(letter)
             if predicted:
-                plan.expected_rejections.append((letter, predicted))
+                plan.expected_refusals.append((letter, predicted))
     return plan
 
 
-def predict_rejection(letter: DeadLetter, now: int) -> str | None:
-    """Return the code with which a message is certain to be rejected again, if any."""
+def predict_refusal(letter: DeadLetter, now: int) -> str | None:
+    """Return the code with which a message is certain to be refused again, if any."""
     if letter.is_truncated:
-        return str(RejectionCode.TOO_LARGE)
+        return str(RefusalCode.TOO_LARGE)
     try:
         if is_batch(letter.body):
             Batch(letter.body)  # checks only the array; the worker validates each event
             return None
         event = decode(letter.body)
-    except EventRejectedError as error:
+    except EventRefusedError as error:
         return str(error.code)
     if event.name is Trigger.TURN_STARTED and event.timestamp < now - STALE_AFTER:
-        return str(RejectionCode.STALE)
+        return str(RefusalCode.STALE)
     return None
 
 
@@ -396,8 +396,8 @@ async def redrive(
             REDRIVEN: letter.redriven + 1,
             **relay_headers(letter.publisher or None),
         }
-        if letter.first_rejected:
-            headers[FIRST_REJECTED] = letter.first_rejected
+        if letter.first_refused:
+            headers[FIRST_REFUSED] = letter.first_refused
         if letter.signature:
             headers[SIGNATURE] = letter.signature
         message = Message(
@@ -469,13 +469,13 @@ async def _publish(connection: Connection, message: Message, done: int) -> None:
 
 
 def get_remedy(code: str) -> str:
-    """Return the recommended action for a rejection code."""
-    return _REJECTIONS.get(code, _REJECTIONS["unknown"])["remedy"]
+    """Return the recommended action for a refusal code."""
+    return _REFUSALS.get(code, _REFUSALS["unknown"])["remedy"]
 
 
 def get_cause(code: str) -> str:
-    """Return what a rejection code means."""
-    return _REJECTIONS.get(code, _REJECTIONS["unknown"])["cause"]
+    """Return what a refusal code means."""
+    return _REFUSALS.get(code, _REFUSALS["unknown"])["cause"]
 
 
 def summarize_by_code(letters: Iterable[DeadLetter]) -> list[dict[str, Any]]:
@@ -526,7 +526,7 @@ def to_summary(letter: DeadLetter) -> dict[str, Any]:
         "detail": letter.detail,
         "received": letter.received,
         "redriven": letter.redriven,
-        "first_rejected": letter.first_rejected or None,
+        "first_refused": letter.first_refused or None,
         "publisher": letter.publisher or None,
         **{name: letter.attributes.get(name) for name in ("id", "source", "type", "time")},
         "table": letter.table,
@@ -544,15 +544,15 @@ def to_details(letter: DeadLetter) -> dict[str, Any]:
 def format_letter(letter: DeadLetter) -> Iterator[str]:
     """Yield the text lines of a dead letter, including its body."""
     history = (
-        f"{pluralize(letter.redriven, 'time')}, first rejected"
-        f" {letter.first_rejected or 'at an unknown time'}"
+        f"{pluralize(letter.redriven, 'time')}, first refused"
+        f" {letter.first_refused or 'at an unknown time'}"
     )
     yield f"dead letter {letter.id}"
     yield from _format_fields(
         {
             "code": letter.code,
             "detail": letter.detail,
-            "rejected": letter.received,
+            "refused": letter.received,
             "redriven": history if letter.redriven else None,
             "publisher": letter.publisher and f"broker user {letter.publisher}",
             "fix": get_remedy(letter.code),

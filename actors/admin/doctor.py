@@ -380,7 +380,7 @@ async def check_dead_letters(connection: Connection, _: CheckContext) -> list[Fi
         return []
     if not stats.messages:
         return [Finding("dead letters", Level.OK, "none")]
-    message = pluralize(stats.messages, "rejected message")
+    message = pluralize(stats.messages, "refused message")
     return [Finding("dead letters", Level.WARNING, message, "Run `seatwarden dead-letters list`.")]
 
 

@@ -18,7 +18,7 @@ from actors.admin.formatting import pluralize
 from actors.audit.facts import Event, find_decision, find_ending, has_no_session
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection
-from actors.shard import late_reports, timeline
+from actors.shard import late_disconnects, timeline
 from actors.shard.gateways import GatewayStatus
 from actors.shard.history import EventEntry
 from actors.shard.shard import ENGINE_TIMEOUT, find_unapplied
@@ -60,13 +60,13 @@ class Traffic:
     Attributes:
         since: The start of the period.
         sources: The role and `source` of each engine and gateway.
-        refusals: The number of rejected events, by source and code.
+        refusals: The number of refused events, by source and code.
         refusal_details: The latest reason for each of those.
         delays: By source, how long after their own time its latest events arrived.
         sessionless: The seats at which a player had a turn without any reported session.
         acted_while_disconnected: The seat of each turn that a disconnected player played.
         outlived_resets: By gateway digest, the seats of sessions that were active after its reset.
-        late_reports: By gateway, the seat of each late report that cost a player something.
+        late_disconnects: By gateway, the seat of each late disconnect that cost a player something.
         ignored: By engine, the seat of each turn that it closed without applying the decision.
         stuck: By engine, the seats whose decided turn is still open after `ENGINE_TIMEOUT`.
         tables: The number of active tables in each shard.
@@ -86,7 +86,7 @@ class Traffic:
     sessionless: set[str] = field(default_factory=set)
     acted_while_disconnected: list[str] = field(default_factory=list)
     outlived_resets: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
-    late_reports: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
+    late_disconnects: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     ignored: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     stuck: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     tables: list[int] = field(default_factory=list)
@@ -96,7 +96,7 @@ class Traffic:
     unreadable: int = 0
 
     def add_record(self, record: Event) -> None:
-        """Add a refusal, late report or turn history from the audit stream."""
+        """Add a refusal, late disconnect or turn history from the audit stream."""
         data = record["data"]
         if from_rfc3339(record["time"]) < self.since:
             return  # A stream cannot be read from an exact time.
@@ -104,9 +104,9 @@ class Traffic:
             key = data["refused_source"] or "an unknown source", data["code"]
             self.refusal_details[key] = data["detail"]
             self.refusals[key] += 1
-        elif record["type"] == late_reports.TYPE:
+        elif record["type"] == late_disconnects.TYPE:
             if data["missed"] != "nothing":
-                self.late_reports[data["gateway"]].append(record["subject"])
+                self.late_disconnects[data["gateway"]].append(record["subject"])
         else:
             self._add_turn(record["subject"], data)
 
@@ -202,7 +202,7 @@ async def check_integration(connection: Connection, context: CheckContext) -> li
         *await _find_shared_sources(connection, traffic),
         *stuck,
         *_find_ignored_decisions(traffic),
-        *_find_late_reports(traffic),
+        *_find_late_disconnects(traffic),
         *_find_skewed_clocks(traffic),
         *_find_unreachable_storms(traffic, context.policies.default),
     ]
@@ -221,7 +221,7 @@ async def _observe(connection: Connection, context: CheckContext) -> Traffic | N
     if active is None:
         return None
     traffic = Traffic(context.clock.now() - LOOKBACK_MINUTES * 60 * SECOND)
-    types = {_REFUSAL, late_reports.TYPE, timeline.TYPE}
+    types = {_REFUSAL, late_disconnects.TYPE, timeline.TYPE}
     with suppress(StreamMissingError):  # The topology check reports it.
         async for record in topology.read_audit(
             connection, traffic.since, types, MAX_AUDIT_MESSAGES
@@ -280,7 +280,7 @@ def _find_other_policies(traffic: Traffic, configured: Policies) -> Iterator[Fin
 def _find_refusals(traffic: Traffic) -> Iterator[Finding]:
     for (source, code), count in traffic.refusals.most_common():
         message = (
-            f"{pluralize(count, 'event')} from {source} rejected as {code} {RECENTLY};\n"
+            f"{pluralize(count, 'event')} from {source} refused as {code} {RECENTLY};\n"
             f"the latest: {traffic.refusal_details[source, code]}"
         )
         remedy = f"{get_remedy(code)}\nThe events are listed by `seatwarden dead-letters show`."
@@ -375,8 +375,8 @@ def _find_ignored_decisions(traffic: Traffic) -> Iterator[Finding]:
         yield Finding("decisions", Level.WARNING, message, remedy)
 
 
-def _find_late_reports(traffic: Traffic) -> Iterator[Finding]:
-    for gateway, seats in sorted(traffic.late_reports.items()):
+def _find_late_disconnects(traffic: Traffic) -> Iterator[Finding]:
+    for gateway, seats in sorted(traffic.late_disconnects.items()):
         message = (
             f"gateway {gateway} reported {pluralize(len(seats), 'disconnect')} too late for a grace"
             f" period or all-in protection {RECENTLY}, at {_format_seats(seats)}"
@@ -386,7 +386,7 @@ def _find_late_reports(traffic: Traffic) -> Iterator[Finding]:
             " disconnect_report_seconds.\nKeep the heartbeat's ttl_seconds below that too, or"
             " raise it in the policy."
         )
-        yield Finding("late reports", Level.WARNING, message, remedy)
+        yield Finding("late disconnects", Level.WARNING, message, remedy)
 
 
 def _find_skewed_clocks(traffic: Traffic) -> Iterator[Finding]:

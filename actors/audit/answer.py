@@ -18,7 +18,7 @@ from actors.audit.facts import (
     is_applied,
     was_paused,
 )
-from actors.shard.late_reports import ENTRY_KIND, TOO_LATE
+from actors.shard.late_disconnects import ENTRY_KIND, TOO_LATE
 from actors.shard.timeline import session_digest
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
@@ -201,7 +201,7 @@ def _describe_decision(
     yield f"The decision ({action}{card}) was made at {deadline} because {reason}."
 
 
-def describe_late_report(entry: Entry) -> str:
+def describe_late_disconnect(entry: Entry) -> str:
     """State when a player disconnected, and how late that was reported."""
     time = entry["disconnected_at"]
     delay = f"{elapsed(time, entry['at']) / SECOND:.1f} s"
@@ -213,8 +213,8 @@ def describe_late_report(entry: Entry) -> str:
 def _describe_late_disconnect(entries: list[Entry]) -> Iterator[str]:
     for entry in entries:
         if entry["kind"] == ENTRY_KIND:
-            yield f"The player {describe_late_report(entry)}."
-            yield f"The late report ({entry['trigger']}) concerns the gateway {entry['gateway']}."
+            yield f"The player {describe_late_disconnect(entry)}."
+            yield f"The late disconnect ({entry['trigger']}) came from gateway {entry['gateway']}."
 
 
 def _describe_wait(data: TurnData, decision: Entry) -> Iterator[str]:

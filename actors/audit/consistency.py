@@ -21,12 +21,12 @@ from actors.audit.facts import ACKNOWLEDGED, Event, find_decision, find_ending
 from actors.audit.formatting import format_turn
 from actors.audit.records import MALFORMED
 from actors.audit.schema import Kind, records
-from actors.shard import late_reports
+from actors.shard import late_disconnects
 from actors.shard.timeline import entry_count
 from statecharts.base.states import State
 from statecharts.base.time import from_rfc3339
 
-KINDS = (Kind.TURN, Kind.DECISION, Kind.LATE_REPORT, Kind.COMPARISON)
+KINDS = (Kind.TURN, Kind.DECISION, Kind.LATE_DISCONNECT, Kind.COMPARISON)
 """The kinds of record that state how a turn went."""
 BATCH_SIZE = 500
 _DECISION_FIELDS = ("action", "card", "rule", "deadline")
@@ -55,13 +55,13 @@ class Stored(NamedTuple):
 class Contradiction(NamedTuple):
     """A record that cannot be true if `accepted` is, and what they disagree about."""
 
-    rejected: Stored
+    refused: Stored
     accepted: Stored
     subject: str
 
     def as_json(self) -> dict[str, Any]:
         """Return the numbers of both records, and the subject."""
-        return {"record": self.rejected.seq, "with": self.accepted.seq, "subject": self.subject}
+        return {"record": self.refused.seq, "with": self.accepted.seq, "subject": self.subject}
 
 
 class TurnRecords:
@@ -92,13 +92,15 @@ class TurnRecords:
     def turn_of(self, seq: int) -> Event:
         """Return the combined record of the turn that the history `seq` belongs to or contradicts.
 
-        Its data includes any late report as an entry. If there are any, `contradictions` lists
+        Its data includes any late disconnect as an entry. If there are any, `contradictions` lists
         them as JSON, and `same_ids` lists the starts of other turns with these ids.
         """
-        seq = next((c.accepted.seq for c in self.contradictions if c.rejected.seq == seq), seq)
+        seq = next((c.accepted.seq for c in self.contradictions if c.refused.seq == seq), seq)
         start = next(record.data["started_at"] for record in self._all if record.seq == seq)
         turn = reduce(_combine, (record.event for record in self._select(Kind.TURN, start)))
-        turn = late_reports.merge(turn, (item.event for item in self._select(Kind.LATE_REPORT)))
+        turn = late_disconnects.merge(
+            turn, (item.event for item in self._select(Kind.LATE_DISCONNECT))
+        )
         starts = {record.data["started_at"] for record in self._select(Kind.TURN)}
         notes = {
             "contradictions": [item.as_json() for item in self.contradictions],
@@ -199,15 +201,15 @@ def _decision(record: Stored) -> dict[str, Any]:
 
 
 def _compare_statements(accepted: Stored, record: Stored) -> str | None:
-    """Compare a turn's decision, late report or comparison with another of its records."""
+    """Compare a turn's decision, late disconnect or comparison with another of its records."""
     old, new = accepted.data, record.data
     match accepted.kind, record.kind:
         case _, Kind.DECISION if _decision(accepted) != _decision(record):
             return "the decision"
-        case Kind.TURN, Kind.LATE_REPORT if not ("connected_timeout" in old or _is_sequel(old)):
+        case Kind.TURN, Kind.LATE_DISCONNECT if not ("connected_timeout" in old or _is_sequel(old)):
             return "whether the player timed out while connected"
-        case Kind.LATE_REPORT, Kind.LATE_REPORT if _differ(old, new):
-            return "the late report"
+        case Kind.LATE_DISCONNECT, Kind.LATE_DISCONNECT if _differ(old, new):
+            return "the late disconnect"
         case Kind.TURN, Kind.COMPARISON:
             ending = find_ending(old["entries"])
             if ending and ending.by in ACKNOWLEDGED and ending.by != "engine":
@@ -306,7 +308,7 @@ def _after_decision(entries: list[Event]) -> list[Event]:
 
 def _can_follow_decision(entry: Event) -> bool:
     return (
-        entry["kind"] not in {"decision", late_reports.ENTRY_KIND}
+        entry["kind"] not in {"decision", late_disconnects.ENTRY_KIND}
         and entry.get("from", State.AUTO_ACTION) == State.AUTO_ACTION
         and entry.get("until") is None
     )

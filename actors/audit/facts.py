@@ -106,7 +106,7 @@ def has_no_session(data: Event) -> bool:
 
 
 def extract_facts(event: Event) -> dict[str, Any]:
-    """Return the archive's derived columns for a history, decision, late report or state change.
+    """Return the derived columns for a timeline, decision, late disconnect or state change.
 
     A malformed record raises `LookupError`, `TypeError` or `ValueError`.
     """

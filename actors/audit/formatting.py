@@ -15,7 +15,7 @@ from actors.audit.answer import (
     Entry,
     TurnData,
     describe_contradiction,
-    describe_late_report,
+    describe_late_disconnect,
     describe_outage,
     elapsed,
     explain_sentences,
@@ -24,7 +24,7 @@ from actors.audit.answer import (
 from actors.audit.facts import Decision, Event, find_decision, is_applied
 from actors.audit.reply import write_reply
 from actors.shard.history import Payload
-from actors.shard.late_reports import ENTRY_KIND
+from actors.shard.late_disconnects import ENTRY_KIND
 from statecharts.base.formatting import (
     escape_unprintable,
     format_duration,
@@ -151,7 +151,7 @@ def _format_timeline(record: Event, *, verbose: bool) -> Iterator[Line]:
     if ignored and not verbose:
         yield Line(f"{_count(ignored, 'ignored event')} hidden. Use --verbose to show all.", "dim")
     if omitted := data["omitted_entries"]:
-        yield Line(f"The history was too long to keep in full. Entries dropped: {omitted}.", "dim")
+        yield Line(f"The timeline was too long to keep in full. Entries dropped: {omitted}.", "dim")
 
 
 def _is_routine(entry: Entry) -> bool:
@@ -175,7 +175,7 @@ def _event_row(entry: Entry, data: TurnData) -> _Row:
     if entry["verdict"] == "refused":
         sender = f" from user {entry['user']}" if "user" in entry else ""
         details = f"{name}{sender} ({entry['code']}): {entry['reason']}"
-        return _Row(entry["arrival"], "Rejected", details, "yellow")
+        return _Row(entry["arrival"], "Refused", details, "yellow")
     if entry["verdict"] == "ignored":
         return _Row(entry["arrival"], "Ignored", name, "dim")
     if name in _GATEWAY_LABELS:
@@ -273,8 +273,8 @@ def _uncovered_row(entry: Entry, _data: TurnData) -> _Row:
     return _Row(entry["at"], "Left to engine", UNCOVERED_REASONS.get(reason, reason))
 
 
-def _late_report_row(entry: Entry, _data: TurnData) -> _Row:
-    return _Row(entry["at"], "Late report", describe_late_report(entry), "yellow")
+def _late_disconnect_row(entry: Entry, _data: TurnData) -> _Row:
+    return _Row(entry["at"], "Late disconnect", describe_late_disconnect(entry), "yellow")
 
 
 _ROW_BUILDERS: Mapping[str, Callable[[Entry, TurnData], _Row]] = {
@@ -284,7 +284,7 @@ _ROW_BUILDERS: Mapping[str, Callable[[Entry, TurnData], _Row]] = {
     "outage": _outage_row,
     "advice": _advice_row,
     "uncovered": _uncovered_row,
-    ENTRY_KIND: _late_report_row,
+    ENTRY_KIND: _late_disconnect_row,
 }
 
 
@@ -294,14 +294,14 @@ def format_decision(decision: Decision) -> str:
     summary = f"{_format_action(data)} ({data['rule']})  {_format_response(decision)}"
     notes = [f"policy {data['policy']['name']}", f"decided {format_lateness(data['late_ms'])}"]
     if decision.late_disconnect is not None:
-        notes.append(describe_late_report(decision.late_disconnect))
+        notes.append(describe_late_disconnect(decision.late_disconnect))
     notes += map(describe_contradiction, decision.contradictions)
     return _format_list_item(data["deadline"], data, summary, *notes)
 
 
 def _format_response(decision: Decision) -> str:
     if decision.ending is None:
-        return "unconfirmed"
+        return "unapplied"
     by, time = decision.ending.by, format_time_of_day(decision.ending.time)
     if is_applied(decision.event["data"], decision.ending):
         return f"applied at {time}"
@@ -311,13 +311,13 @@ def _format_response(decision: Decision) -> str:
         return f"replaced by the engine's fallback at {time}"
     if decision.is_acknowledged:
         return f"replaced by the {by}'s action at {time}"
-    return f"unconfirmed, closed by {by} at {time}"
+    return f"unapplied, closed by {by} at {time}"
 
 
 def summarize_decisions(decisions: list[Decision]) -> str:
     """Format the number of decisions, and how many no engine has responded to."""
-    unconfirmed = sum(not decision.is_acknowledged for decision in decisions)
-    return f"{_count(len(decisions), 'decision')}, {unconfirmed} unconfirmed"
+    unapplied = sum(not decision.is_acknowledged for decision in decisions)
+    return f"{_count(len(decisions), 'decision')}, {unapplied} unapplied"
 
 
 def format_moved_deadline(change: Event) -> str:

@@ -17,7 +17,7 @@ from actors.audit.consistency import load_turns
 from actors.audit.facts import ACKNOWLEDGED, Decision, Event, find_ending
 from actors.audit.records import has_true_text
 from actors.audit.schema import Kind, players, records, state
-from actors.shard.late_reports import ENTRY_KIND
+from actors.shard.late_disconnects import ENTRY_KIND
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339, to_rfc3339
@@ -204,10 +204,10 @@ def describe_takeovers(db: sa.Connection, turns: TurnFilter) -> list[str]:
 
 
 def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
-    """Describe the latest rejected events. A turn whose start was rejected has no other record."""
+    """Describe the latest refused events. A turn whose start was refused has no other record."""
     query = _select(Kind.REFUSAL).limit(_MAX_EVENTS_SHOWN)
     rows = {row for ids in _assign_ids(turns) for row in db.execute(query.where(*ids.conditions()))}
-    line = "An event for turn {turn_id} was rejected at {0} ({code}): {detail}."
+    line = "An event for turn {turn_id} was refused at {0} ({code}): {detail}."
     return [
         escape_unprintable(line.format(event["time"], **event["data"]))
         for event in load_bodies(db, [row.body for row in sorted(rows)[-_MAX_EVENTS_SHOWN:]])

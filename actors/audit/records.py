@@ -10,7 +10,14 @@ import sqlalchemy as sa
 from actors.audit.chain import Record, find_players
 from actors.audit.facts import Event, extract_facts
 from actors.audit.schema import Kind, records
-from actors.shard import audit_messages, late_reports, operations, shadow, table_records, timeline
+from actors.shard import (
+    audit_messages,
+    late_disconnects,
+    operations,
+    shadow,
+    table_records,
+    timeline,
+)
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
@@ -18,7 +25,7 @@ from statecharts.messages.payloads import MAX_STRING_LENGTH
 
 _KINDS = {
     timeline.TYPE: Kind.TURN,
-    late_reports.TYPE: Kind.LATE_REPORT,
+    late_disconnects.TYPE: Kind.LATE_DISCONNECT,
     shadow.TYPE: Kind.COMPARISON,
     table_records.TAKEOVER: Kind.TAKEOVER,
     table_records.HAND_END: Kind.HAND_END,
@@ -51,7 +58,7 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
         "deadline": str,
         "late_ms": int,
     },
-    Kind.LATE_REPORT: {
+    Kind.LATE_DISCONNECT: {
         **_IDS,
         "trigger": str,
         "gateway": str,
@@ -76,7 +83,7 @@ MALFORMED = (AttributeError, LookupError, TypeError, ValueError)
 def to_record(event: Event, now: int = 0) -> Record | None:
     """Return the record for a CloudEvent, or None if the archive does not keep such events.
 
-    A malformed event, or one that a database would reject, raises one of `MALFORMED`.
+    A malformed event, or one that a database would refuse, raises one of `MALFORMED`.
 
     Args:
         event: The CloudEvent.
@@ -138,7 +145,7 @@ def _own_columns(kind: Kind, data: Event) -> dict[str, Any]:
 
 
 def _check_value(name: str, value: object) -> None:
-    """Reject a value that a database would refuse, or would convert and so break the hash."""
+    """Refuse a value that a database would refuse, or would convert and so break the hash."""
     if name in _INTEGERS:
         if type(value) is not int or abs(value) >= 1 << 63:
             raise ValueError(f"{name} must be a 64-bit integer")

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from actors.audit.answer import Entry, TurnData, elapsed
 from actors.audit.facts import Ending, find_decision, find_ending, is_applied, was_paused
-from actors.shard.late_reports import ENTRY_KIND, TOO_LATE
+from actors.shard.late_disconnects import ENTRY_KIND, TOO_LATE
 from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day
 from statecharts.base.time import MILLISECOND
 from statecharts.model.presence import Presence
@@ -77,7 +77,7 @@ def _describe_faults(data: TurnData, ending: Ending | None) -> Iterator[str]:
     if facts["gateway_failed"]:
         yield "A server that you were connected to failed. That was our fault, not yours."
     if any(e["kind"] == "outage" and elapsed(e["start"], e["end"]) > 0 for e in entries):
-        yield "An interruption on our side stopped your clock, so that time did not count."
+        yield "An outage on our side stopped your clock, so that time did not count."
     if ending and ending.by == "fallback":
         yield "Our disconnection rules could not be applied, because of a fault on our side."
     for late in (entry for entry in entries if entry["kind"] == ENTRY_KIND):

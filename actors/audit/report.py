@@ -23,7 +23,7 @@ _IS_COSTLY = (records.c.missed != "nothing") & ~sa.exists().where(
     _history.c.started_at == records.c.started_at,
     _history.c.ended_by == "player",
 )
-"""Selects the late reports that cost something. None did if the engine let the player act."""
+"""Selects the late disconnects that cost something. None did if the engine let the player act."""
 
 
 @dataclass(frozen=True)
@@ -63,7 +63,7 @@ class Report:
         returned: Those of them in which the player was back in time.
         days: `turns`, `disconnects` and `returned` for each UTC `day` with a recorded turn.
         actions: The `count` of decisions by `rule` and `action`, most frequent first.
-        late_reports: The `count` by `gateway` of those that cost a player a grace period or
+        late_disconnects: The `count` by `gateway` of those that cost a player a grace period or
             all-in protection, most frequent first.
         extra_time: The `turns` with extra time, `returned` and `extra_ms` by `player_id`, most
             time first. This and `protection` leave out what the operator caused.
@@ -80,7 +80,7 @@ class Report:
     returned: int
     days: Rows
     actions: Rows
-    late_reports: Rows
+    late_disconnects: Rows
     extra_time: Rows
     protection: Rows
     fallbacks: int
@@ -160,7 +160,7 @@ def build_report(
         returned=sum(row["returned"] for row in days),
         days=[{**row, "day": to_rfc3339(row["day"] * _DAY)[:10]} for row in days],
         actions=count_by(Kind.DECISION, records.c.rule, records.c.action),
-        late_reports=count_by(Kind.LATE_REPORT, records.c.gateway, where=_IS_COSTLY),
+        late_disconnects=count_by(Kind.LATE_DISCONNECT, records.c.gateway, where=_IS_COSTLY),
         extra_time=rank_players(records.c.extra_ms > 0, turns, returned, extra),
         protection=rank_players(records.c.protected > 0, count),
         fallbacks=total(Kind.TURN, records.c.ended_by == "fallback"),

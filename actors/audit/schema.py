@@ -17,7 +17,7 @@ class Kind(StrEnum):
 
     TURN = "turn"
     DECISION = "decision"
-    LATE_REPORT = "late_report"
+    LATE_DISCONNECT = "late_disconnect"
     COMPARISON = "comparison"
     MOVED_DEADLINE = "moved_deadline"
     REFUSAL = "refusal"
@@ -35,7 +35,7 @@ class Kind(StrEnum):
 
 
 class EscapedText(sa.TypeDecorator[str]):
-    """Text in which NUL is escaped, because ids may contain it and PostgreSQL rejects it."""
+    """Text in which NUL is escaped, because ids may contain it and PostgreSQL refuses it."""
 
     impl = sa.Text
     cache_ok = True
@@ -76,7 +76,7 @@ records = sa.Table(
     sa.Column("late_ms", sa.BigInteger),
     sa.Column("extra_ms", sa.BigInteger),
     sa.Column("protected", sa.Integer),  # 1 if the player's own disconnect earned protection
-    sa.Column("missed", EscapedText),  # what a late report cost the player
+    sa.Column("missed", EscapedText),  # what a late disconnect cost the player
     sa.Column("gateway", EscapedText),
     sa.Column("comparison", EscapedText),  # a `shadow.Result`
     sa.Column("engine_action", EscapedText),

@@ -87,10 +87,10 @@ def find_forgeries(db: sa.Connection) -> list[VerificationError]:
     """Return an error for each record of an intact chain that is false or contradicts another."""
     with closing(chain.scan(db, records.c.kind.in_([*KINDS, Kind.POLICY]))) as batches:
         errors = [error for batch in batches for row in batch for error in _check_content(row)]
-    for rejected, accepted, subject in find_contradictions(db):
+    for refused, accepted, subject in find_contradictions(db):
         problem = f"contradicts record {accepted.seq} about {subject}"
         ids = f"table {accepted.data.get('table_id')!r}, turn {accepted.data.get('turn_id')!r}"
-        errors.append(VerificationError("record_contradicts", rejected.seq, f"{problem}: {ids}"))
+        errors.append(VerificationError("record_contradicts", refused.seq, f"{problem}: {ids}"))
     return sorted(errors, key=lambda error: error.seq)
 
 

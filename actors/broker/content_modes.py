@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 import pydantic_core
 
 _MAX_BYTES = 1 << 20
-"""A larger body is rejected anyway, and converting it would delay other messages."""
+"""A larger body is refused anyway, and converting it would delay other messages."""
 _ATTRIBUTE = re.compile(r"(?:cloudevents[_:]|ce[-_])(?!data$)([a-z0-9]+)", re.IGNORECASE)
 _AMQP_VALUE = re.compile(rb"\x00\x53\x77(?:[\xa0\xa1](.)|[\xb0\xb1](.{4})|\x40)", re.DOTALL)
 """The start of an `amqp-value` section: bytes or a string with a short or long length, or null.
@@ -43,7 +43,7 @@ def to_structured(body: bytes, headers: Mapping[str, object]) -> bytes:
     envelope = json.dumps(attributes, sort_keys=True).encode().removesuffix(b"}")
     try:
         data = pydantic_core.from_json(body, allow_inf_nan=False)
-    except ValueError:  # Keep the envelope readable, so that the publisher gets the rejection.
+    except ValueError:  # Keep the envelope readable, so that the publisher gets the refusal.
         return b'%s, "data_base64": "%s"}' % (envelope, b64encode(body))
     if isinstance(data, list) or (isinstance(data, dict) and "specversion" in data):
         return body  # A structured message may repeat its attributes as headers.
@@ -51,7 +51,7 @@ def to_structured(body: bytes, headers: Mapping[str, object]) -> bytes:
 
 
 def _format_attribute(name: str, value: object) -> str:
-    # The Python SDK sends milliseconds. Any other unit is out of range, and the decoder rejects it.
+    # The Python SDK sends milliseconds. Any other unit is out of range, and the decoder refuses it.
     if name == "time" and isinstance(value, int) and value > 1 << 32:
         with suppress(ValueError, OverflowError, OSError):
             value = datetime.fromtimestamp(value / 1000, UTC)

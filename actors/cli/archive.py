@@ -195,7 +195,7 @@ def _print_report(result: Report) -> None:
     )
     users = [{**row, "extra_ms": f"{row['extra_ms'] / 1000:.1f} s"} for row in result.extra_time]
     _print_table("Automatic actions by rule", ("RULE", "ACTION", "COUNT"), result.actions)
-    _print_table("Late reports by gateway", ("GATEWAY", "COUNT"), result.late_reports)
+    _print_table("Late disconnects by gateway", ("GATEWAY", "COUNT"), result.late_disconnects)
     _print_table("Most extra time used", ("PLAYER", "TURNS", "RETURNED", "EXTRA TIME"), users)
     _print_table("Most all-in protection used", ("PLAYER", "TURNS"), result.protection)
     if shadow := result.shadow:

@@ -32,7 +32,7 @@ from actors.cli.settings import Settings, load_settings
 T = TypeVar("T")
 MAX_LISTED = 10
 
-app = typer.Typer(help="Inspect, redrive or drop rejected messages.", no_args_is_help=True)
+app = typer.Typer(help="Inspect, redrive or drop refused messages.", no_args_is_help=True)
 
 _filter = partial(typer.Option, rich_help_panel="Filters")
 
@@ -68,7 +68,7 @@ class Query(NamedTuple):
 @option_group
 def _with_query(
     *,
-    code: Annotated[list[str] | None, _filter(help="Rejection code. Repeatable.")] = None,
+    code: Annotated[list[str] | None, _filter(help="Refusal code. Repeatable.")] = None,
     id_: Annotated[
         list[str] | None, _filter("--id", help="Dead-letter id or event id. Repeatable.")
     ] = None,
@@ -76,9 +76,9 @@ def _with_query(
     table: Annotated[str | None, _filter(help="Table id.")] = None,
     type_: Annotated[str | None, _filter("--type", help="Such as turn.started.")] = None,
     since: Annotated[
-        str | None, _filter(help="Rejected at or after this time, such as 2026-01-31T20:15:00Z.")
+        str | None, _filter(help="Refused at or after this time, such as 2026-01-31T20:15:00Z.")
     ] = None,
-    until: Annotated[str | None, _filter(help="Rejected before this time.")] = None,
+    until: Annotated[str | None, _filter(help="Refused before this time.")] = None,
     amqp_url: AmqpOption = None,
     assume_no_delivery_limit: Annotated[
         bool,
@@ -95,7 +95,7 @@ def _with_query(
 @app.command("list")
 @_with_query
 def list_(query: Query, *, as_json: JsonOption = False) -> None:
-    """Count dead letters by rejection code and suggest fixes."""
+    """Count dead letters by refusal code and suggest fixes."""
     letters, _, _, unread = query.read()
     by_code = dead_letters.summarize_by_code(letters)
     if as_json:
@@ -160,7 +160,7 @@ def redrive(
         )
         if not as_json:
             _print_by_reason(plan.skipped, "{count} skipped: {reason}")
-            _print_by_reason(plan.expected_rejections, "{count} will be rejected again ({reason}):")
+            _print_by_reason(plan.expected_refusals, "{count} will be refused again ({reason}):")
         if by is None:
             return plan, 0
         return plan, await dead_letters.redrive(connection, fetched.consumer, plan.to_send, by)
@@ -170,14 +170,14 @@ def redrive(
         skipped = [
             {**dead_letters.to_summary(letter), "reason": cause} for letter, cause in plan.skipped
         ]
-        rejections = [
+        refusals = [
             {"dead_letter_id": letter.id, "code": expected}
-            for letter, expected in plan.expected_rejections
+            for letter, expected in plan.expected_refusals
         ]
         report = {
             "redriven": count,
             "dead_letter_ids": [letter.id for letter in plan.to_send],
-            "expected_rejections": rejections,
+            "expected_refusals": refusals,
             "skipped": skipped,
         }
         typer.echo(json.dumps(report))

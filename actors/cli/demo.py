@@ -63,7 +63,7 @@ def demo(
     """Replay real poker hands with simulated disconnects.
 
     Shows each decision and its rule. No broker is needed unless you pass --amqp. Exits with status
-    1 if an event is rejected or a decision differs from that of `seatwarden simulate`.
+    1 if an event is refused or a decision differs from that of `seatwarden simulate`.
     """
     if find_spec("pokerkit") is None:
         exit_with_error("the demo needs PokerKit: pip install 'path/to/seatwarden[demo]'")

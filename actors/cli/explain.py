@@ -103,7 +103,7 @@ def explain(
 def _find_turns(db: sa.Connection, turns: TurnFilter, limit: int, subject: str) -> list[Event]:
     missing = (
         f"no record found for {escape_unprintable(subject)}. Use the ids exactly as the engine sent"
-        " them. A turn has no history until it is decided or closed, or if its start was rejected"
+        " them. A turn has no timeline until it is decided or closed, or if its start was refused"
     )
     found = queries.find_turns(db, turns, limit + 1).turns
     if len(found) <= limit:  # Otherwise this could scan years of a table's records.

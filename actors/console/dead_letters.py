@@ -21,7 +21,7 @@ from actors.admin.dead_letters import (
     fetch_dead_letters,
     get_cause,
     plan_redrive,
-    predict_rejection,
+    predict_refusal,
     redrive,
     summarize_by_code,
 )
@@ -135,7 +135,7 @@ class DeadLetters:
             redriven = await redrive(connection, held.consumer, plan.to_send, by)
         notes = [
             *_count_reasons("skipped", plan.skipped),
-            *_count_reasons("will be rejected again", plan.expected_rejections),
+            *_count_reasons("will be refused again", plan.expected_refusals),
         ]
         return {
             "redriven": redriven,
@@ -179,8 +179,8 @@ def _describe_group(group: Mapping[str, Any], letters: Iterable[DeadLetter], now
         "description": get_cause(code),
         "advice": group["remedy"],
         "retryable": code in RETRYABLE_CODES,
-        "expected_rejections": sum(
-            1 for letter in members if not letter.redriven and predict_rejection(letter, now)
+        "expected_refusals": sum(
+            1 for letter in members if not letter.redriven and predict_refusal(letter, now)
         ),
         "examples": [_describe_letter(letter, now) for letter in members[:MAX_EXAMPLES]],
     }
@@ -198,8 +198,8 @@ def _describe_letter(letter: DeadLetter, now: int) -> Json:
         "table_id": letter.table,
         "detail": letter.detail,
         "redriven": letter.redriven,
-        "first_rejected": letter.first_rejected or None,
-        "expected_rejection": predict_rejection(letter, now),
+        "first_refused": letter.first_refused or None,
+        "expected_refusal": predict_refusal(letter, now),
         "body": _describe_body(letter.body[:MAX_BODY_BYTES].decode(errors="replace")),
     }
 

@@ -12,7 +12,7 @@ from actors.console.turns import NO_RECORD, describe_record
 from actors.console.views import Json
 from actors.policy import PolicyError, documents, scenarios
 from actors.policy.scenarios import Scenario
-from actors.shard.late_reports import LateReport, merge
+from actors.shard.late_disconnects import LateDisconnect, merge
 from actors.shard.shard import Observation, Shard, raise_errors
 from actors.shard.timeline import Timeline, entry_count
 from statecharts.base.states import Trigger
@@ -158,8 +158,8 @@ def _run_form(form: Form, policies: Policies) -> Json:
     except ValidationError as error:
         raise _invalid(*format_errors(error, "form")) from None
     run, outputs = _run_scenario(scenario, _with_default(policy, policies))
-    if run["rejections"]:
-        raise _invalid(*(rejection["detail"] for rejection in run["rejections"]))
+    if run["refusals"]:
+        raise _invalid(*(refusal["detail"] for refusal in run["refusals"]))
     document = {
         "policy": policy,
         "scenarios": [{**definition, **scenarios.to_expectations(outputs)}],
@@ -223,7 +223,7 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
             for difference in differences
         ],
         "decision": decision and {**decision.data(), "at_seconds": _elapsed(decision.at)},
-        "rejections": [
+        "refusals": [
             {"at": _elapsed(output.at), "code": output.code.value, "detail": output.detail}
             for output in outputs
             if isinstance(output, EventRefused)
@@ -237,7 +237,7 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
 def _select_record(observed: list[Observation], turn_id: str | None) -> Json | None:
     """Return the most complete record of a turn, by default of the one that closed last."""
     timelines = [item for item in observed if isinstance(item, Timeline)]
-    reports = [item.as_json() for item in observed if isinstance(item, LateReport)]
+    reports = [item.as_json() for item in observed if isinstance(item, LateDisconnect)]
     turn_id = turn_id or (timelines[-1].history.turn_id if timelines else None)
     records = [timeline.as_json() for timeline in timelines if timeline.history.turn_id == turn_id]
     return max((merge(record, reports) for record in records), key=entry_count, default=None)

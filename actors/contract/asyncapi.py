@@ -66,7 +66,7 @@ def _output_channel(output: type[Output], shared: Schema) -> Schema:
             "address": None,
             "title": describe_model(output),
             "description": "Sent once to the query's `reply_to`, with its `correlation_id`. "
-            "The reply to a rejected query is `event.refused`.",
+            "The reply to a refused query is `event.refused`.",
             "messages": _message_references(output.name, "event.refused"),
         }
     always_has_seat = issubclass(output, TurnOutput)
@@ -100,7 +100,7 @@ def _messages() -> Schema:
         "summary": dead_letter["description"],
         "headers": {"$ref": f"#/components/schemas/{_camel_case(DEAD_LETTER)}"},
         "payload": {"description": "The original message body, which may not be valid JSON."},
-        "examples": [{"headers": examples.DEAD_LETTER, "payload": _rejected_payload()}],
+        "examples": [{"headers": examples.DEAD_LETTER, "payload": _refused_payload()}],
     }
     return components
 
@@ -115,7 +115,7 @@ def _schemas() -> Schema:
     return components
 
 
-def _rejected_payload() -> Schema:
+def _refused_payload() -> Schema:
     """Return the invalid event that matches the example dead letter's headers."""
     (turn, *_) = examples.input_examples("turn.started")
     return {**turn, "id": "9f2c-0", "data": {**turn["data"], "to_call": 0.5}}

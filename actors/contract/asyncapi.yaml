@@ -54,7 +54,7 @@ channels:
   deadLetters:
     address: $DEAD_LETTERS
     title: Dead letters
-    description: Rejected messages. Inspect them with `seatwarden dead-letters`.
+    description: Refused messages. Inspect them with `seatwarden dead-letters`.
     messages: {deadLetter: {$ref: "#/components/messages/deadLetter"}}
     bindings:
       amqp:
@@ -81,7 +81,7 @@ operations:
   sendDeadLetter:
     action: send
     channel: {$ref: "#/channels/deadLetters"}
-    summary: Store a rejected message, with the reason in its headers.
+    summary: Store a refused message, with the reason in its headers.
     bindings: {amqp: {deliveryMode: 2, mandatory: true, bindingVersion: 0.3.0}}
 
 # What the channels of the outputs share. This key is not part of the document.
@@ -94,7 +94,7 @@ output_channel:
       examples: [t1]
     seat: {description: "The seat number, starting at 1.", examples: ["4"]}
     recipient:
-      description: The `source` of the turn's engine, or of a rejected event, encoded like `table`.
+      description: The `source` of the turn's engine, or of a refused event, encoded like `table`.
       examples: [/engine/1]
   bindings:
     amqp:

@@ -37,7 +37,7 @@ OUTPUTS: Mapping[str, type[Output]] = {
 BATCH = "batch"
 """An array of input events in one message."""
 DEAD_LETTER = "dead-letter"
-"""The headers of a rejected message."""
+"""The headers of a refused message."""
 NAMES = (*EVENT_TYPES, BATCH, *OUTPUTS, DEAD_LETTER)
 
 

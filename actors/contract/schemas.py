@@ -20,7 +20,7 @@ from actors.contract.messages import (
 from statecharts.base import money
 from statecharts.base.time import RFC3339_PATTERN, SECOND
 from statecharts.messages.batches import MAX_EVENTS
-from statecharts.messages.errors import STALE_AFTER, RejectionCode
+from statecharts.messages.errors import STALE_AFTER, RefusalCode
 from statecharts.messages.events import BLANK, MAX_BYTES, MAX_DEPTH, TABLE_ID_PATTERN
 from statecharts.messages.outputs import SOURCE, Output, TurnOutput
 from statecharts.messages.payloads import (
@@ -53,7 +53,7 @@ _BLANK: Schema = {"enum": list(BLANK)}
 _PARTS = load_template(
     "schemas.yaml",
     BLANK=_BLANK,
-    CODES=list(RejectionCode),
+    CODES=list(RefusalCode),
     MAX_EVENTS=MAX_EVENTS,
     MAX_STRING_LENGTH=MAX_STRING_LENGTH,
     SEAT=json.dumps(f"^{TABLE_ID_PATTERN}/(10|[0-9])$"),

@@ -54,20 +54,20 @@ output_attributes:
 output_subjects:
   turn: {type: string, pattern: $SEAT, description: "`<table_id>/<seat>`."}
   table.state: {type: string, description: "`<table_id>`."}
-  event.refused: {type: string, description: "The rejected event's subject, if it was readable."}
+  event.refused: {type: string, description: "The refused event's subject, if it was readable."}
 
 batch:
   title: batch
   description: >-
     An array of events for one slot or slot group. Each table's events are processed in order, and
-    rejecting one does not affect the others.
+    refusing one does not affect the others.
   type: array
   minItems: 1
   maxItems: $MAX_EVENTS
 
 dead_letter:
   title: dead-letter
-  description: The headers of a rejected message. Its body is the original message body.
+  description: The headers of a refused message. Its body is the original message body.
   type: object
   required: [code, detail, received]
   properties:

@@ -218,7 +218,7 @@ class RunRecorder:
     """If given, it measures how far behind schedule each event is published."""
     events: list[InputEvent] = field(default_factory=list)
     decisions: dict[str, Mapping[str, Any]] = field(default_factory=dict)
-    rejections: list[Mapping[str, Any]] = field(default_factory=list)
+    refusals: list[Mapping[str, Any]] = field(default_factory=list)
     """The data of each `event.refused`. There should be none."""
     by_rule: Counter[Rule] = field(default_factory=Counter)
     turns: int = 0
@@ -246,10 +246,10 @@ class RunRecorder:
                 self._acted_turns.add(data["turn_id"])
 
     def on_output(self, event: Mapping[str, Any]) -> None:
-        """Record a rejection or a decision. Duplicate decisions are ignored."""
+        """Record a refusal or a decision. Duplicate decisions are ignored."""
         name, data = event_name(event), event["data"]
         if name == EventRefused.name:
-            self.rejections.append(data)
+            self.refusals.append(data)
         elif name == DecisionMade.name and data["turn_id"] not in self.decisions:
             self.decisions[data["turn_id"]] = data
             self.by_rule[Rule(data["rule"])] += 1

@@ -100,7 +100,7 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
             hold(None)
             comparison = recorder.compare(policies)
             print_summary(console, recorder, comparison, time.monotonic() - started_at)
-        return not comparison.differences and not recorder.rejections
+        return not comparison.differences and not recorder.refusals
 
     succeeded = asyncio.run(play())
     if options.record:

@@ -266,7 +266,7 @@ class PlainView:
 def print_summary(
     console: Console, recorder: RunRecorder, comparison: Comparison, seconds: float
 ) -> None:
-    """Print the decisions by rule, the totals, and any mismatches and rejections."""
+    """Print the decisions by rule, the totals, and any mismatches and refusals."""
     table = Table(box=SIMPLE_HEAD, pad_edge=False, show_edge=False)
     table.add_column("rule", no_wrap=True)
     table.add_column("count", justify="right")
@@ -285,8 +285,8 @@ def print_summary(
     )
     for difference in comparison.differences[:MAX_PROBLEMS_SHOWN]:
         console.out(f"  {difference}")
-    for rejection in recorder.rejections[:MAX_PROBLEMS_SHOWN]:
-        console.out(f"  rejected: {rejection}")
+    for refusal in recorder.refusals[:MAX_PROBLEMS_SHOWN]:
+        console.out(f"  refused: {refusal}")
 
 
 def _format_action(decision: Mapping[str, Any]) -> str:

@@ -343,7 +343,7 @@ HEADINGS: Mapping[str, Callable[[Policy], Sentences]] = {
     "Budget": _describe_budget,
     "Limits": _describe_grace_limits,
     "Buffer": _describe_buffer,
-    "Late reports": _describe_report_wait,
+    "Disconnect reports": _describe_report_wait,
     "Eligibility": _describe_grace_eligibility,
     "Time bank": _describe_time_bank,
     "Reconnect": _describe_reconnect,

@@ -36,7 +36,7 @@ KEY_IMPACT: Mapping[str, tuple[str, tuple[Rule, ...]]] = {
     "buffer_seconds": ("Buffer", _AFTER_GRACE),
     "buffer_for": ("Buffer", (Rule.TURN_TIMEOUT, Rule.GRACE_EXPIRED)),
     "disconnect_report_seconds": (
-        "Late reports",
+        "Disconnect reports",
         (*_AFTER_GRACE, Rule.ALL_IN_PROTECTED, Rule.NO_GRACE, Rule.GRACE_USED_UP),
     ),
     "grace_eligibility": ("Eligibility", (Rule.NOTHING_IN_POT, *_AFTER_GRACE)),

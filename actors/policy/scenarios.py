@@ -24,10 +24,10 @@ from actors.policy import documents, registry
 from actors.policy.documents import Document, PolicyError, Problem
 from actors.policy.simulate import END_OF_TIME
 from actors.policy.validation import validate
-from actors.shard.shard import Shard, build_rejection_notice
+from actors.shard.shard import Shard, build_refusal_notice
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
-from statecharts.messages.errors import EventRejectedError, format_errors_with_paths
+from statecharts.messages.errors import EventRefusedError, format_errors_with_paths
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import (
     ConnectionStorm,
@@ -207,7 +207,7 @@ def run_scenario(scenario: Scenario, policies: Policies) -> list[Mismatch]:
 def find_mismatches(scenario: Scenario, outputs: list[Output]) -> list[Mismatch]:
     """Compare outputs with a scenario's expectations.
 
-    If anything differs, rejected events are listed too, because they are often the cause.
+    If anything differs, refused events are listed too, because they are often the cause.
     """
     mismatches = []
     for kind, actual in _collect(outputs).items():
@@ -216,10 +216,10 @@ def find_mismatches(scenario: Scenario, outputs: list[Output]) -> list[Mismatch]
             continue
         if len(expected) != len(actual) or not all(map(_matches, expected, actual)):
             mismatches.append(Mismatch(kind, [list(entry) for entry in expected], actual))
-    rejections = [output for output in outputs if isinstance(output, EventRefused)]
-    if mismatches and rejections:
-        details = [[_elapsed(output.at), output.code.value, output.detail] for output in rejections]
-        mismatches.append(Mismatch("rejections", [], details))
+    refusals = [output for output in outputs if isinstance(output, EventRefused)]
+    if mismatches and refusals:
+        details = [[_elapsed(output.at), output.code.value, output.detail] for output in refusals]
+        mismatches.append(Mismatch("refusals", [], details))
     return mismatches
 
 
@@ -250,8 +250,8 @@ def run_events(scenario: Scenario, shard: Shard) -> Iterator[list[Output]]:
         fired = shard.fire(arrival)
         try:
             event = decode(message)
-        except EventRejectedError as error:
-            yield [*fired, build_rejection_notice(error, arrival)]
+        except EventRefusedError as error:
+            yield [*fired, build_refusal_notice(error, arrival)]
         else:
             yield [*fired, *shard.apply(event, arrival).outputs]
     yield shard.fire(END_OF_TIME)

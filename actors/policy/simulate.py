@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from actors.shard.shard import Shard, build_rejection_notice
+from actors.shard.shard import Shard, build_refusal_notice
 from statecharts.base.digests import digest128
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import Output
 
@@ -40,9 +40,9 @@ def run_outputs(
         counts.messages += 1
         try:
             event = decode(line.strip())
-        except EventRejectedError as error:
-            counts.malformed += error.code is RejectionCode.MALFORMED
-            yield build_rejection_notice(error, now, digest128(line.hex()))
+        except EventRefusedError as error:
+            counts.malformed += error.code is RefusalCode.MALFORMED
+            yield build_refusal_notice(error, now, digest128(line.hex()))
             continue
         now = max(now, event.timestamp if event.arrival is None else event.arrival)
         yield from shard.fire(now)

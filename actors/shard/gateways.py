@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_seconds
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
 from statecharts.messages.payloads import GatewayHeartbeat
 from statecharts.model.clock import Interval, TurnClock
@@ -76,7 +76,7 @@ class GatewayMonitor:
         """Renew a gateway's TTL. Return False if the heartbeat is a duplicate or outdated.
 
         Raises:
-            EventRejectedError: If `MAX_GATEWAYS` other gateways of its user are live.
+            EventRefusedError: If `MAX_GATEWAYS` other gateways of its user are live.
         """
         timestamp, last = date, self._gateways.get(event.source)
         if last is None:
@@ -161,7 +161,7 @@ class GatewayMonitor:
         down = [(item.seen_at, item.source) for item in own if item.expires_at is None]
         if not down:
             detail = f"source: {MAX_GATEWAYS} gateways are already live; use one source per gateway"
-            raise EventRejectedError(RejectionCode.INVALID, detail, event.identity)
+            raise EventRefusedError(RefusalCode.INVALID, detail, event.identity)
         del self._gateways[min(down)[1]]
 
 

@@ -34,7 +34,7 @@ class _Entry(Stored, frozen=True, tag=True):
 class EventEntry(_Entry, frozen=True):
     """An incoming event and how the seat handled it.
 
-    `name` and `timestamp` are None for a message that was rejected before it reached the shard.
+    `name` and `timestamp` are None for a message that was refused before it reached the shard.
     """
 
     name: str | None

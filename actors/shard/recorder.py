@@ -1,4 +1,4 @@
-"""Derive turn histories and late reports from the records of steps. Decisions never use them."""
+"""Derive timelines and late disconnects from the records of steps. Decisions never use them."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from actors.shard.history import (
     TurnHistory,
     UncoveredEntry,
 )
-from actors.shard.late_reports import MAX_TIMEOUTS, RETENTION, LateReport, find_timeout
+from actors.shard.late_disconnects import MAX_TIMEOUTS, RETENTION, LateDisconnect, find_timeout
 from actors.shard.seat_actor import SeatActor
 from actors.shard.tally import find_facts, start_tally, update_tally, used_time
 from actors.shard.timeline import Timeline
@@ -28,7 +28,7 @@ from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.states import OPEN_STATES, PRESENCE_TRIGGERS, TURN_TIME_STATES, State, Trigger
 from statecharts.machine import ABANDONED, Outcome
-from statecharts.messages.errors import EventRejectedError
+from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, SeatAdvice, TurnOutput, TurnUncovered
 from statecharts.messages.payloads import CardChosen, TurnActed, TurnStarted
@@ -43,7 +43,7 @@ _OTHER_TURN_FIELDS = ("hand_id", "turn_id")
 
 def record_step(
     actor: SeatActor, outcome: Outcome, *, skip_uneventful: bool
-) -> Iterator[Timeline | LateReport | shadow.Comparison]:
+) -> Iterator[Timeline | LateDisconnect | shadow.Comparison]:
     """Add a step to its seat's history, and yield the audit records that it completes.
 
     Args:
@@ -52,7 +52,7 @@ def record_step(
         skip_uneventful: Whether to discard a turn that a connected player played in time.
     """
     if actor.timeouts and outcome.trigger in PRESENCE_TRIGGERS:
-        yield from _find_late_reports(actor, outcome)
+        yield from _find_late_disconnects(actor, outcome)
     if isinstance(outcome.cause, TimerFired):
         _remember_timeout(actor, outcome)
     if actor.history and skip_uneventful and _ends_uneventfully(actor.history, outcome):
@@ -66,22 +66,22 @@ def record_step(
         yield from comparisons
 
 
-def record_rejection(
-    actor: SeatActor, rejection: EventRejectedError, at: int, event: Event | None
+def record_refusal(
+    actor: SeatActor, refusal: EventRefusedError, at: int, event: Event | None
 ) -> None:
-    """Add a rejected message to its seat's history, if any. `event` is None if it is undecoded."""
+    """Add a refused message to its seat's history, if any. `event` is None if it is undecoded."""
     if (history := actor.history) is None:
         return
-    identity, code = rejection.identity, rejection.code.value
+    identity, code = refusal.identity, refusal.code.value
     if event is None:
         ids = {name: getattr(identity, name) for name in _ID_FIELDS}
         payload: Payload = {name: value for name, value in ids.items() if value is not None}
         header = None, identity.id or "?", identity.source or "?", None, at, at
-        entry = EventEntry(*header, "refused", None, rejection.detail, code, None, payload)
+        entry = EventEntry(*header, "refused", None, refusal.detail, code, None, payload)
     else:
         payload = _recorded_payload(event, history, ())
         known = _header(event, at, min(event.timestamp, at))
-        entry = EventEntry(*known, "refused", None, rejection.detail, code, None, payload)
+        entry = EventEntry(*known, "refused", None, refusal.detail, code, None, payload)
     actor.history = history.add(replace(entry, user=identity.user))
 
 
@@ -166,7 +166,7 @@ def _is_uneventful(entry: Entry) -> bool:
     )
 
 
-# -- Late reports
+# -- Late disconnects
 
 
 def _remember_timeout(actor: SeatActor, outcome: Outcome) -> None:
@@ -179,7 +179,7 @@ def _remember_timeout(actor: SeatActor, outcome: Outcome) -> None:
         actor.history = replace(actor.history, end_sessions=sessions, timed_out_at=timeout.ended_at)
 
 
-def _find_late_reports(actor: SeatActor, outcome: Outcome) -> Iterator[LateReport]:
+def _find_late_disconnects(actor: SeatActor, outcome: Outcome) -> Iterator[LateDisconnect]:
     """Yield a report for each timeout that a presence event shows to have been a disconnect."""
     event, seat, remaining = outcome.cause, outcome.seat, []
     assert isinstance(event, Event)  # noqa: S101 - presence is reported by events
@@ -191,7 +191,7 @@ def _find_late_reports(actor: SeatActor, outcome: Outcome) -> Iterator[LateRepor
             remaining.append(timeout)
             continue
         report = outcome.at, timeout, event.name.value, event.gateway, end.date, timeout.missed(end)
-        yield LateReport(seat.table_id, seat.number, *report, event.user)
+        yield LateDisconnect(seat.table_id, seat.number, *report, event.user)
     actor.timeouts = tuple(remaining)
 
 

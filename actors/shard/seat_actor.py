@@ -3,7 +3,7 @@
 from msgspec import Struct
 
 from actors.shard.history import TurnHistory
-from actors.shard.late_reports import Timeout
+from actors.shard.late_disconnects import Timeout
 from actors.shard.shadow import Shadow
 from actors.shard.storms import Player
 from statecharts.model.seat import Seat

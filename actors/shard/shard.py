@@ -16,7 +16,7 @@ from msgspec import Struct
 from actors.shard import recorder, table_records
 from actors.shard.gateways import MAX_GATEWAYS, GatewayMonitor
 from actors.shard.history import empty_history
-from actors.shard.late_reports import LateReport
+from actors.shard.late_disconnects import LateDisconnect
 from actors.shard.queries import describe_allowances, describe_seat
 from actors.shard.seat_actor import SeatActor
 from actors.shard.shadow import Comparison
@@ -30,7 +30,7 @@ from statecharts.admission import Admission
 from statecharts.base.states import OPEN_STATES, State, Trigger
 from statecharts.base.time import MILLISECOND, SECOND, date_event
 from statecharts.machine import Outcome
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import EventRefused, Output, TableState
 from statecharts.messages.payloads import TurnStarted
@@ -55,23 +55,23 @@ class Verdict(StrEnum):
 
     APPLIED = "applied"
     IGNORED = "ignored"
-    REJECTED = "refused"
+    REFUSED = "refused"
 
 
 class EventResult(Struct, frozen=True):
     """The result of applying one event.
 
     Attributes:
-        verdict: Whether the event was applied, ignored or rejected.
+        verdict: Whether the event was applied, ignored or refused.
         outputs: The messages to publish.
-        reason: Why the event was ignored or rejected.
-        rejection: The error, if the event was rejected.
+        reason: Why the event was ignored or refused.
+        refusal: The error, if the event was refused.
     """
 
     verdict: Verdict
     outputs: list[Output]
     reason: str | None = None
-    rejection: EventRejectedError | None = None
+    refusal: EventRefusedError | None = None
 
 
 class GatewayExpired(NamedTuple):
@@ -80,7 +80,7 @@ class GatewayExpired(NamedTuple):
     source: str
 
 
-AuditRecord = Timeline | LateReport | Comparison | TableRecord
+AuditRecord = Timeline | LateDisconnect | Comparison | TableRecord
 Observation = Outcome | AuditRecord | GatewayExpired | Exception
 """A step, an audit record that it completed, an expiry or an internal error."""
 
@@ -165,7 +165,7 @@ class Shard:
             arrival: When it was taken from the queue.
 
         Returns:
-            The verdict and the outputs. A rejection is returned, not raised.
+            The verdict and the outputs. A refusal is returned, not raised.
         """
         if event.name is Trigger.TABLE_QUERY:
             return EventResult(Verdict.APPLIED, [self.query(event, arrival)])
@@ -175,10 +175,10 @@ class Shard:
             self._sweep(arrival, outputs)
         try:
             admission = self._apply(event, arrival, outputs)
-        except EventRejectedError as rejection:
-            self.record_rejection(rejection, arrival, event)
-            outputs.append(build_rejection_notice(rejection, arrival))
-            return EventResult(Verdict.REJECTED, outputs, rejection.detail, rejection)
+        except EventRefusedError as refusal:
+            self.record_refusal(refusal, arrival, event)
+            outputs.append(build_refusal_notice(refusal, arrival))
+            return EventResult(Verdict.REFUSED, outputs, refusal.detail, refusal)
         finally:
             self._latest_date = max(self._latest_date, self._date(event, arrival))
         if admission is not None and admission.is_ignored:
@@ -273,15 +273,15 @@ class Shard:
             self._step(actor, outage, at, outputs)
         return outputs
 
-    def record_rejection(
-        self, rejection: EventRejectedError, at: int, event: Event | None = None
+    def record_refusal(
+        self, refusal: EventRefusedError, at: int, event: Event | None = None
     ) -> None:
-        """Add a rejected message to the history of the seat that it names, if there is one."""
-        table_id, number = rejection.identity.table_id, rejection.identity.seat
+        """Add a refused message to the history of the seat that it names, if there is one."""
+        table_id, number = refusal.identity.table_id, refusal.identity.seat
         if table_id is not None and number is not None:
             actor = self._store.actor((table_id, number))
             if actor and actor.history:
-                recorder.record_rejection(actor, rejection, at, event)
+                recorder.record_refusal(actor, refusal, at, event)
                 self._store.mark_changed((table_id, number))
 
     # -- Event handling
@@ -365,12 +365,12 @@ class Shard:
         return True
 
     def _check_unique_turn_id(self, seat: Seat, event: Event, turn_id: str) -> None:
-        """Reject a `turn.started` whose turn id is in use at another seat of the table."""
+        """Refuse a `turn.started` whose turn id is in use at another seat of the table."""
         for number, actor in self._store.tables[event.table_id].seats.items():
             turn = actor.seat.turn
             if turn and turn.turn_id == turn_id and not seat.has_seen(turn_id):
                 detail = f"data.turn_id: already in use at seat {number}; must be unique per table"
-                raise EventRejectedError(RejectionCode.TURN_ID_REUSED, detail, event.identity)
+                raise EventRefusedError(RefusalCode.TURN_ID_REUSED, detail, event.identity)
 
     def _resolve_policy(self, event: Event) -> Policy:
         """Return the policy for the turn that an event starts, if it starts one."""
@@ -384,7 +384,7 @@ class Shard:
             return self.policies.default
         available = ", ".join(sorted(self.policies.by_name))
         detail = f"data.policy: there is no policy {start.policy!r}; available: {available}"
-        raise EventRejectedError(RejectionCode.INVALID, detail, event.identity)
+        raise EventRefusedError(RefusalCode.INVALID, detail, event.identity)
 
     def _sweep(self, now: int, outputs: list[Output]) -> None:
         """Evict idle seats and tables. A turn that is still paused is handed back to its engine."""
@@ -425,12 +425,12 @@ class Shard:
         try:
             outcome = machine.step(actor.seat, cause, at, policy or self.policies.default, context)
             outputs += outcome.messages(with_routine=self._all_changes)
-        except EventRejectedError:
+        except EventRefusedError:
             raise
         except Exception as error:  # noqa: BLE001 - one seat must not stop the others
             self.observer(error)
             if isinstance(cause, Event):
-                recorder.record_rejection(actor, _failure(cause), at, cause)
+                recorder.record_refusal(actor, _failure(cause), at, cause)
             self._abandon(actor, at, "failed", outputs)
             return None
         if outcome.context is not context:
@@ -543,8 +543,8 @@ class Shard:
         )
 
 
-def _failure(event: Event) -> EventRejectedError:
-    return EventRejectedError(RejectionCode.FAILED, FAILURE_REASON, event.identity)
+def _failure(event: Event) -> EventRefusedError:
+    return EventRefusedError(RefusalCode.FAILED, FAILURE_REASON, event.identity)
 
 
 def _key(actor: SeatActor) -> SeatKey:
@@ -562,17 +562,17 @@ def find_unapplied(seats: Iterable[Seat], now: int) -> dict[str, list[Seat]]:
     return by_engine
 
 
-def build_rejection_notice(
-    rejection: EventRejectedError, at: int, body_digest: str = ""
+def build_refusal_notice(
+    refusal: EventRefusedError, at: int, body_digest: str = ""
 ) -> EventRefused:
-    """Build the `event.refused` message for a rejection.
+    """Build the `event.refused` message for a refusal.
 
     Args:
-        rejection: The error, with any ids that could be read from the rejected message.
-        at: The time of the rejection.
+        refusal: The error, with any ids that could be read from the refused message.
+        at: The time of the refusal.
         body_digest: A digest of the message, which identifies it if its ids are unreadable.
     """
-    identity = rejection.identity
+    identity = refusal.identity
     notice = EventRefused(
         at=at,
         table_id=identity.table_id,
@@ -584,8 +584,8 @@ def build_rejection_notice(
         hand_id=identity.hand_id,
         turn_id=identity.turn_id,
         player_id=identity.player_id,
-        code=rejection.code,
-        detail=rejection.detail,
+        code=refusal.code,
+        detail=refusal.detail,
         body_digest=body_digest,
     )
     return notice.with_trace(identity.trace)

@@ -13,7 +13,7 @@ from msgspec import Struct, convert
 from actors.shard import history, shadow
 from actors.shard.gateways import Gateway
 from actors.shard.history import TurnHistory
-from actors.shard.late_reports import Timeout
+from actors.shard.late_disconnects import Timeout
 from actors.shard.shadow import Shadow
 from statecharts.model import seat as seats
 from statecharts.model.clock import Interval

@@ -10,7 +10,7 @@ from typing import NamedTuple, Protocol
 
 from statecharts.base.time import MILLISECOND
 from statecharts.machine import Outcome
-from statecharts.messages.errors import EventRejectedError
+from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, EventRefused, Output
 from statecharts.messages.traces import TraceContext
@@ -83,10 +83,10 @@ class SpanCollector:
         if (trace := _sampled(event.trace)) is not None and event is not self._last_cause:
             self._spans.append(partial(_event_span, trace, event, verdict, at))
 
-    def record_rejection(self, notice: EventRefused, rejection: EventRejectedError) -> None:
-        """Record a rejected message, using the span id of its `event.refused` notice."""
-        if (trace := _sampled(rejection.identity.trace)) is not None:
-            self._spans.append(partial(_rejection_span, trace, notice, rejection))
+    def record_refusal(self, notice: EventRefused, refusal: EventRefusedError) -> None:
+        """Record a refused message, using the span id of its `event.refused` notice."""
+        if (trace := _sampled(refusal.identity.trace)) is not None:
+            self._spans.append(partial(_refusal_span, trace, notice, refusal))
 
     def record_output(self, event: Event, output: Output) -> None:
         """Record an output that belongs to no seat, such as a disconnect storm notice."""
@@ -141,19 +141,17 @@ def _event_span(trace: TraceContext, event: Event, verdict: str, at: int) -> Spa
     return Span(f"step {event.name}", trace, None, at, at, attributes)
 
 
-def _rejection_span(
-    trace: TraceContext, notice: EventRefused, rejection: EventRejectedError
-) -> Span:
-    identity = rejection.identity
+def _refusal_span(trace: TraceContext, notice: EventRefused, refusal: EventRefusedError) -> Span:
+    identity = refusal.identity
     attributes = {
         "table": identity.table_id,
         "seat": identity.seat,
         "turn": identity.turn_id,
         "event_id": identity.id,
         "verdict": "refused",
-        "code": rejection.code,
+        "code": refusal.code,
     }
-    return Span("step rejected", trace, notice.span_id, notice.at, notice.at, attributes)
+    return Span("step refused", trace, notice.span_id, notice.at, notice.at, attributes)
 
 
 def _output_span(trace: TraceContext, output: Output) -> Span:

@@ -13,15 +13,15 @@ from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Headers
 from actors.worker.permissions import SIGNATURE, Publishers
 from statecharts.base.time import to_rfc3339
 from statecharts.messages import batches, events
-from statecharts.messages.errors import EventRejectedError
+from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.outputs import Output, SeatChanged, countdown_key
 
 REROUTED = "seatwarden-rerouted"
-"""Header that marks a rerouted event, which is rejected if it reaches the wrong shard again."""
+"""Header that marks a rerouted event, which is refused if it reaches the wrong shard again."""
 REDRIVEN = "seatwarden-redriven"
 """Header with the number of times an event was redriven from the dead-letter queue."""
-FIRST_REJECTED = "seatwarden-first-refused"
-"""Header with the RFC 3339 time at which a redriven event was first rejected."""
+FIRST_REFUSED = "seatwarden-first-refused"
+"""Header with the RFC 3339 time at which a redriven event was first refused."""
 TRUNCATED = "seatwarden-truncated"
 """Header with the original size of a body that was cut to `TRUNCATED_BYTES`."""
 TRUNCATED_BYTES = 4096
@@ -29,7 +29,7 @@ _SENDER = "seatwarden-sender"
 """Header with the `source` of a truncated body, which may have been in the discarded part."""
 
 MAX_TIMESTAMP_LENGTH = 64
-"""A longer `FIRST_REJECTED` header is dropped, because any publisher can set it."""
+"""A longer `FIRST_REFUSED` header is dropped, because any publisher can set it."""
 PUBLISHER = "publisher"
 """Dead-letter header with the authenticated broker user that published the event."""
 
@@ -80,23 +80,23 @@ def find_sender(delivery: Delivery) -> str | None:
 
 def dead_letter(
     delivery: Delivery,
-    rejection: EventRejectedError,
+    refusal: EventRefusedError,
     received: int,
     principal: str | None = None,
     signature: str | None = None,
 ) -> Message:
-    """Return a dead letter with the body, truncated if oversized, and the rejection.
+    """Return a dead letter with the body, truncated if oversized, and the refusal.
 
     Args:
-        delivery: The rejected delivery.
-        rejection: The error code and details.
+        delivery: The refused delivery.
+        refusal: The error code and details.
         received: When the worker processed the delivery, in microseconds since the epoch.
         principal: The broker user that originally published the event, if known.
         signature: The proof of that, if publishers are authorized.
     """
     headers = {
-        "code": rejection.code.value,
-        "detail": rejection.detail,
+        "code": refusal.code.value,
+        "detail": refusal.detail,
         "received": to_rfc3339(received),
         **({} if principal is None else {PUBLISHER: principal}),
         **({} if signature is None else {SIGNATURE: signature}),
@@ -105,10 +105,10 @@ def dead_letter(
     delivery = truncate_oversized(delivery)  # An element of a batch is still complete.
     if isinstance(size := delivery.headers.get(TRUNCATED), int):
         headers[TRUNCATED] = size
-        headers["detail"] = f"{rejection.detail} (truncated to {TRUNCATED_BYTES} bytes)"
+        headers["detail"] = f"{refusal.detail} (truncated to {TRUNCATED_BYTES} bytes)"
     body = delivery.body
     content_type = batches.CONTENT_TYPE if batches.is_batch(body) else events.CONTENT_TYPE
-    return Message(DEAD_LETTER_EXCHANGE, rejection.code.value, body, content_type, headers=headers)
+    return Message(DEAD_LETTER_EXCHANGE, refusal.code.value, body, content_type, headers=headers)
 
 
 def select_owned(delivery: Delivery, slots: range) -> Delivery | None:
@@ -122,14 +122,14 @@ def select_owned(delivery: Delivery, slots: range) -> Delivery | None:
         return delivery
     try:
         elements = batches.split(delivery.body)
-    except EventRejectedError:  # A single event, or a batch that is rejected as a whole.
+    except EventRefusedError:  # A single event, or a batch that is refused as a whole.
         return delivery if _slot_in_group(delivery.body, group) in slots else None
     owned = [element for element in elements if _slot_in_group(element, group) in slots]
     return replace(delivery, body=b"[%b]" % b",".join(owned)) if owned else None
 
 
 def _slot_in_group(body: bytes, group: range) -> int:
-    with suppress(ValueError, EventRejectedError):
+    with suppress(ValueError, EventRefusedError):
         events.check_size(body)
         match pydantic_core.from_json(body):
             case {"subject": str(subject)} if (slot := slot_of(subject.partition("/")[0])) in group:
@@ -163,10 +163,10 @@ def relay_headers(principal: str | None) -> Headers:
 
 
 def _redrive_headers(delivery: Delivery) -> Headers:
-    """Copy the redrive count and first rejection time, so repeated redrives can be detected."""
-    count, first = delivery.headers.get(REDRIVEN), delivery.headers.get(FIRST_REJECTED)
+    """Copy the redrive count and first refusal time, so repeated redrives can be detected."""
+    count, first = delivery.headers.get(REDRIVEN), delivery.headers.get(FIRST_REFUSED)
     if not isinstance(count, int):
         return {}
     if not isinstance(first, str) or len(first) > MAX_TIMESTAMP_LENGTH:
         return {REDRIVEN: count}
-    return {REDRIVEN: count, FIRST_REJECTED: first}
+    return {REDRIVEN: count, FIRST_REFUSED: first}

@@ -27,16 +27,16 @@ MAX_RETRY_SECONDS = 5.0
 MAX_ATTEMPTS = 20
 """Attempts before a message that a full queue rejects is dropped (about 90 seconds)."""
 MAX_UNCONFIRMED = 10_000
-"""The shard pauses at this many unconfirmed messages, not counting rejections or retries."""
+"""The shard pauses at this many unconfirmed messages, not counting refusals or retries."""
 MAX_RETRYING = 10_000
 """While this many messages await a retry, further failures are dropped or pause the shard."""
 URGENT_WINDOW = 128
 """The most decisions and republished events in flight per shard."""
 MAX_WINDOW = 16
 """The limit for other messages. Ticks and journal records wait behind them on the connection."""
-REJECTION_WINDOW = 2
+REFUSAL_WINDOW = 2
 """The limit for refusals and dead letters, which any publisher can cause in any number."""
-MAX_REJECTIONS = 10_000
+MAX_REFUSALS = 10_000
 """Further ones are dropped while this many are waiting, so that they never pause the shard."""
 _BOUNDED_EXCHANGES = (DECISIONS, DEAD_LETTER_EXCHANGE)
 _DECISION_KEY_PREFIX = f"{DecisionMade.name}."
@@ -69,7 +69,7 @@ class Outbox:
         self._clock = clock
         self._last = 0
         self._uncommitted: list[OutboxEntry] = []
-        self._urgent, self._others, self._rejections = _SendQueue(), _SendQueue(), _SendQueue()
+        self._urgent, self._others, self._refusals = _SendQueue(), _SendQueue(), _SendQueue()
         self._unconfirmed: dict[int, Message] = {}
         self._failures: dict[int, int] = {}
         """Failed attempts by message number."""
@@ -95,7 +95,7 @@ class Outbox:
 
     def add(self, messages: Iterable[Message]) -> tuple[OutboxEntry, ...]:
         """Assign numbers to messages and hold them until `mark_committed` is called."""
-        kept = enumerate(self._shed_rejections(messages), self._last + 1)
+        kept = enumerate(self._shed_refusals(messages), self._last + 1)
         entries = tuple(OutboxEntry(number, message) for number, message in kept)
         self._unconfirmed.update(entries)
         self._uncommitted += entries
@@ -108,8 +108,8 @@ class Outbox:
             # A rerouted action must reach its shard before the turn's deadline.
             if _is_decision(message) or message.exchange == EVENTS:
                 self._urgent.waiting.append(number)
-            elif _is_rejection(message):
-                self._rejections.waiting.append(number)
+            elif _is_refusal(message):
+                self._refusals.waiting.append(number)
             else:
                 self._others.waiting.append(number)
             self._to_send.set()
@@ -123,7 +123,7 @@ class Outbox:
 
     async def flush(self) -> None:
         """Wait until every committed message is confirmed or has failed at least once."""
-        while self._urgent or self._others or self._rejections:
+        while self._urgent or self._others or self._refusals:
             self._progress.clear()
             await self._progress.wait()
 
@@ -147,17 +147,17 @@ class Outbox:
 
     @property
     def _backlog(self) -> int:
-        return len(self) - len(self._rejections)
+        return len(self) - len(self._refusals)
 
-    def _shed_rejections(self, messages: Iterable[Message]) -> Iterator[Message]:
-        is_full, dropped = len(self._rejections) >= MAX_REJECTIONS, 0
+    def _shed_refusals(self, messages: Iterable[Message]) -> Iterator[Message]:
+        is_full, dropped = len(self._refusals) >= MAX_REFUSALS, 0
         for message in messages:
-            if is_full and _is_rejection(message):
+            if is_full and _is_refusal(message):
                 dropped += 1
             else:
                 yield message
         if dropped:
-            self._log.error("rejections_dropped", count=dropped)
+            self._log.error("refusals_dropped", count=dropped)
             self._metrics.dropped.inc(dropped)
 
     async def _send(
@@ -165,7 +165,7 @@ class Outbox:
     ) -> None:
         check_lease()
         await self._publish(connection, numbers)
-        for queue in (self._urgent, self._others, self._rejections):
+        for queue in (self._urgent, self._others, self._refusals):
             queue.in_flight.difference_update(numbers)
         self._to_send.set()
 
@@ -215,8 +215,8 @@ class Outbox:
         """Return the messages to publish next, in order. None overtakes an urgent one."""
         urgent = [*self._urgent.take(URGENT_WINDOW)]
         before = self._urgent.waiting[0] if self._urgent.waiting else math.inf
-        rejections = self._rejections.take(REJECTION_WINDOW, before)
-        return sorted([*urgent, *self._others.take(MAX_WINDOW, before), *rejections])
+        refusals = self._refusals.take(REFUSAL_WINDOW, before)
+        return sorted([*urgent, *self._others.take(MAX_WINDOW, before), *refusals])
 
     def _is_final(self, message: Message, result: PublishResult) -> bool:
         """Return whether a message needs no retry.
@@ -226,7 +226,7 @@ class Outbox:
         """
         if result is PublishResult.RETURNED and message.exchange == DECISIONS:
             if _is_decision(message):
-                self._metrics.unrouted.inc()
+                self._metrics.unroutable.inc()
                 self._log.error(
                     "decision_unroutable",
                     exchange=DECISIONS,
@@ -255,7 +255,7 @@ class Outbox:
         self._failures.pop(number, None)
 
 
-def _is_rejection(message: Message) -> bool:
+def _is_refusal(message: Message) -> bool:
     return message.exchange == DEAD_LETTER_EXCHANGE or (
         message.exchange == DECISIONS and message.routing_key.startswith(_REFUSAL_KEY_PREFIX)
     )

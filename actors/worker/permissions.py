@@ -15,7 +15,7 @@ from fnmatch import fnmatchcase
 from msgspec.structs import replace
 
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event, Permission
 from statecharts.messages.payloads import Producer
 
@@ -95,13 +95,13 @@ class Publishers:
         """Return an event with the name and the permissions of its original publisher.
 
         Raises:
-            EventRejectedError: With the code `forbidden-publisher`, if that user may not publish
+            EventRefusedError: With the code `forbidden-publisher`, if that user may not publish
                 the event's type, or does not own its source or the gateway that it resets.
         """
         user = self.principal(delivery)
         granted = self.permissions_of(user)
         if problem := self._find_problem(event, user, granted):
-            raise EventRejectedError(RejectionCode.FORBIDDEN_PUBLISHER, problem, event.identity)
+            raise EventRefusedError(RefusalCode.FORBIDDEN_PUBLISHER, problem, event.identity)
         return replace(event, user=user, permissions=granted)
 
     def _find_problem(

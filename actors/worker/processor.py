@@ -19,7 +19,7 @@ from actors.broker.slots import BROADCAST_KEY, SLOTS, is_routed_correctly, slot_
 from actors.broker.topology import is_probe
 from actors.broker.transport import Delivery, Message
 from actors.shard import operations
-from actors.shard.late_reports import LateReport
+from actors.shard.late_disconnects import LateDisconnect
 from actors.shard.shadow import Comparison
 from actors.shard.shard import (
     FAILURE_REASON,
@@ -29,7 +29,7 @@ from actors.shard.shard import (
     Observation,
     Shard,
     Verdict,
-    build_rejection_notice,
+    build_refusal_notice,
 )
 from actors.shard.spans import SpanCollector
 from actors.shard.table_records import TAKEOVER, TableRecord
@@ -39,14 +39,14 @@ from actors.worker.heartbeats import GatewayHeartbeat
 from actors.worker.journal import Record
 from actors.worker.options import Options
 from actors.worker.permissions import authorize
-from actors.worker.rejections import BatchRejections
+from actors.worker.refusals import BatchRefusals
 from actors.worker.telemetry.metrics import UNDECODED, Metrics, SkipReason
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_seconds, to_rfc3339
 from statecharts.machine import Outcome
 from statecharts.messages.batches import Batch, is_batch, split
-from statecharts.messages.errors import EventRejectedError, RejectionCode, format_errors
+from statecharts.messages.errors import EventRefusedError, RefusalCode, format_errors
 from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import (
     ConnectionStorm,
@@ -128,7 +128,7 @@ class DeliveryProcessor:
         """The send time of a tick with deadlines left. Pass it to `fire` before any delivery."""
         self.replies: list[Message] = []
         """Replies to queries. The caller sends them after the commit and clears the list."""
-        self._batch_rejections: BatchRejections | None = None
+        self._batch_refusals: BatchRefusals | None = None
         """Set while the elements of a batch are processed."""
         self._pending_decisions: list[DecisionMade] = []
         self._pending_counts = defaultdict[tuple[Counter, tuple[str, ...]], int](int)
@@ -187,7 +187,7 @@ class DeliveryProcessor:
         return self._process_body(owned, now)
 
     def process_heartbeat(self, heartbeat: GatewayHeartbeat, now: int) -> list[Message]:
-        """Apply a heartbeat. The first shard rejects or reroutes anything else with its key."""
+        """Apply a heartbeat. The first shard refuses or reroutes anything else with its key."""
         delivery, event = heartbeat
         if event is not None:
             return self._apply(event, lambda: delivery, now)
@@ -198,7 +198,7 @@ class DeliveryProcessor:
             self.events += 1
             limit = messages.size_limit(delivery.body)
             detail = f"the message has {size} bytes; the limit is {limit}"
-            return self._reject(delivery, EventRejectedError(RejectionCode.TOO_LARGE, detail), now)
+            return self._refuse(delivery, EventRefusedError(RefusalCode.TOO_LARGE, detail), now)
         if is_batch(delivery.body):
             return self._process_batch(delivery, now)
         self.events += 1
@@ -211,13 +211,13 @@ class DeliveryProcessor:
         user = self._user(delivery)
         if self._publishers is not None and not self._publishers.may_redrive(user):
             detail = f"user {user!r} needs the permission redrives to record an operation"
-            rejection = EventRejectedError(RejectionCode.FORBIDDEN_PUBLISHER, detail)
-            return self._reject(delivery, rejection, now)
+            refusal = EventRefusedError(RefusalCode.FORBIDDEN_PUBLISHER, detail)
+            return self._refuse(delivery, refusal, now)
         try:
             request = operations.Request.model_validate_json(delivery.body)
         except ValidationError as error:
-            rejection = EventRejectedError(RejectionCode.INVALID, format_errors(error, "body")[0])
-            return self._reject(delivery, rejection, now)
+            refusal = EventRefusedError(RefusalCode.INVALID, format_errors(error, "body")[0])
+            return self._refuse(delivery, refusal, now)
         self.audit.append(operations.Operation(request, user, now))
         return []
 
@@ -247,11 +247,11 @@ class DeliveryProcessor:
             del self.attempts[next(iter(self.attempts))]
 
     def dead_letter_poison(self, delivery: Delivery, now: int) -> list[Message]:
-        """Reject a message that repeatedly crashed workers, without decoding it."""
+        """Refuse a message that repeatedly crashed workers, without decoding it."""
         self._mark_processed(self._key(delivery))
         self.events += 1
         self._log.error("poison_message_dead_lettered")
-        return self._reject_as_failed(delivery, now)
+        return self._refuse_as_failed(delivery, now)
 
     def split_poison_batch(self, delivery: Delivery, now: int) -> list[Message]:
         """Republish the events of a poison batch individually, without decoding them.
@@ -264,8 +264,8 @@ class DeliveryProcessor:
         owned = messages.select_owned(delivery, self._slots)
         try:
             elements = split(owned.body) if owned else []
-        except EventRejectedError as rejection:
-            return self._reject(delivery, rejection, now)
+        except EventRefusedError as refusal:
+            return self._refuse(delivery, refusal, now)
         self._count(self._metrics.events, UNDECODED, SkipReason.SPLIT)
         return [
             messages.unbatch(delivery, element, self._principal(delivery)) for element in elements
@@ -305,26 +305,26 @@ class DeliveryProcessor:
     # -- Events
 
     def _process_batch(self, delivery: Delivery, now: int) -> list[Message]:
-        """Process a batch's events in order, accepting or rejecting each separately."""
+        """Process a batch's events in order, accepting or refusing each separately."""
         try:
             batch = Batch(delivery.body)
-        except EventRejectedError as rejection:
+        except EventRefusedError as refusal:
             self.events += 1
-            return self._reject(delivery, rejection, now)
+            return self._refuse(delivery, refusal, now)
         except Exception as error:  # noqa: BLE001 - no message may stop the shard
             self.events += 1
             self._observe(error)
-            return self._reject_as_failed(delivery, now)
+            return self._refuse_as_failed(delivery, now)
         self._count(self._metrics.batches)
         outgoing: list[Message] = []
-        rejections = self._batch_rejections = BatchRejections(len(delivery.body))
-        indexes = rejections.group_short(batch.elements)
+        refusals = self._batch_refusals = BatchRefusals(len(delivery.body))
+        indexes = refusals.group_short(batch.elements)
         self.events += max(1, len(indexes))
         for index in indexes:
             extract = partial(_element, delivery, batch, index)
             outgoing += self._process_event(partial(batch.event, index), delivery, extract, now)
-        self._batch_rejections = None
-        for count, body, summary in rejections.groups():
+        self._batch_refusals = None
+        for count, body, summary in refusals.groups():
             group = structs.replace(delivery, body=body)
             outgoing += self._report(group, summary, now, UNDECODED, count)
         return outgoing
@@ -336,7 +336,7 @@ class DeliveryProcessor:
         extract: Callable[[], Delivery],
         now: int,
     ) -> list[Message]:
-        """Process one event, rejecting it if an internal error occurs.
+        """Process one event, refusing it if an internal error occurs.
 
         Args:
             read: Decodes the event.
@@ -348,7 +348,7 @@ class DeliveryProcessor:
             return self._validate_and_apply(read, delivery, extract, now)
         except Exception as error:  # noqa: BLE001 - no message may stop the shard
             self._observe(error)
-            return self._reject_as_failed(extract(), now)
+            return self._refuse_as_failed(extract(), now)
 
     def _validate_and_apply(
         self,
@@ -359,12 +359,12 @@ class DeliveryProcessor:
     ) -> list[Message]:
         try:
             event = read()
-        except EventRejectedError as rejection:
-            return self._reject(extract(), rejection, now)
+        except EventRefusedError as refusal:
+            return self._refuse(extract(), refusal, now)
         try:
             event = authorize(event, delivery, self._publishers)
-        except EventRejectedError as rejection:
-            return self._reject(extract(), rejection, now, event.name)
+        except EventRefusedError as refusal:
+            return self._refuse(extract(), refusal, now, event.name)
         # The routing key proves nothing: a CC header delivers a copy to any other shard.
         is_here = is_routed_correctly(delivery.routing_key, event.table_id) and (
             not event.table_id or slot_of(event.table_id) in self._slots
@@ -375,8 +375,8 @@ class DeliveryProcessor:
             return self._apply(event, extract, now)
         if messages.REROUTED in delivery.headers:
             detail = "routing key: rerouted to the wrong shard; run `seatwarden topology check`"
-            misrouted = EventRejectedError(RejectionCode.INVALID, detail, event.identity)
-            return self._reject(extract(), misrouted, now, event.name)
+            misrouted = EventRefusedError(RefusalCode.INVALID, detail, event.identity)
+            return self._refuse(extract(), misrouted, now, event.name)
         self._count(self._metrics.events, event.name, SkipReason.REROUTED)
         return [messages.reroute(extract(), event.table_id, self._principal(delivery))]
 
@@ -385,8 +385,8 @@ class DeliveryProcessor:
     ) -> list[Message]:
         try:
             replies.check_query(query, delivery, is_here=is_here)
-        except EventRejectedError as rejection:
-            return self._reject(delivery, rejection, now, query.name)
+        except EventRefusedError as refusal:
+            return self._refuse(delivery, refusal, now, query.name)
         # A decision can name a discarded card, which gateways may not read.
         is_engine = delivery.routing_key.split(".")[1:2] != [Producer.GATEWAY.value]
         state = self.shard.query(query, now, with_decisions=is_engine)
@@ -404,10 +404,10 @@ class DeliveryProcessor:
         result = self.shard.apply(event, arrival)
         if self.spans is not None:
             _trace_result(self.spans, event, result, arrival)
-        if (rejection := result.rejection) is not None:
-            if self._group(delivery := extract(), rejection):
+        if (refusal := result.refusal) is not None:
+            if self._group(delivery := extract(), refusal):
                 return self._emit([o for o in result.outputs if not isinstance(o, EventRefused)])
-            letter = self._dead_letter(delivery, rejection, now, event.name)
+            letter = self._dead_letter(delivery, refusal, now, event.name)
             return [*self._emit(result.outputs), letter]
         self._count(self._metrics.events, event.name, result.verdict)
         if result.verdict is Verdict.IGNORED:
@@ -425,60 +425,60 @@ class DeliveryProcessor:
             seconds = round((event.timestamp - arrival) / SECOND, 1)
             self._log.warning("publisher_clock_ahead", source=event.source, seconds=seconds)
 
-    def _reject_as_failed(self, delivery: Delivery, now: int) -> list[Message]:
-        rejection = EventRejectedError(RejectionCode.FAILED, FAILURE_REASON)
-        return self._reject(delivery, rejection, now)
+    def _refuse_as_failed(self, delivery: Delivery, now: int) -> list[Message]:
+        refusal = EventRefusedError(RefusalCode.FAILED, FAILURE_REASON)
+        return self._refuse(delivery, refusal, now)
 
-    def _reject(
-        self, delivery: Delivery, rejection: EventRejectedError, now: int, name: str = UNDECODED
+    def _refuse(
+        self, delivery: Delivery, refusal: EventRefusedError, now: int, name: str = UNDECODED
     ) -> list[Message]:
-        """Reject a message that was not applied to the shard."""
-        rejection.identity = replace(rejection.identity, user=self._user(delivery))
-        self.shard.record_rejection(rejection, now)
-        if self._group(delivery, rejection):
+        """Refuse a message that was not applied to the shard."""
+        refusal.identity = replace(refusal.identity, user=self._user(delivery))
+        self.shard.record_refusal(refusal, now)
+        if self._group(delivery, refusal):
             return []
-        return self._report(delivery, rejection, now, name)
+        return self._report(delivery, refusal, now, name)
 
-    def _group(self, delivery: Delivery, rejection: EventRejectedError) -> bool:
-        """Return whether a rejection is left to be reported with others at the end of its batch."""
-        batch = self._batch_rejections
-        return batch is not None and batch.group(delivery.body, rejection)
+    def _group(self, delivery: Delivery, refusal: EventRefusedError) -> bool:
+        """Return whether a refusal is left to be reported with others at the end of its batch."""
+        batch = self._batch_refusals
+        return batch is not None and batch.group(delivery.body, refusal)
 
     def _report(
-        self, delivery: Delivery, rejection: EventRejectedError, now: int, name: str, count: int = 1
+        self, delivery: Delivery, refusal: EventRefusedError, now: int, name: str, count: int = 1
     ) -> list[Message]:
-        """Return the refusal and the dead letter for `count` rejected events."""
+        """Return the refusal and the dead letter for `count` refused events."""
         # Every shard receives a broadcast, and only an internal error can differ between them.
         is_copy = delivery.routing_key == BROADCAST_KEY and 0 not in self._slots
-        if is_copy and rejection.code is not RejectionCode.FAILED:
+        if is_copy and refusal.code is not RefusalCode.FAILED:
             return []
-        notice = build_rejection_notice(rejection, now, digest128(delivery.body.hex()))
+        notice = build_refusal_notice(refusal, now, digest128(delivery.body.hex()))
         source, user = notice.recipient or messages.find_sender(delivery), self._user(delivery)
         if source and self._publishers is not None and self._publishers.owner_of(source) != user:
             source = None  # Its owner would take the refusal for one of its own events.
         notice = notice.model_copy(update={"recipient": source, "refused_user": user})
         if self.spans is not None:
-            self.spans.record_rejection(notice, rejection)
+            self.spans.record_refusal(notice, refusal)
         if replies.can_reply(delivery):
             self.replies.append(replies.reply_message(delivery, notice))
-        return [*self._emit([notice]), self._dead_letter(delivery, rejection, now, name, count)]
+        return [*self._emit([notice]), self._dead_letter(delivery, refusal, now, name, count)]
 
     def _dead_letter(
-        self, delivery: Delivery, rejection: EventRejectedError, now: int, name: str, count: int = 1
+        self, delivery: Delivery, refusal: EventRefusedError, now: int, name: str, count: int = 1
     ) -> Message:
-        self._count(self._metrics.events, name, Verdict.REJECTED, amount=count)
-        self._count(self._metrics.rejections, rejection.code, amount=count)
+        self._count(self._metrics.events, name, Verdict.REFUSED, amount=count)
+        self._count(self._metrics.refusals, refusal.code, amount=count)
         self._log.warning(
-            "event_rejected",
-            code=rejection.code,
-            detail=rejection.detail,
-            source=rejection.identity.source,
-            id=rejection.identity.id,
+            "event_refused",
+            code=refusal.code,
+            detail=refusal.detail,
+            source=refusal.identity.source,
+            id=refusal.identity.id,
             user=self._user(delivery),
         )
         user, publishers = self._user(delivery), self._publishers
         signature = publishers.sign(user, delivery.body) if publishers and user else None
-        return messages.dead_letter(delivery, rejection, now, user, signature)
+        return messages.dead_letter(delivery, refusal, now, user, signature)
 
     # -- Publisher identity
 
@@ -509,7 +509,7 @@ class DeliveryProcessor:
                     self._log.info(
                         "table_taken_over", table=observation.table_id, **observation.data
                     )
-            case LateReport():
+            case LateDisconnect():
                 self.audit.append(observation)
                 gateway = self._metrics.gateway_label(observation.gateway)
                 self._count(self._metrics.late_disconnects, gateway, observation.missed)
@@ -540,9 +540,9 @@ def _trace_result(spans: SpanCollector, event: Event, result: EventResult, at: i
     for output in result.outputs:
         if isinstance(output, ConnectionStorm):
             spans.record_output(event, output)
-        elif isinstance(output, EventRefused) and result.rejection:
-            spans.record_rejection(output, result.rejection)
-    if result.rejection is None and event.name is not Trigger.GATEWAY_HEARTBEAT:
+        elif isinstance(output, EventRefused) and result.refusal:
+            spans.record_refusal(output, result.refusal)
+    if result.refusal is None and event.name is not Trigger.GATEWAY_HEARTBEAT:
         spans.record_event(event, result.verdict, at)
 
 
@@ -550,7 +550,7 @@ def dedup_key(delivery: Delivery, principal: str | None = None) -> str:
     """Return the digest by which a redelivery is recognized.
 
     It includes the publisher, if given. Otherwise an authorized event could be skipped as a
-    duplicate of a rejected copy from another user.
+    duplicate of a refused copy from another user.
     """
     digest = blake2b(delivery.routing_key.encode(), digest_size=8)
     if principal is not None:

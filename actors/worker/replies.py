@@ -9,7 +9,7 @@ from structlog.typing import FilteringBoundLogger
 
 from actors.broker.slots import slot_of
 from actors.broker.transport import Connection, Delivery, Message, Transport, TransportError
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import Output
 
@@ -30,7 +30,7 @@ def can_reply(delivery: Delivery) -> bool:
 
 
 def check_query(query: Event, delivery: Delivery, *, is_here: bool) -> None:
-    """Raise `EventRejectedError` if a query has no permitted reply address or is misrouted."""
+    """Raise `EventRefusedError` if a query has no permitted reply address or is misrouted."""
     if not can_reply(delivery):
         detail = (
             "reply_to: set this AMQP property to amq.rabbitmq.reply-to, a server-named queue or a"
@@ -41,7 +41,7 @@ def check_query(query: Event, delivery: Delivery, *, is_here: bool) -> None:
         detail = f"routing key: a query for this table needs the slot {slot_of(query.table_id)}"
     else:
         return
-    raise EventRejectedError(RejectionCode.INVALID, detail, query.identity)
+    raise EventRefusedError(RefusalCode.INVALID, detail, query.identity)
 
 
 def reply_message(request: Delivery, output: Output) -> Message:

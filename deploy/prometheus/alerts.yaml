@@ -27,7 +27,7 @@ groups:
           runbook: deploy/runbooks.md#workernotready
 
       - alert: DecisionsUnroutable
-        expr: increase(seatwarden_unrouted_decisions_total[5m]) > 0
+        expr: increase(seatwarden_unroutable_decisions_total[5m]) > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} has made decisions that matched no queue."
@@ -111,13 +111,13 @@ groups:
           summary: A gateway stopped sending heartbeats, and its players were counted as disconnected.
           runbook: deploy/runbooks.md#gatewayexpired
 
-      - alert: EventsRejected
-        expr: sum by (code) (rate(seatwarden_rejected_events_total[10m])) > 0.1
+      - alert: EventsRefused
+        expr: sum by (code) (rate(seatwarden_refused_events_total[10m])) > 0.1
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "Events are being rejected with the code {{ $labels.code }}."
-          runbook: deploy/runbooks.md#eventsrejected
+          summary: "Events are being refused with the code {{ $labels.code }}."
+          runbook: deploy/runbooks.md#eventsrefused
 
       - alert: ClockSkew
         expr: increase(seatwarden_future_dated_events_total[10m]) > 0
@@ -126,7 +126,7 @@ groups:
           summary: "{{ $labels.instance }} is receiving timestamps more than 2 seconds in the future."
           runbook: deploy/runbooks.md#clockskew
 
-      # A gateway's series starts with its first late report, which increase() would miss.
+      # A gateway's series starts with its first late disconnect, which increase() would miss.
       - alert: DisconnectsReportedLate
         expr: >-
           sum by (gateway) (increase(seatwarden_late_disconnects_total{missed!="nothing"}[10m]) > 0

@@ -21,7 +21,7 @@ class Trigger(StrEnum):
     """An input to a seat: an incoming event type, a timer or an outage.
 
     `deadline` is an expired timer, `answer` is the immediate timeout for a player who is marked
-    away, `interruption` is a service or broker outage, and `gateway.expired` is the expiry of a
+    away, `outage` is a failure of the service or broker, and `gateway.expired` is the expiry of a
     gateway's heartbeat.
     """
 
@@ -47,7 +47,7 @@ class Trigger(StrEnum):
     TABLE_CLOSED = "table.closed"
     DEADLINE = "deadline"
     AWAY_TIMER = "answer"
-    OUTAGE = "interruption"
+    OUTAGE = "outage"
 
 
 class Signal(StrEnum):

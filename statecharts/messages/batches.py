@@ -1,7 +1,7 @@
 """Decode batches: JSON arrays of events (the CloudEvents 1.0 JSON batch format).
 
 Elements are validated independently, so one that is invalid, too large or not even JSON does not
-affect the others. The whole batch is rejected only if it is empty, exceeds a batch limit or cannot
+affect the others. The whole batch is refused only if it is empty, exceeds a batch limit or cannot
 be split into elements.
 """
 
@@ -11,7 +11,7 @@ from collections.abc import Sequence
 import msgspec
 
 from statecharts.messages import events
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
 
 CONTENT_TYPE = "application/cloudevents-batch+json"
@@ -60,7 +60,7 @@ class Batch:
         """Split a batch.
 
         Raises:
-            EventRejectedError: If it is empty, too large or cannot be split into elements.
+            EventRefusedError: If it is empty, too large or cannot be split into elements.
         """
         self._elements = split(body, MAX_SCANNED_TOKENS)
 
@@ -71,13 +71,13 @@ class Batch:
         """Decode one element.
 
         Raises:
-            EventRejectedError: If the element is not a valid event.
+            EventRefusedError: If the element is not a valid event.
         """
         try:
             return events.decode(self._elements[index])
-        except EventRejectedError as rejection:
-            if rejection.identity.id is None:
-                rejection.detail = f"batch element at index {index}: {rejection.detail}"
+        except EventRefusedError as refusal:
+            if refusal.identity.id is None:
+                refusal.detail = f"batch element at index {index}: {refusal.detail}"
             raise
 
     @property
@@ -96,7 +96,7 @@ def split(body: bytes, max_tokens: int = MAX_BYTES) -> list[bytes]:
     If the batch is not valid JSON, at most `max_tokens` of its tokens are scanned.
 
     Raises:
-        EventRejectedError: If the batch is empty, too large or cannot be split into elements.
+        EventRefusedError: If the batch is empty, too large or cannot be split into elements.
 
     >>> split(b'[{"id": "1"}, {"id": "[2"} ]')
     [b'{"id": "1"}', b'{"id": "[2"}']
@@ -113,17 +113,17 @@ def split(body: bytes, max_tokens: int = MAX_BYTES) -> list[bytes]:
 def _check_size(body: bytes) -> None:
     if len(body) > MAX_BYTES:
         detail = f"the batch has {len(body)} bytes; the limit is {MAX_BYTES}"
-        raise EventRejectedError(RejectionCode.TOO_LARGE, detail)
+        raise EventRefusedError(RefusalCode.TOO_LARGE, detail)
 
 
 def _check_length(length: int) -> None:
     if not length:
-        raise EventRejectedError(
-            RejectionCode.MALFORMED, "the batch is empty; send at least one event"
+        raise EventRefusedError(
+            RefusalCode.MALFORMED, "the batch is empty; send at least one event"
         )
     if length > MAX_EVENTS:
-        raise EventRejectedError(
-            RejectionCode.TOO_LARGE, f"the batch has more than {MAX_EVENTS} events"
+        raise EventRefusedError(
+            RefusalCode.TOO_LARGE, f"the batch has more than {MAX_EVENTS} events"
         )
 
 
@@ -157,7 +157,7 @@ def _split(body: bytes, max_tokens: int) -> list[bytes]:
 def _finish_split(
     body: bytes, elements: list[bytes], start: int, last: re.Match[bytes]
 ) -> list[bytes]:
-    """Append the last element, and reject empty elements or data after the closing bracket."""
+    """Append the last element, and refuse empty elements or data after the closing bracket."""
     element = body[start : last.start()].strip(_SPACE)
     if element or elements:
         elements.append(element)
@@ -166,8 +166,8 @@ def _finish_split(
     return elements
 
 
-def _split_error() -> EventRejectedError:
+def _split_error() -> EventRefusedError:
     detail = (
         "not a JSON array of events: check for truncation, stray commas and unbalanced brackets"
     )
-    return EventRejectedError(RejectionCode.MALFORMED, detail)
+    return EventRefusedError(RefusalCode.MALFORMED, detail)

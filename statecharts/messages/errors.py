@@ -1,4 +1,4 @@
-"""Rejection codes, and readable messages for validation errors."""
+"""Refusal codes, and readable messages for validation errors."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -11,7 +11,7 @@ from statecharts.base.time import SECOND
 from statecharts.messages.traces import TraceContext
 
 STALE_AFTER = 600 * SECOND
-"""A `turn.started` older than this on arrival is rejected, in microseconds."""
+"""A `turn.started` older than this on arrival is refused, in microseconds."""
 
 
 _MESSAGES = {
@@ -28,8 +28,8 @@ _MESSAGES = {
 """Replacements for pydantic messages that name Python types."""
 
 
-class RejectionCode(StrEnum):
-    """Why an event was rejected. `deploy/clients/protocol.md` gives the fix for each code."""
+class RefusalCode(StrEnum):
+    """Why an event was refused. `deploy/clients/protocol.md` gives the fix for each code."""
 
     MALFORMED = "malformed"
     UNKNOWN_TYPE = "unknown-type"
@@ -62,8 +62,8 @@ class EventIdentity:
 
 
 @dataclass(slots=True)
-class EventRejectedError(Exception):
-    """An event was rejected.
+class EventRefusedError(Exception):
+    """An event was refused.
 
     Attributes:
         code: The machine-readable reason.
@@ -71,7 +71,7 @@ class EventRejectedError(Exception):
         identity: The ids of the event.
     """
 
-    code: RejectionCode
+    code: RefusalCode
     detail: str
     identity: EventIdentity = field(default_factory=EventIdentity)
 

@@ -17,8 +17,8 @@ from statecharts.base.time import from_rfc3339
 from statecharts.messages import traces
 from statecharts.messages.errors import (
     EventIdentity,
-    EventRejectedError,
-    RejectionCode,
+    EventRefusedError,
+    RefusalCode,
     format_errors,
 )
 from statecharts.messages.payloads import (
@@ -136,7 +136,7 @@ class Event(Struct, frozen=True, gc=False):
 
     @property
     def identity(self) -> EventIdentity:
-        """The ids that identify this event in logs and rejections."""
+        """The ids that identify this event in logs and refusals."""
         names = ("hand_id", "turn_id", "player_id")
         ids = {name: getattr(self.data, name, None) for name in names}
         where = self.table_id or None, self.seat
@@ -153,7 +153,7 @@ def decode(body: bytes) -> Event:
         The validated event.
 
     Raises:
-        EventRejectedError: With the code `too-large` if a limit is exceeded, `malformed` if the
+        EventRefusedError: With the code `too-large` if a limit is exceeded, `malformed` if the
             body is not a CloudEvent, `unknown-type` if its type is not declared, or `invalid` if
             an attribute or field is missing or has a wrong value.
     """
@@ -163,8 +163,8 @@ def decode(body: bytes) -> Event:
     except ValueError as error:
         raise _json_error(body, str(error)) from None
     if not isinstance(raw, dict):
-        raise EventRejectedError(
-            RejectionCode.MALFORMED, "not a JSON object; send a CloudEvent in structured mode"
+        raise EventRefusedError(
+            RefusalCode.MALFORMED, "not a JSON object; send a CloudEvent in structured mode"
         )
     trace = _pop_trace(raw)
     try:
@@ -172,16 +172,16 @@ def decode(body: bytes) -> Event:
             raw["data"] = _decode_data(raw.get("data"), raw.pop("data_base64", None))
         _check_limits(raw, 1)
         return _parse_event(raw, trace)
-    except EventRejectedError as rejection:
-        rejection.identity = _extract_identity(raw, trace)
+    except EventRefusedError as refusal:
+        refusal.identity = _extract_identity(raw, trace)
         raise
 
 
 def check_size(body: bytes) -> None:
-    """Raise `EventRejectedError` if an event is larger than `MAX_BYTES`."""
+    """Raise `EventRefusedError` if an event is larger than `MAX_BYTES`."""
     if len(body) > MAX_BYTES:
-        raise EventRejectedError(
-            RejectionCode.TOO_LARGE, f"the event has {len(body)} bytes; the limit is {MAX_BYTES}"
+        raise EventRefusedError(
+            RefusalCode.TOO_LARGE, f"the event has {len(body)} bytes; the limit is {MAX_BYTES}"
         )
 
 
@@ -197,35 +197,33 @@ def _decode_data(data: object, encoded: object) -> object:
         if not isinstance(data, str) or not data:
             return None if data in BLANK else data
         detail = "data: must be a JSON object, not a string; do not serialize it twice"
-        raise EventRejectedError(RejectionCode.INVALID, detail)
+        raise EventRefusedError(RefusalCode.INVALID, detail)
     if data not in BLANK:
-        raise EventRejectedError(RejectionCode.INVALID, "data: send it or data_base64, not both")
+        raise EventRefusedError(RefusalCode.INVALID, "data: send it or data_base64, not both")
     try:
         body = b64decode(encoded, validate=True)  # type: ignore[arg-type] # TypeError is handled
     except (TypeError, ValueError):
         detail = "data_base64: must be standard Base64, with padding and without line breaks"
-        raise EventRejectedError(RejectionCode.INVALID, detail) from None
+        raise EventRefusedError(RefusalCode.INVALID, detail) from None
     try:
         return pydantic_core.from_json(body, allow_inf_nan=False)
     except ValueError as error:
         cause = _json_error(body, str(error))
-        raise EventRejectedError(cause.code, f"data: {cause.detail}") from None
+        raise EventRefusedError(cause.code, f"data: {cause.detail}") from None
 
 
 def _parse_event(raw: dict[str, Any], trace: TraceContext | None) -> Event:
     if raw.get("specversion") != "1.0":
-        raise EventRejectedError(
-            RejectionCode.MALFORMED, 'specversion: must be "1.0" (CloudEvents)'
-        )
+        raise EventRefusedError(RefusalCode.MALFORMED, 'specversion: must be "1.0" (CloudEvents)')
     for attribute in ("id", "source", "type"):
         if not isinstance(raw.get(attribute), str) or not raw[attribute]:
-            raise EventRejectedError(
-                RejectionCode.MALFORMED, f"{attribute}: must be a non-empty string"
+            raise EventRefusedError(
+                RefusalCode.MALFORMED, f"{attribute}: must be a non-empty string"
             )
     event_type = _BY_FULL_TYPE.get(raw["type"])
     if event_type is None:
         detail = f"type {raw['type']!r}: must be one of {', '.join(_BY_FULL_TYPE)}"
-        raise EventRejectedError(RejectionCode.UNKNOWN_TYPE, detail)
+        raise EventRefusedError(RefusalCode.UNKNOWN_TYPE, detail)
     table_id, seat = _parse_subject(raw, event_type)
     timestamp, data = _parse_time(raw, "time"), _parse_payload(raw, event_type.model)
     arrival = None if raw.get("arrival") in BLANK else _parse_time(raw, "arrival")
@@ -251,7 +249,7 @@ def _parse_subject(raw: dict[str, Any], event_type: EventType) -> tuple[str, int
         f"subject: {event_type.name} requires {expected}; a table_id has 1 to 64 characters,"
         " with no slash or control character"
     )
-    raise EventRejectedError(RejectionCode.INVALID, detail)
+    raise EventRefusedError(RefusalCode.INVALID, detail)
 
 
 def _parse_time(raw: dict[str, Any], attribute: str) -> int:
@@ -259,7 +257,7 @@ def _parse_time(raw: dict[str, Any], attribute: str) -> int:
     try:
         return from_rfc3339(text if isinstance(text, str) else "")
     except ValueError as error:
-        raise EventRejectedError(RejectionCode.INVALID, f"{attribute}: {error}") from None
+        raise EventRefusedError(RefusalCode.INVALID, f"{attribute}: {error}") from None
 
 
 def _parse_payload(raw: dict[str, Any], model: type[Payload]) -> Payload:
@@ -267,12 +265,12 @@ def _parse_payload(raw: dict[str, Any], model: type[Payload]) -> Payload:
     if data is None:  # `data` is optional in CloudEvents. Missing fields are reported below.
         data = {}
     if not isinstance(data, dict):
-        raise EventRejectedError(RejectionCode.INVALID, "data: must be a JSON object")
+        raise EventRefusedError(RefusalCode.INVALID, "data: must be a JSON object")
     if model is TurnStarted:
         kind = "betting" if data.get("kind") in BLANK else data["kind"]
         if not isinstance(kind, str) or kind not in TURN_MODELS:
             detail = f"data.kind: must be one of {', '.join(TURN_MODELS)}"
-            raise EventRejectedError(RejectionCode.INVALID, detail)
+            raise EventRefusedError(RefusalCode.INVALID, detail)
         model = TURN_MODELS[kind]
     required = _required_fields(model)
     data = {name: value for name, value in data.items() if name in required or value not in BLANK}
@@ -285,7 +283,7 @@ def _parse_payload(raw: dict[str, Any], model: type[Payload]) -> Payload:
             detail += f"; and {len(omitted)} more"
         if (required - data.keys()).intersection(map(to_snake, data)):
             detail += "; field names must be in snake_case"
-        raise EventRejectedError(RejectionCode.INVALID, detail) from None
+        raise EventRefusedError(RefusalCode.INVALID, detail) from None
 
 
 @cache
@@ -317,7 +315,7 @@ def _valid_id(value: object) -> str | None:
 
 
 def _check_limits(value: dict[str, Any] | list[Any], depth: int) -> None:
-    """Reject JSON that is nested too deeply or contains an overlong key or string."""
+    """Refuse JSON that is nested too deeply or contains an overlong key or string."""
     if depth > MAX_DEPTH:
         raise _depth_error()
     items: Iterable[object] = value
@@ -330,28 +328,28 @@ def _check_limits(value: dict[str, Any] | list[Any], depth: int) -> None:
                 detail = f"a string has {len(item)} characters; the limit is {MAX_STRING_LENGTH}"
                 if isinstance(value, dict) and item not in value:
                     detail = f"{next(key for key in value if value[key] is item)!r}: {detail}"
-                raise EventRejectedError(RejectionCode.TOO_LARGE, detail)
+                raise EventRefusedError(RefusalCode.TOO_LARGE, detail)
         elif type(item) is dict or type(item) is list:
             _check_limits(item, depth + 1)
 
 
-def _json_error(body: bytes, description: str) -> EventRejectedError:
-    """Translate a JSON parser error into a rejection."""
+def _json_error(body: bytes, description: str) -> EventRefusedError:
+    """Translate a JSON parser error into a refusal."""
     if "recursion limit" in description:
         return _depth_error()
     if "number out of range" in description:
-        return EventRejectedError(
-            RejectionCode.TOO_LARGE, f"a number has more than {MAX_DIGITS} digits"
+        return EventRefusedError(
+            RefusalCode.TOO_LARGE, f"a number has more than {MAX_DIGITS} digits"
         )
     for magic, name in _COMPRESSION_MAGIC:
         if body.startswith(magic):
             detail = f"compressed ({name}): compression is not supported; send plain JSON in UTF-8"
-            return EventRejectedError(RejectionCode.MALFORMED, detail)
+            return EventRefusedError(RefusalCode.MALFORMED, detail)
     for magic, cause in _ENCODING_MAGIC:
         if body.startswith(magic):
-            return EventRejectedError(RejectionCode.MALFORMED, f"{cause}; send plain JSON in UTF-8")
-    return EventRejectedError(RejectionCode.MALFORMED, f"not JSON in UTF-8: {description}")
+            return EventRefusedError(RefusalCode.MALFORMED, f"{cause}; send plain JSON in UTF-8")
+    return EventRefusedError(RefusalCode.MALFORMED, f"not JSON in UTF-8: {description}")
 
 
-def _depth_error() -> EventRejectedError:
-    return EventRejectedError(RejectionCode.TOO_LARGE, f"nested deeper than {MAX_DEPTH} levels")
+def _depth_error() -> EventRefusedError:
+    return EventRefusedError(RefusalCode.TOO_LARGE, f"nested deeper than {MAX_DEPTH} levels")

@@ -15,7 +15,7 @@ from statecharts.base import money
 from statecharts.base.digests import digest128
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import to_rfc3339
-from statecharts.messages.errors import RejectionCode
+from statecharts.messages.errors import RefusalCode
 from statecharts.messages.payloads import full_type
 from statecharts.messages.traces import TraceContext
 from statecharts.policies.rules import Action, Basis, Rule
@@ -97,7 +97,7 @@ class Output(BaseModel):
     """The trace context to publish with the message."""
 
     recipient: str | None = None
-    """The `source` of the turn's engine, or of a rejected event. Only the routing key has it."""
+    """The `source` of the turn's engine, or of a refused event. Only the routing key has it."""
 
     @property
     def subject(self) -> str | None:
@@ -253,7 +253,7 @@ class SeatChanged(TurnOutput):
 
     trigger: Trigger
     """The cause: an input event, `deadline` (a timer expired), `answer` (the automatic action for a
-    player who is marked away) or `interruption` (a service outage).
+    player who is marked away) or `outage` (the service or the broker had failed).
     """
 
     until: int | None
@@ -453,7 +453,7 @@ class TableState(Output):
 
 
 class EventRefused(Output):
-    """The service rejected an event.
+    """The service refused an event.
 
     The original message is kept in the dead-letter queue.
     """
@@ -461,10 +461,10 @@ class EventRefused(Output):
     name = "event.refused"
 
     refused_source: str | None
-    """The rejected event's `source`, or null if it was unreadable."""
+    """The refused event's `source`, or null if it was unreadable."""
 
     refused_id: str | None
-    """The rejected event's `id`, or null if it was unreadable."""
+    """The refused event's `id`, or null if it was unreadable."""
 
     hand_id: str | None
     """The hand's id, if it was readable."""
@@ -475,20 +475,20 @@ class EventRefused(Output):
     player_id: str | None
     """The player's id, if it was readable."""
 
-    code: RejectionCode
+    code: RefusalCode
     """The machine-readable reason."""
 
     detail: str
     """A human-readable description of the problem."""
 
     body_digest: str
-    """A hash of the rejected bytes, which gives rejections of unreadable messages distinct ids."""
+    """A hash of the refused bytes, which gives refusals of unreadable messages distinct ids."""
 
     refused_user: str | None = None
-    """The broker user that published the rejected event. Omitted if it had no `user_id`."""
+    """The broker user that published the refused event. Omitted if it had no `user_id`."""
 
     def id(self) -> str:
-        # Include the time: an event that is sent twice is rejected twice.
+        # Include the time: an event that is sent twice is refused twice.
         event = (self.refused_source, self.refused_id, self.subject, self.hand_id, self.turn_id)
         return digest128(self.name, *event, self.player_id, self.code, self.body_digest, self.at)
 

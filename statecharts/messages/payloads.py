@@ -201,7 +201,7 @@ class TurnStarted(PlayerPayload, TurnPayload, HandPayload):
     a session for the player."""
 
     stack: Amount | None = None
-    """The player's remaining chips. A betting turn with a stack of 0 is rejected."""
+    """The player's remaining chips. A betting turn with a stack of 0 is refused."""
 
     shadow: bool | None = None
     """Whether the engine's own timer is in charge, so that it will not apply the decision."""

@@ -1,6 +1,6 @@
 """W3C Trace Context in the CloudEvents attributes `traceparent` and `tracestate`.
 
-An invalid trace context is dropped. It never causes an event to be rejected.
+An invalid trace context is dropped. It never causes an event to be refused.
 """
 
 from __future__ import annotations

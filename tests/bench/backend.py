@@ -191,12 +191,12 @@ class Backend:
         await self.flush()
 
     async def catch_up(self, service: Service) -> None:
-        """Wait until the workers have committed every event, and check that none was rejected."""
+        """Wait until the workers have committed every event, and check that none was refused."""
 
         def has_caught_up() -> bool:
             metrics = service.metrics()
-            if rejected := metrics["rejected_events_total"]:
-                raise BenchmarkError(f"the workers rejected {rejected:.0f} events")
+            if refused := metrics["refused_events_total"]:
+                raise BenchmarkError(f"the workers refused {refused:.0f} events")
             return metrics["play_events"] >= self.events
 
         if service.workers:

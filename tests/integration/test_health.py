@@ -38,7 +38,7 @@ async def test_health_follows_a_broker_outage(own_node: Node) -> None:
         assert metrics.value("seatwarden_ready") == 1
         assert metrics.value("seatwarden_shards", state="live") == 2
         assert metrics.value("seatwarden_events_total", type="undecoded", verdict="refused") == 1
-        assert metrics.value("seatwarden_rejected_events_total", code="invalid") == 1
+        assert metrics.value("seatwarden_refused_events_total", code="invalid") == 1
         assert metrics.value("seatwarden_journal_bytes_total") > 0
 
         await asyncio.to_thread(own_node.kill)
@@ -53,7 +53,7 @@ async def test_health_follows_a_broker_outage(own_node: Node) -> None:
         assert metrics.value("seatwarden_ready") == 0
         assert metrics.value("seatwarden_shards", state="live") == 0
         assert metrics.value("seatwarden_leases_lost_total", reason="connection") == 2
-        assert metrics.value("seatwarden_rejected_events_total", code="invalid") == 1
+        assert metrics.value("seatwarden_refused_events_total", code="invalid") == 1
 
         await asyncio.to_thread(own_node.start)
         recovered = await poll(port, "/ready", lambda response: response.status == 200)

@@ -46,7 +46,7 @@ class Engine:
         self._outcomes: dict[str, asyncio.Queue[dict[str, Any]]] = defaultdict(asyncio.Queue)
 
     async def play(self, turn: str, policy: str, **attributes: str) -> dict[str, Any]:
-        """Start a turn and return its decision or rejection."""
+        """Start a turn and return its decision or refusal."""
         data = {**TURN, "turn_id": turn, "turn_seconds": 1, "to_call": 0, "policy": policy}
         body = encode_event("turn.started", turn, data, "t1/1", SystemClock().now(), **attributes)
         message = Message(EVENTS, routing_key("t1"), body)

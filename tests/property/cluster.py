@@ -230,7 +230,7 @@ class Cluster:
         event = replace(item, timestamp=instant(item.timestamp))
         arrival = max(now, self.shard.watermark + 1) if event.timestamp > now else now
         result = apply_event(self.shard, event, arrival)
-        assert result.rejection is None, item
+        assert result.refusal is None, item
         if event.type == "turn.started" and result.outputs:
             self.start = self.now, self.clock.offset
         return result.outputs

@@ -28,7 +28,7 @@ from actors.worker.telemetry.metrics import Metrics
 from actors.worker.ticks import Ticker
 from statecharts.base.time import SECOND
 from statecharts.messages.batches import Batch, is_batch, split
-from statecharts.messages.errors import EventRejectedError
+from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import decode
 from tests.property.harness import POLICIES, START, encode_event
 from tests.property.model import ModelEvent
@@ -149,7 +149,7 @@ def can_be_batched(body: bytes) -> bool:
     """Return whether the bytes form exactly one batch element and are not a batch themselves."""
     try:
         return not is_batch(body) and split(b"[" + body + b"]") == [body]
-    except EventRejectedError:
+    except EventRefusedError:
         return False
 
 
@@ -171,7 +171,7 @@ def to_batches(bodies: Sequence[tuple[bytes, bool]]) -> list[bytes]:
     ]
 
 
-@mock.patch("actors.worker.rejections.BYTES_PER_SEPARATE", 1)  # Report each rejection separately.
+@mock.patch("actors.worker.refusals.BYTES_PER_SEPARATE", 1)  # Report each refusal separately.
 @given(GROUPS)
 @example([Group(0, [(b"\0", True)], BROADCAST_KEY, fails_over=False)])
 def test_batch_is_equivalent_to_single_events(groups: list[Group]) -> None:
@@ -207,7 +207,7 @@ def test_batch_is_equivalent_to_single_events(groups: list[Group]) -> None:
     assert _without(counts(batched.metrics.events), duplicates) == _without(
         counts(unbatched.metrics.events), duplicates
     )
-    assert counts(batched.metrics.rejections) == counts(unbatched.metrics.rejections)
+    assert counts(batched.metrics.refusals) == counts(unbatched.metrics.refusals)
     assert counts(batched.metrics.decisions) == counts(unbatched.metrics.decisions)
     assert (
         counts(batched.metrics.internal_errors).total()
@@ -240,16 +240,16 @@ def test_split_preserves_element_bytes(
 
 
 @given(BODIES, st.binary(max_size=4), st.binary(max_size=4))
-def test_arbitrary_batch_is_rejected_or_decoded_per_element(
+def test_arbitrary_batch_is_refused_or_decoded_per_element(
     body: bytes, before: bytes, after: bytes
 ) -> None:
     message = b"[" + before + b"," + body + after + b"]"
     try:
         batch = Batch(message)
-    except EventRejectedError:
+    except EventRefusedError:
         return
     for index in range(len(batch)):
         element = batch.element(index)
         assert element in message
-        with suppress(EventRejectedError):
+        with suppress(EventRefusedError):
             assert batch.event(index) == decode(element)

@@ -13,7 +13,7 @@ from actors.audit.facts import find_ending
 from actors.audit.records import has_true_text
 from actors.audit.schema import Kind
 from actors.shard import audit_messages, history
-from actors.shard.late_reports import LateReport
+from actors.shard.late_disconnects import LateDisconnect
 from actors.shard.shadow import Comparison
 from actors.shard.shard import Observation, Shard
 from actors.shard.timeline import Timeline
@@ -55,7 +55,7 @@ def run(config: dict[str, Any], steps: list[Step]) -> list[Any]:
     assert not [item for item in observed if isinstance(item, Exception)]
     events = [
         *(decision.cloudevent() for decision in decisions_in(outputs)),
-        *(o.as_json() for o in observed if isinstance(o, Timeline | LateReport | Comparison)),
+        *(o.as_json() for o in observed if isinstance(o, Timeline | LateDisconnect | Comparison)),
     ]
     messages = audit_messages.encode(json.loads(json.dumps(events)), policies.by_digest)
     return [event for message in messages for event in audit_messages.decode(message.body)]

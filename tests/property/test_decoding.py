@@ -1,4 +1,4 @@
-"""Arbitrary bytes are accepted or rejected, without internal errors or effects on other tables."""
+"""Arbitrary bytes are accepted or refused, without internal errors or effects on other tables."""
 
 import json
 from collections.abc import Iterator
@@ -10,8 +10,8 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from actors.policy import simulate
-from actors.shard.shard import Shard, Verdict, build_rejection_notice
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from actors.shard.shard import Shard, Verdict, build_refusal_notice
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import (
     MAX_BYTES,
     MAX_DEPTH,
@@ -35,19 +35,19 @@ from tests.support.messages import BODIES, boundary_timestamps
 
 
 DECODING_ERRORS = (
-    RejectionCode.MALFORMED,
-    RejectionCode.UNKNOWN_TYPE,
-    RejectionCode.INVALID,
-    RejectionCode.TOO_LARGE,
+    RefusalCode.MALFORMED,
+    RefusalCode.UNKNOWN_TYPE,
+    RefusalCode.INVALID,
+    RefusalCode.TOO_LARGE,
 )
 
 
-def decode_or_reject(body: bytes) -> Event | EventRefused:
-    """Return the decoded event, or a rejection notice that has been checked for validity."""
+def decode_or_refuse(body: bytes) -> Event | EventRefused:
+    """Return the decoded event, or a refusal notice that has been checked for validity."""
     try:
         return decode(body)
-    except EventRejectedError as error:
-        notice = build_rejection_notice(error, START, "digest")
+    except EventRefusedError as error:
+        notice = build_refusal_notice(error, START, "digest")
         check_output(notice)
         assert notice.code in DECODING_ERRORS
         return notice
@@ -66,8 +66,8 @@ def apply(shard: Shard, event: Event, arrival: int) -> None:
     assert result.verdict in Verdict
     for output in result.outputs:
         check_output(output)
-    assert (result.verdict is Verdict.REJECTED) == (result.rejection is not None)
-    assert result.rejection is None or result.rejection.code is not RejectionCode.FAILED
+    assert (result.verdict is Verdict.REFUSED) == (result.refusal is not None)
+    assert result.refusal is None or result.refusal.code is not RefusalCode.FAILED
 
 
 def run_unrelated_turn(shard: Shard) -> list[bytes]:
@@ -97,7 +97,7 @@ EXPECTED_OUTPUTS = run_unrelated_turn(Shard(POLICIES))
 def test_arbitrary_messages_do_not_affect_other_tables(bodies: list[bytes]) -> None:
     shard = Shard(POLICIES)
     for number, body in enumerate(bodies):
-        event = decode_or_reject(body)
+        event = decode_or_refuse(body)
         if isinstance(event, Event):
             apply(shard, event, START + number * SECOND)
     assert run_unrelated_turn(shard) == EXPECTED_OUTPUTS
@@ -130,8 +130,8 @@ def with_unknown_field(text: str) -> bytes:
     return encode_event(START_OF_TURN)[:-1] + f', "unknown": {text}}}'.encode()
 
 
-def rejection_code(body: bytes) -> str | None:
-    result = decode_or_reject(body)
+def refusal_code(body: bytes) -> str | None:
+    result = decode_or_refuse(body)
     return result.code.value if isinstance(result, EventRefused) else None
 
 
@@ -140,20 +140,20 @@ def rejection_code(body: bytes) -> str | None:
 def test_nesting_limit(levels: int, opening: str, closing: str) -> None:
     inner = "1" if opening != "[" else ""
     body = with_unknown_field(opening * levels + inner + closing * levels)
-    assert rejection_code(body) == (None if levels < MAX_DEPTH else "too-large")
+    assert refusal_code(body) == (None if levels < MAX_DEPTH else "too-large")
 
 
 @pytest.mark.parametrize("levels", [100_000, 1_000_000])
-def test_unclosed_nesting_is_rejected(levels: int) -> None:
-    assert rejection_code(b"[" * levels) == "too-large"
-    assert rejection_code(b'{"a":' * levels) == "too-large"
-    assert rejection_code(b"[" * (MAX_BYTES - 1)) in ("too-large", "malformed")
+def test_unclosed_nesting_is_refused(levels: int) -> None:
+    assert refusal_code(b"[" * levels) == "too-large"
+    assert refusal_code(b'{"a":' * levels) == "too-large"
+    assert refusal_code(b"[" * (MAX_BYTES - 1)) in ("too-large", "malformed")
 
 
 @pytest.mark.parametrize("size", [MAX_BYTES - 1, MAX_BYTES, MAX_BYTES + 1, 10 * MAX_BYTES])
 def test_message_size_limit(size: int) -> None:
     body = encode_event(START_OF_TURN)
-    assert rejection_code(body + b" " * (size - len(body))) == (
+    assert refusal_code(body + b" " * (size - len(body))) == (
         None if size <= MAX_BYTES else "too-large"
     )
 
@@ -162,10 +162,10 @@ def test_message_size_limit(size: int) -> None:
 @pytest.mark.parametrize("letter", ["a", "é", "𝟙", "\\u0000"])
 def test_string_length_limit(length: int, letter: str) -> None:
     is_valid = length <= 256
-    assert rejection_code(with_unknown_field(f'"{letter * length}"')) == (
+    assert refusal_code(with_unknown_field(f'"{letter * length}"')) == (
         None if is_valid else "too-large"
     )
-    assert rejection_code(with_unknown_field(f'{{"{letter * length}": 1}}')) == (
+    assert refusal_code(with_unknown_field(f'{{"{letter * length}": 1}}')) == (
         None if is_valid else "too-large"
     )
 
@@ -176,7 +176,7 @@ def test_number_length_limit(digits: int, field: str) -> None:
     data = {**START_OF_TURN.data, field: "NUMBER"}
     body = json.dumps({**to_cloudevent(START_OF_TURN), "data": data})
     for number in ("9" * digits, "-" + "9" * digits, "0." + "9" * digits, f"1e{digits}"):
-        code = rejection_code(body.replace('"NUMBER"', number).encode())
+        code = refusal_code(body.replace('"NUMBER"', number).encode())
         assert code in ("invalid", "too-large", None)
         assert (code == "too-large") == (digits > MAX_DIGITS and number.lstrip("-").isdigit())
         assert code or number == "9" * 38 or "." in number
@@ -193,14 +193,12 @@ def test_number_length_limit(digits: int, field: str) -> None:
 @example(text="0001-01-01T00:00:00+23:59", arrival=None, turn=True)
 @example(text="9999-12-31T23:59:59-23:59", arrival=None, turn=True)
 @example(text="8999-12-31T23:59:59.999999Z", arrival=None, turn=True)
-def test_timestamp_is_parsed_exactly_or_rejected(
-    text: str, arrival: str | None, turn: bool
-) -> None:
+def test_timestamp_is_parsed_exactly_or_refused(text: str, arrival: str | None, turn: bool) -> None:
     template = START_OF_TURN if turn else ModelEvent("table.closed", START, {}, id="1")
     message = {**to_cloudevent(template), "time": text}
     if arrival is not None:
         message["arrival"] = arrival
-    event = decode_or_reject(json.dumps(message).encode())
+    event = decode_or_refuse(json.dumps(message).encode())
     if isinstance(event, Event):
         # Only whole microseconds are kept.
         exact = datetime.fromisoformat(text.upper())
@@ -229,7 +227,7 @@ def test_timestamp_is_parsed_exactly_or_rejected(
 )
 def test_non_rfc_3339_timestamp_is_invalid(text: str) -> None:
     assert (
-        rejection_code(json.dumps({**to_cloudevent(START_OF_TURN), "time": text}).encode())
+        refusal_code(json.dumps({**to_cloudevent(START_OF_TURN), "time": text}).encode())
         == "invalid"
     )
 
@@ -242,7 +240,7 @@ def test_non_rfc_3339_timestamp_is_invalid(text: str) -> None:
 def test_extreme_arrival_times(arrivals: list[int]) -> None:
     shard = Shard(POLICIES)
     for arrival in sorted(arrivals):
-        event = decode_or_reject(encode_event(START_OF_TURN))
+        event = decode_or_refuse(encode_event(START_OF_TURN))
         assert isinstance(event, Event)
         apply(shard, event, arrival)
     for output in shard.fire(END_OF_TIME):
@@ -253,7 +251,7 @@ def test_extreme_arrival_times(arrivals: list[int]) -> None:
 
 
 def invalid_messages(event: dict[str, Any]) -> Iterator[tuple[str, bytes]]:
-    """Yield rejection codes, each with a corrupted version of the event that causes it."""
+    """Yield refusal codes, each with a corrupted version of the event that causes it."""
     valid = json.dumps(event).encode()
     yield "malformed", b""
     yield "malformed", b"\xef\xbb\xbf" + valid
@@ -279,5 +277,5 @@ def invalid_messages(event: dict[str, Any]) -> Iterator[tuple[str, bytes]]:
 
 
 @pytest.mark.parametrize(("code", "body"), [*invalid_messages(to_cloudevent(START_OF_TURN))])
-def test_rejection_codes(code: str, body: bytes) -> None:
-    assert rejection_code(body) == code
+def test_refusal_codes(code: str, body: bytes) -> None:
+    assert refusal_code(body) == code

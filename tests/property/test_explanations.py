@@ -125,7 +125,7 @@ def check_connection(text: str, values: list[Any], table: Table) -> bool | None:
         text = text.replace(", before the turn", "")
     move, changed = truth.late_changes[0] if truth.late_changes else (None, 0)
     is_late_change = values == [changed, changed - ended]
-    gateway, died, reported = truth.late_report or (None, 0, 0)
+    gateway, died, reported = truth.late_disconnect or (None, 0, 0)
     is_late = values == [died, pytest.approx(reported - died, abs=50)]
     late = "The player disconnected at _, reported _ later,"
     return {
@@ -165,7 +165,7 @@ def check_connection(text: str, values: list[Any], table: Table) -> bool | None:
         f"{late} too late for a grace period": is_late and find_missed(table) == "grace",
         f"{late} too late for all-in protection": is_late and find_missed(table) == "protection",
         f"{late} after the turn had timed out": is_late and find_missed(table) is None,
-        "The late report (player.disconnected) concerns the gateway _": values == [gateway],
+        "The late disconnect (player.disconnected) came from gateway _": values == [gateway],
         "The operator was at fault: a gateway's failure cut the player off": truth.gateway_failed,
     }.get(text)
 
@@ -204,8 +204,8 @@ def check_sentence(sentence: str, table: Table) -> bool:
 
 
 def find_missed(table: Table) -> str | None:
-    """Return what a late report cost the player."""
-    if table.truth.late_report is None or not table.script.to_call:
+    """Return what a late disconnect cost the player."""
+    if table.truth.late_disconnect is None or not table.script.to_call:
         return None
     return "protection" if table.script.policy == "protection" else "grace"
 
@@ -236,13 +236,13 @@ def expect_reply(table: Table) -> list[tuple[str, list[Any]]]:
         reply.append((text, []))
     faults = {
         "A server that you were connected to failed": truth.gateway_failed,
-        "An interruption on our side stopped your clock, so that time did not count": truth.outages,
+        "An outage on our side stopped your clock, so that time did not count": truth.outages,
         "Our disconnection rules could not be applied, because of a fault on our side": (
             by == "fallback"
         ),
     }
     reply += [(text, []) for text, applies in faults.items() if applies]
-    if truth.late_report:
+    if truth.late_disconnect:
         noticed = {
             "grace": "too late for a grace period",
             "protection": "too late for all-in protection",
@@ -310,8 +310,8 @@ def expect_report(tables: list[Table]) -> dict[str, Any]:
         )
         if truth.decision:
             actions[truth.decision["rule"], truth.decision["action"]] += 1
-        if truth.late_report and find_missed(table) and by != "player":
-            late[truth.late_report[0]] += 1
+        if truth.late_disconnect and find_missed(table) and by != "player":
+            late[truth.late_disconnect[0]] += 1
         if truth.extra_time:
             row = extra_time.setdefault(player, Counter())
             row.update(turns=1, returned=is_back, extra_ms=truth.extra_time)
@@ -327,7 +327,7 @@ def expect_report(tables: list[Table]) -> dict[str, Any]:
         "days": [{"day": "2026-03-01", **day}],
         "fallbacks": totals["fallbacks"],
         "actions": [{"rule": key[0], "action": key[1], "count": n} for key, n in rank(actions)],
-        "late_reports": [{"gateway": gateway, "count": n} for gateway, n in rank(late)],
+        "late_disconnects": [{"gateway": gateway, "count": n} for gateway, n in rank(late)],
         "extra_time": [{"player_id": player, **extra_time[player]} for player, _ in by_time],
         "protection": [{"player_id": player, "count": n} for player, n in rank(protection)],
         "shadow": None,
@@ -398,9 +398,9 @@ def test_report_names_cheats_and_not_victims(archive_url: str) -> None:
         Script([(18_000, "switch")], policy="minimum", player="victim"),
         Script([(5000, "crash")], policy="protection", player="victim"),
         Script([DROP, (900, "outage")], player="victim"),
-        Script([], late_report=True),
-        Script([], late_report=True, to_call=0),
-        Script([], "player", late_report=True),
+        Script([], late_disconnect=True),
+        Script([], late_disconnect=True, to_call=0),
+        Script([], "player", late_disconnect=True),
     ]
     _, report = check_archive(archive_url, scripts)
     assert [tuple(row.values()) for row in report["extra_time"]] == [
@@ -408,4 +408,4 @@ def test_report_names_cheats_and_not_victims(archive_url: str) -> None:
         ("minimum", 1, 1, 8010),
     ]
     assert report["protection"] == [{"player_id": "protected", "count": 2}]
-    assert report["late_reports"] == [{"gateway": "/gateways/s0", "count": 1}]
+    assert report["late_disconnects"] == [{"gateway": "/gateways/s0", "count": 1}]

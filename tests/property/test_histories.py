@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from actors.audit.formatting import format_turn
 from actors.shard.history import MAX_ENTRIES
-from actors.shard.late_reports import LateReport
+from actors.shard.late_disconnects import LateDisconnect
 from actors.shard.shard import Observation, Shard, raise_errors
 from actors.shard.timeline import Timeline
 from statecharts.base.states import OPEN_STATES, State
@@ -28,7 +28,7 @@ class Recording:
 
     def __init__(self, **options: Any) -> None:
         self.options = options
-        self.records: list[Timeline | LateReport] = []
+        self.records: list[Timeline | LateDisconnect] = []
         self.shard = Shard(POLICIES, observer=self._observe, **options)
 
     def restart(self) -> None:
@@ -36,7 +36,7 @@ class Recording:
 
     def _observe(self, observation: Observation) -> None:
         raise_errors(observation)
-        if isinstance(observation, Timeline | LateReport):
+        if isinstance(observation, Timeline | LateDisconnect):
             self.records.append(observation)
 
 

@@ -175,7 +175,7 @@ class Table:
         for event in sorted(self.events, key=lambda event: event.timestamp):
             outputs += self.shard.fire(event.timestamp)
             result = apply_event(self.shard, event, event.timestamp)
-            assert result.rejection is None
+            assert result.refusal is None
             outputs += result.outputs
         self.events = []
         return outputs

@@ -128,7 +128,7 @@ def test_recent_ended_hands_are_retained(hands: list[int], duplicates: list[int]
     for number, hand in enumerate(duplicates):
         harness.wait(harness.now + SECOND)
         verdict = harness.send(start(number, harness.now, hand=f"h{hand}"))
-        assert verdict is (Verdict.REJECTED if hand in hands else Verdict.APPLIED)
+        assert verdict is (Verdict.REFUSED if hand in hands else Verdict.APPLIED)
 
 
 @given(
@@ -186,7 +186,7 @@ def test_duplicate_of_a_future_hand_end_does_not_hide_a_reused_hand_id() -> None
     harness.send(ended)
     harness.wait(START + SECOND)
     assert harness.send(ended) is Verdict.IGNORED
-    assert harness.send(start(1, harness.now)) is Verdict.REJECTED
+    assert harness.send(start(1, harness.now)) is Verdict.REFUSED
 
 
 def test_latest_start_is_retained_per_source() -> None:
@@ -197,9 +197,9 @@ def test_latest_start_is_retained_per_source() -> None:
         harness.wait(harness.now + SECOND)
         harness.send(start(number, harness.now, "/engine-2"))
     # The turn id is forgotten, so this could be a new turn from a clock that has stepped back.
-    rejection = apply_event(harness.shard, replace(first, id="e0"), harness.now).rejection
-    assert rejection is not None
-    assert rejection.code == "out-of-order"
+    refusal = apply_event(harness.shard, replace(first, id="e0"), harness.now).refusal
+    assert refusal is not None
+    assert refusal.code == "out-of-order"
 
 
 @pytest.mark.parametrize(

@@ -101,11 +101,11 @@ class SeatMachine(RuleBasedStateMachine):
         self.restarted = restore_from_snapshot(self.restarted)
         for other in (self.restarted, self.repeating):
             assert apply_event(other, event, self.now).outputs == result.outputs
-        assert (result.verdict is Verdict.REJECTED) == (result.rejection is not None)
+        assert (result.verdict is Verdict.REFUSED) == (result.refusal is not None)
         assert result.reason or result.verdict is Verdict.APPLIED
         self.was_paused |= name == "table.paused"
         # An engine that recovers twice repeats its pause on purpose, so a later resume does end it.
-        if not result.rejection and (name != "table.paused" or event.timestamp > self.now):
+        if not result.refusal and (name != "table.paused" or event.timestamp > self.now):
             self.repeatable.append(event)
         self.outputs += result.outputs
         self._check_act_by(result.outputs)
@@ -118,7 +118,7 @@ class SeatMachine(RuleBasedStateMachine):
             result = apply_event(
                 self.repeating, replace(self.repeatable[-1 - age], id="new"), self.now
             )
-            assert result.rejection or not result.outputs
+            assert result.refusal or not result.outputs
 
     def _check_act_by(self, outputs: list[Output]) -> None:
         """Assert that `act_by` is the time of the decision if no further event arrives."""

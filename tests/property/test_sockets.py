@@ -148,7 +148,7 @@ def play(
         arrival, timestamp = START + time * MILLISECOND, START + event.timestamp * MILLISECOND
         outputs += shard.fire(arrival)
         result = apply_event(shard, replace(event, timestamp=timestamp), arrival)
-        assert result.rejection is None
+        assert result.refusal is None
         outputs += result.outputs
     return [output for output in outputs if isinstance(output, DecisionMade)]
 

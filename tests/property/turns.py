@@ -48,7 +48,7 @@ class Script:
     to_call: int = 100
     before: str | None = None
     """A move to make before the turn."""
-    late_report: bool = False
+    late_disconnect: bool = False
     """Whether open sessions turn out, after the decision, to have been dead."""
     time_bank: int = 0
 
@@ -82,7 +82,7 @@ SCRIPTS = st.builds(
     player=st.sampled_from(["p1", "p2", "p3"]),
     to_call=st.sampled_from([100, 100, 100, 0]),
     before=st.sampled_from([None, None, "drop", "crash", "connect"]),
-    late_report=st.booleans(),
+    late_disconnect=st.booleans(),
     time_bank=st.sampled_from([0, 0, 8000]),
 )
 
@@ -131,7 +131,7 @@ class Truth:
     """Who closed the turn, with which action and when."""
     late_changes: list[tuple[str, int]] = field(default_factory=list)
     """The moves that changed the player's presence between the decision and the closing."""
-    late_report: tuple[str, int, int] | None = None
+    late_disconnect: tuple[str, int, int] | None = None
     """The gateway, and when the disconnect happened and was reported."""
 
     def reading(self, time: int) -> int:
@@ -256,7 +256,7 @@ class Table:
         if truth.closing is None:
             self._wait(500)
             self._respond()
-        if truth.decision and script.late_report and truth.presence == "connected":
+        if truth.decision and script.late_disconnect and truth.presence == "connected":
             self._report_late()
 
     def _move(self, wait: int, move: str) -> None:
@@ -286,7 +286,7 @@ class Table:
         """Report that the only session, which has been open throughout, died within the turn."""
         if len(self.sessions) == 1 and not self.truth.losses and not self.sessions[0].cause:
             self._wait(1000)
-            self.truth.late_report = self.sessions[0].gateway, 15_000, self.now
+            self.truth.late_disconnect = self.sessions[0].gateway, 15_000, self.now
             self._send_session("player.disconnected", self.sessions[0], 15_000)
 
     def _close(self, by: str, action: str) -> None:

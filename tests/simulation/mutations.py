@@ -23,7 +23,7 @@ from actors.worker.processor import DeliveryProcessor, _element
 from actors.worker.ticks import Ticker
 from statecharts import admission
 from statecharts.messages.batches import Batch
-from statecharts.messages.errors import EventRejectedError
+from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event
 from statecharts.model import seat
 from tests.simulation.recorder import RecordingShard
@@ -164,8 +164,8 @@ def _trace_not_restored() -> Iterator[None]:
 
 
 @contextmanager
-def _reject_rest_of_batch() -> Iterator[None]:
-    """Reject every event that follows an invalid one in a batch."""
+def _refuse_rest_of_batch() -> Iterator[None]:
+    """Refuse every event that follows an invalid one in a batch."""
     read = Batch.event
 
     def read_from_start(batch: Batch, index: int) -> Event:
@@ -191,8 +191,8 @@ def _partial_batch_commit() -> Iterator[None]:
     def batch(processor: DeliveryProcessor, delivery: Delivery, now: int) -> list[Message]:
         try:
             opened = Batch(delivery.body)
-        except EventRejectedError as rejection:
-            return processor._reject(delivery, rejection, now)
+        except EventRefusedError as refusal:
+            return processor._refuse(delivery, refusal, now)
         first, *waiting[processor] = [
             (
                 partial(opened.event, index),
@@ -270,7 +270,7 @@ MUTATIONS = {
         {"commit_batch_size": 1},
         first_seed=29,
     ),
-    "reject-rest-of-batch": Mutation(_reject_rest_of_batch, LOST_EVENT, ("drop-connection",)),
+    "refuse-rest-of-batch": Mutation(_refuse_rest_of_batch, LOST_EVENT, ("drop-connection",)),
     "partial-batch-commit": Mutation(
         _partial_batch_commit, LOST_EVENT, ("crash-at-step", "drop-connection")
     ),

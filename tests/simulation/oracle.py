@@ -26,7 +26,7 @@ from actors.worker.processor import dedup_key
 from actors.worker.ticks import TICK_TYPE
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_seconds
-from statecharts.messages.errors import EventRejectedError
+from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event, decode
 from statecharts.messages.payloads import TurnStarted
 from statecharts.model.clock import Interval, TurnClock
@@ -113,9 +113,9 @@ class Oracle:
         for message in self._published:
             event = json.loads(message.body)
             first = by_id.setdefault(message.id, message)
-            # A duplicate of an invalid message is rejected again, with a different time.
-            is_rejection = event["type"] == "seatwarden.event.refused.v1"
-            if first.body != message.body and not is_rejection:
+            # A duplicate of an invalid message is refused again, with a different time.
+            is_refusal = event["type"] == "seatwarden.event.refused.v1"
+            if first.body != message.body and not is_refusal:
                 self._report(f"two messages with the same id: {first.body!r} and {message.body!r}")
             data = event["data"]
             if event["type"] == "seatwarden.decision.made.v1":
@@ -300,18 +300,18 @@ class Oracle:
                 self._report(f"{queue}: {seat}: {_difference(expected[seat], actual[seat])}")
         copies = Counter(arrival.message.body for arrival in arrivals)
         letters = (item.body for item in history.outbox if item.exchange == DEAD_LETTER_EXCHANGE)
-        # The rejected elements of a batch may share one dead letter.
+        # The refused elements of a batch may share one dead letter.
         dead = Counter(
             body for item in letters for body in ([item] if item in copies else _elements(item))
         )
-        rejected = {
+        refused = {
             arrival.message.body
             for arrival in arrivals
-            if (arrival.event in replay.rejected if arrival.event else not arrival.is_rerouted)
+            if (arrival.event in replay.refused if arrival.event else not arrival.is_rerouted)
             if arrival.message.routing_key != BROADCAST_KEY or queue == self._world.layout.queue(0)
         }
-        if dead.keys() != rejected:
-            self._report(f"{queue}: dead letters {dead}, expected {rejected}")
+        if dead.keys() != refused:
+            self._report(f"{queue}: dead letters {dead}, expected {refused}")
         for body, count in dead.items():
             if count > copies[body]:
                 self._report(f"{queue}: {count} dead letters of {copies[body]} {body!r}")
@@ -374,7 +374,7 @@ def _elements(body: bytes) -> list[bytes]:
 def _decode_arrival(message: Message, at: int) -> Arrival:
     try:
         event = decode(message.body)
-    except EventRejectedError:
+    except EventRefusedError:
         return Arrival(message, at, None)
     is_correct = is_routed_correctly(message.routing_key, event.table_id)
     is_rerouted = not is_correct and messages.REROUTED not in message.headers

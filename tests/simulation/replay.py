@@ -40,7 +40,7 @@ class Replay:
 
     def __init__(self, plan: Plan, operations: Iterable[Operation]) -> None:
         self.outputs: list[Output] = []
-        self.rejected: list[Event] = []
+        self.refused: list[Event] = []
         self.decided: dict[TurnKey, int] = {}
         """The real time of the tick that decided each turn."""
         self.clock_errors: dict[TurnKey, int] = {}
@@ -51,8 +51,8 @@ class Replay:
                 event = operation.event
                 result = shard.apply(event, operation.arrival)
                 self.outputs += result.outputs
-                if result.verdict is Verdict.REJECTED:
-                    self.rejected.append(event)
+                if result.verdict is Verdict.REFUSED:
+                    self.refused.append(event)
                 elif isinstance(event.data, TurnStarted):
                     turn = event.table_id, event.data.turn_id
                     ahead = operation.arrival - operation.real

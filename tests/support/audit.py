@@ -23,7 +23,7 @@ from tests.support.histories import ShardDriver
 async def publish(connection: Connection, driver: ShardDriver) -> None:
     """Write outputs and turn histories to the audit stream, as a worker does."""
     outputs = [output.cloudevent() for output in driver.outputs]
-    records = [*outputs, *driver.records, *driver.late_reports]
+    records = [*outputs, *driver.records, *driver.late_disconnects]
     for message in audit_messages.encode(records, driver.shard.policies.by_digest):
         await connection.publish(message)
 

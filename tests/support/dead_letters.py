@@ -11,9 +11,9 @@ from actors.broker.topology import DEAD_LETTER_EXCHANGE, DEFAULT_RETENTION, EVEN
 from actors.broker.transport import Connection, Delivery, Message
 from actors.shard.operations import Attribution
 from actors.worker import layout
-from actors.worker.messages import FIRST_REJECTED, REDRIVEN, dead_letter
+from actors.worker.messages import FIRST_REFUSED, REDRIVEN, dead_letter
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 
 NOW = from_rfc3339("2026-03-01T20:15:00Z")
 BY = Attribution(user="ann", reason="ticket 7")
@@ -53,24 +53,24 @@ def make_turn_started(at: int, id_: str = "e1") -> bytes:
 
 def make_dead_letter(
     body: bytes,
-    code: RejectionCode | str = RejectionCode.FAILED,
+    code: RefusalCode | str = RefusalCode.FAILED,
     seconds: float = 0,
     redriven: int = 0,
     first: str | None = None,
 ) -> Message:
-    """Return a dead letter as a worker would publish it, rejected `seconds` after `NOW`.
+    """Return a dead letter as a worker would publish it, refused `seconds` after `NOW`.
 
-    For a redriven message, `first` is the time of its first rejection.
+    For a redriven message, `first` is the time of its first refusal.
     """
     headers: dict[str, str | int] = {REDRIVEN: redriven} if redriven else {}
     if first is not None:
-        headers[FIRST_REJECTED] = first
+        headers[FIRST_REFUSED] = first
     delivery = Delivery(1, EVENTS, routing_key("t1"), body, headers=headers)
     received = NOW + round(seconds * SECOND)
-    if code not in set(RejectionCode):
+    if code not in set(RefusalCode):
         return Message(DEAD_LETTER_EXCHANGE, str(code), body, headers={"code": str(code)})
     return dead_letter(
-        delivery, EventRejectedError(RejectionCode(code), f"the detail of {code}"), received
+        delivery, EventRefusedError(RefusalCode(code), f"the detail of {code}"), received
     )
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from actors import policy as policies
-from actors.shard.late_reports import LateReport
+from actors.shard.late_disconnects import LateDisconnect
 from actors.shard.shard import Observation, Shard
 from actors.shard.timeline import Timeline
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
@@ -61,7 +61,7 @@ class ShardDriver:
     control: Shard = field(default_factory=lambda: Shard(POLICIES))
     outputs: list[Output] = field(default_factory=list)
     records: list[dict[str, Any]] = field(default_factory=list)
-    late_reports: list[dict[str, Any]] = field(default_factory=list)
+    late_disconnects: list[dict[str, Any]] = field(default_factory=list)
     internal_errors: list[Exception] = field(default_factory=list)
     count: int = 0
 
@@ -125,8 +125,8 @@ class ShardDriver:
     def _observe(self, observation: Observation) -> None:
         if isinstance(observation, Timeline):
             self.records.append(json.loads(json.dumps(observation.as_json())))
-        elif isinstance(observation, LateReport):
-            self.late_reports.append(observation.as_json())
+        elif isinstance(observation, LateDisconnect):
+            self.late_disconnects.append(observation.as_json())
         elif isinstance(observation, Exception):
             self.internal_errors.append(observation)
 

@@ -12,7 +12,7 @@ from jsonschema import Draft202012Validator, ValidationError
 from jsonschema.validators import extend
 
 from actors.contract import files
-from statecharts.messages.errors import EventRejectedError
+from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import decode
 from statecharts.messages.payloads import EVENT_TYPES, full_type
 
@@ -50,7 +50,7 @@ def message_validator(name: str) -> Any:
 
 @cache
 def strict_validator(name: str) -> Any:
-    """Return a validator that also rejects fields that the schema does not list."""
+    """Return a validator that also refuses fields that the schema does not list."""
     return validator(_forbid_extras(load_schema(name)))
 
 
@@ -79,10 +79,10 @@ def is_valid(event: Any) -> bool:
     return name is not None and bool(message_validator(name).is_valid(event))
 
 
-def decoding_error(body: bytes) -> EventRejectedError | None:
+def decoding_error(body: bytes) -> EventRefusedError | None:
     """Return the error that decoding raises, or None if it succeeds."""
     try:
         decode(body)
-    except EventRejectedError as error:
+    except EventRefusedError as error:
         return error
     return None

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from statecharts.messages.errors import RejectionCode
+from statecharts.messages.errors import RefusalCode
 from tests.support.settings import render_reference
 
 ROOT = Path(__file__).parents[2]
@@ -87,4 +87,4 @@ def test_settings_reference_is_current() -> None:
 
 def test_every_refusal_code_is_documented() -> None:
     protocol = (ROOT / "deploy/clients/protocol.md").read_text("utf-8")
-    assert [code for code in RejectionCode if f"`{code}`" not in protocol] == []
+    assert [code for code in RefusalCode if f"`{code}`" not in protocol] == []

@@ -1,4 +1,4 @@
-/* The Dead letters page: rejected messages grouped by error code, with buttons to redrive them. */
+/* The Dead letters page: refused messages grouped by error code, with buttons to redrive them. */
 
 import { get, post } from "./api.js";
 import { renderId, renderNotice, renderProperties, showStats } from "./components.js";
@@ -41,7 +41,7 @@ async function loadDeadLetters() {
 }
 
 function renderGroup(group, index) {
-  const { code, count, redriven, examples, expected_rejections: rejections } = group;
+  const { code, count, redriven, examples, expected_refusals: refusals } = group;
   const titleId = `group-${index}`;
   const action = group.retryable ? "redrive" : "drop";
   const command = `seatwarden dead-letters ${action} --code ${code} --reason TEXT`;
@@ -69,7 +69,7 @@ function renderGroup(group, index) {
         selection: { code },
         group,
         count: eligible,
-        rejections,
+        refusals,
       }),
     el(
       "ul",
@@ -81,8 +81,8 @@ function renderGroup(group, index) {
 
 function renderMessage(message, group) {
   const { id, redriven } = message;
-  const rejections = message.expected_rejection ? 1 : 0;
-  const request = { selection: { ids: [id] }, group, count: 1, rejections };
+  const refusals = message.expected_refusal ? 1 : 0;
+  const request = { selection: { ids: [id] }, group, count: 1, refusals };
   return el(
     "li",
     {},
@@ -97,8 +97,8 @@ function renderMessage(message, group) {
     ),
     renderProperties({
       Id: renderId(id),
-      "First rejected": redriven > 0 ? formatDateTime(message.first_rejected) : null,
-      Rejected: formatDateTime(message.received),
+      "First refused": redriven > 0 ? formatDateTime(message.first_refused) : null,
+      Refused: formatDateTime(message.received),
       "Event time": message.time && formatDateTime(message.time),
       Type: message.type && renderId(message.type),
       Source: message.source && renderId(message.source),
@@ -116,7 +116,7 @@ function renderMessage(message, group) {
 }
 
 /** Render a button that redrives `request.selection` after confirmation.
-    The selection has `count` messages, of which `rejections` are certain to be rejected again. */
+    The selection has `count` messages, of which `refusals` are certain to be refused again. */
 function renderRedriveButton(label, request) {
   if (!consoleInfo?.can_redrive) return null;
   const button = el("button", { type: "button" }, label);
@@ -125,19 +125,19 @@ function renderRedriveButton(label, request) {
     button.focus();
     if (isConfirmed) await reportErrors(() => redrive(request.selection));
   });
-  return el("p", { class: "row" }, button, renderRejectionWarning(request));
+  return el("p", { class: "row" }, button, renderRefusalWarning(request));
 }
 
-function renderRejectionWarning({ count, rejections }) {
-  if (rejections === 0) return null;
+function renderRefusalWarning({ count, refusals }) {
+  if (refusals === 0) return null;
   const text =
-    count === 1 ? "Will be rejected again" : `${rejections} of ${count} will be rejected again`;
+    count === 1 ? "Will be refused again" : `${refusals} of ${count} will be refused again`;
   return el("span", { class: "chip warning" }, text);
 }
 
 /** Open the confirmation dialog, and resolve to whether the user confirmed. */
 function confirmRedrive(request) {
-  const { selection, group, count, rejections } = request;
+  const { selection, group, count, refusals } = request;
   setText(byId("confirm-title"), `Redrive ${pluralize(count, "message")}?`);
   const properties = {
     Id: selection.ids?.map(renderId),
@@ -147,10 +147,10 @@ function confirmRedrive(request) {
   setChildren(
     byId("confirm-details"),
     renderProperties(properties, "properties stacked"),
-    renderRejectionWarning(request),
+    renderRefusalWarning(request),
   );
-  byId("cancel").classList.toggle("primary", rejections === count);
-  byId("confirm").classList.toggle("primary", rejections < count);
+  byId("cancel").classList.toggle("primary", refusals === count);
+  byId("confirm").classList.toggle("primary", refusals < count);
   const dialog = byId("confirm-dialog");
   dialog.returnValue = "cancel";
   byId("reason").value = "";

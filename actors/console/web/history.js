@@ -71,7 +71,7 @@ export function renderTurn(turn, headingTag = "h2") {
     turn.reply && el("p", { class: "reply" }, printable(turn.reply)),
     el(headingTag, {}, "Timeline"),
     renderTimeline(entries),
-    el(headingTag, {}, "History"),
+    el(headingTag, {}, "Events"),
     renderEntries(entries),
     record.omitted_entries > 0 &&
       el("p", { class: "muted" }, `Entries omitted from the middle: ${record.omitted_entries}`),
@@ -123,7 +123,7 @@ function renderEntries(entries) {
     },
   ];
   const rows = entries.map((entry) => ({ entry, ...describeEntry(entry) }));
-  return el("div", { class: "history" }, renderTable("Turn history", columns, rows));
+  return el("div", { class: "history" }, renderTable("Timeline events", columns, rows));
 }
 
 /** Return an entry's `title`, and the `properties` that are shown when it is expanded. */
@@ -150,7 +150,7 @@ function describeEntry(entry) {
 }
 
 function describeEvent(event) {
-  const verdict = event.verdict === "refused" ? "rejected" : printable(event.verdict);
+  const verdict = event.verdict === "refused" ? "refused" : printable(event.verdict);
   return {
     title: [
       event.type ? renderId(event.type) : "Malformed message",

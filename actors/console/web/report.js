@@ -24,13 +24,13 @@ const period = new URLSearchParams(location.search || { since: `${defaultStart}T
 async function showReport() {
   setChildren(byId("report"), el("p", {}, "Loading…"));
   const report = await get("/api/report", period).finally(() => setChildren(byId("report")));
-  const { disconnects, returned, actions, late_reports: lateReports } = report;
+  const { disconnects, returned, actions, late_disconnects: lateDisconnects } = report;
   const share = `${formatNumber(returned)} (${Math.round((100 * returned) / disconnects)}%)`;
   const totals = {
     "Turns with a disconnect": formatNumber(disconnects),
     "Returned in time": disconnects > 0 ? share : NO_VALUE,
     "Automatic actions": formatNumber(sum(actions.map((row) => row.count))),
-    "Late reports": formatNumber(sum(lateReports.map((row) => row.count))),
+    "Late disconnects": formatNumber(sum(lateDisconnects.map((row) => row.count))),
     "Engine fallbacks": formatNumber(report.fallbacks),
   };
   setChildren(
@@ -44,9 +44,9 @@ async function showReport() {
       { label: "Action and rule", render: renderDecision },
       barColumn("Count", actions, "count"),
     ]),
-    renderSection("Late reports by gateway", lateReports, [
+    renderSection("Late disconnects by gateway", lateDisconnects, [
       { label: "Gateway", render: (row) => renderId(row.gateway) },
-      barColumn("Count", lateReports, "count"),
+      barColumn("Count", lateDisconnects, "count"),
     ]),
     renderSection("Players who used the most extra time", report.extra_time, [
       { label: "Player", render: renderPlayerLink },

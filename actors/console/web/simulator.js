@@ -151,12 +151,12 @@ function showResult(announcement, content) {
 
 function renderRun(run, withName) {
   const turn = run.record && renderTurn(run, withName ? "h4" : "h3");
-  const rejections = run.rejections.map(({ at, code, detail }) => `${code} at ${at} s: ${detail}`);
+  const refusals = run.refusals.map(({ at, code, detail }) => `${code} at ${at} s: ${detail}`);
   const content = [
     withName && el("h3", {}, printable(run.name)),
     run.passed === true && renderNotice("success", "Passed"),
     run.passed === false && renderNotice("error", "Failed", run.differences),
-    rejections.length > 0 && renderNotice("warning", "Rejected events", rejections),
+    refusals.length > 0 && renderNotice("warning", "Refused events", refusals),
     turn?.content ?? el("p", { class: "empty" }, "No turn was decided or closed"),
   ];
   return { content, drawDiagram: turn?.drawDiagram };

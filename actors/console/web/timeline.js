@@ -97,7 +97,7 @@ function findStateIntervals(transitions, end) {
   return intervals.filter(({ state }) => state !== "idle");
 }
 
-/** Return the player's presence over time, by arrival time, corrected by any late report. */
+/** Return the player's presence over time, by arrival time, corrected by any late disconnect. */
 function findConnectionIntervals(entries, end) {
   const intervals = [];
   for (const { kind, presence, at } of entries) {

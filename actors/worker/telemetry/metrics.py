@@ -19,7 +19,7 @@ from prometheus_client import (
 )
 
 from actors.worker.journal import LeaseLossReason
-from statecharts.messages.errors import RejectionCode
+from statecharts.messages.errors import RefusalCode
 
 NAMESPACE = "seatwarden"
 UNDECODED = "undecoded"
@@ -62,7 +62,7 @@ class Metrics:
     def _declare_counters(self) -> None:
         counter = partial(Counter, namespace=NAMESPACE, registry=self.registry)
         self.events = counter("events", "Events processed", ["type", "verdict"])
-        self.rejections = counter("rejected_events", "Events rejected", ["code"])
+        self.refusals = counter("refused_events", "Events refused", ["code"])
         self.decisions = counter("decisions", "Decisions made", ["rule", "action", "policy"])
         self.uncovered = counter("uncovered_turns", "Turns left to the engine", ["reason"])
         self.late_disconnects = counter(
@@ -77,7 +77,7 @@ class Metrics:
         self.queues_lost = counter("shard_queues_lost", "Shard queues found recreated or purged")
         self.redeliveries = counter("redeliveries", "Messages redelivered by the broker")
         self.batches = counter("batches", "Batch messages accepted")
-        self.unrouted = counter("unrouted_decisions", "Decisions that matched no queue")
+        self.unroutable = counter("unroutable_decisions", "Decisions that matched no queue")
         self.dropped = counter("dropped_messages", "Messages that a full queue kept rejecting")
         self.internal_errors = counter(
             "internal_errors", "Unexpected exceptions while processing messages"
@@ -87,8 +87,8 @@ class Metrics:
 
         # An alert on increase() misses the first increment unless the series starts at zero.
         self.late_disconnects.labels(OTHER_GATEWAYS, "nothing")
-        for code in RejectionCode:
-            self.rejections.labels(code)
+        for code in RefusalCode:
+            self.refusals.labels(code)
         for reason in LeaseLossReason:
             self.leases_lost.labels(reason)
 

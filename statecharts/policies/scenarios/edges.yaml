@@ -16,7 +16,7 @@ scenarios:
       - [19, player.connected, {session_id: s2, arrives: 23.1}]
     states: [[0, acting, 20], [20, buffer, 23], [23, disconnection_grace, 38], [23.1, returned, 38], [38, auto_action]]
     decisions: [[38, fold, {rule: turn-timeout}]]
-  - name: late report of a live session during the buffer keeps the grace period
+  - name: late disconnect of a live session during the buffer keeps the grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [150]}]
       - [5, player.disconnected, {}]
@@ -88,19 +88,19 @@ scenarios:
       - [4, turn.started, {to_call: 100, contributed: 50, pots: [150], arrives: 6}]
     states: []
     decisions: []
-  - name: turn that arrives more than ten minutes late is rejected
+  - name: turn that arrives more than ten minutes late is refused
     events:
       - [0, turn.started, {turn_id: a, to_call: 0, arrives: 600}]
       - [0, turn.started, {turn_id: b, to_call: 0, arrives: 600.001}]
     refused: [[600.001, stale]]
     decisions: [[621, check, {turn_id: a}]]
-  - name: turn id that is open at another seat is rejected
+  - name: turn id that is open at another seat is refused
     events:
       - [0, turn.started, {seat: 1, turn_id: a}]
       - [1, turn.started, {seat: 2, turn_id: a}]
     refused: [[1, turn-id-reused]]
     decisions: [[23, check, {seat: 1}]]
-  - name: unknown types and invalid values are rejected
+  - name: unknown types and invalid values are refused
     events:
       - [0, turn.exploded, {}]
       - [1, turn.started, {seat: 11}]

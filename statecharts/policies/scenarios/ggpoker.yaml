@@ -168,7 +168,7 @@ scenarios:
       - [5, player.disconnected, {}]
     decisions: [[125, fold, {rule: grace-expired}]]
     time_bank_used: [[125, 0]]
-  - name: late report does not move a grace period counted from the disconnect
+  - name: late disconnect does not move a grace period counted from the disconnect
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [19, player.disconnected, {session_id: s1, arrives: 22}]

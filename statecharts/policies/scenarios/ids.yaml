@@ -19,7 +19,7 @@ scenarios:
       - [500, turn.started, {to_call: 0, pots: [150], arrives: 25}]
     decisions: [[23, check]]
     refused: []
-  - name: the id of an open, decided or closed turn is rejected
+  - name: the id of an open, decided or closed turn is refused
     events:
       - [0, turn.started, {to_call: 0, pots: [150]}]
       - [5, turn.started, {to_call: 0, pots: [150], hand_id: h2, turn_id: h1-1}]
@@ -29,7 +29,7 @@ scenarios:
       - [30, turn.started, {to_call: 0, pots: [150]}]
     decisions: [[23, check]]
     refused: [[5, turn-id-reused], [6, turn-id-reused], [25, turn-id-reused], [30, turn-id-reused]]
-  - name: a reused turn id is rejected even if the clock has stepped back
+  - name: a reused turn id is refused even if the clock has stepped back
     events:
       - [10, turn.started, {to_call: 0, pots: [150]}]
       - [12, turn.acted, {}]
@@ -43,21 +43,21 @@ scenarios:
       - [0, turn.started, {to_call: 0, pots: [150], arrives: 3}]
     decisions: [[25, check, {seat: 2}]]
     refused: []
-  - name: a start that its cancellation overtook is ignored, but a later one is rejected
+  - name: a start that its cancellation overtook is ignored, but a later one is refused
     events:
       - [3, turn.cancelled, {}]
       - [3, turn.started, {to_call: 0, pots: [150], arrives: 4}]
       - [9, turn.started, {to_call: 0, pots: [150]}]
     decisions: []
     refused: [[9, turn-id-reused]]
-  - name: a start that the end of its hand overtook is ignored, but a later one is rejected
+  - name: a start that the end of its hand overtook is ignored, but a later one is refused
     events:
       - [3, hand.ended, {}]
       - [3, turn.started, {to_call: 0, pots: [150], arrives: 4}]
       - [9, turn.started, {to_call: 0, pots: [150], turn_id: u2, source: /restarted}]
     decisions: []
     refused: [[9, hand-id-reused]]
-  - name: turns dated before the latest turn or a departure are rejected
+  - name: turns dated before the latest turn or a departure are refused
     events:
       - [10, turn.started, {to_call: 0, pots: [150]}]
       - [5, turn.started, {to_call: 0, pots: [150], turn_id: u2, arrives: 12}]

@@ -110,7 +110,7 @@ scenarios:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [22, player.connected, {session_id: s2}]
     decisions: [[23, all_in]]
-  - name: excluded reason also applies to a late report
+  - name: excluded reason also applies to a late disconnect
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [19, player.disconnected, {session_id: s1, arrives: 21, reason: kicked}]

@@ -100,7 +100,7 @@ scenarios:
       - [15, player.connected, {session_id: s2}]
       - [19, player.disconnected, {session_id: s2, arrives: 21}]
     decisions: [[60, fold, {rule: grace-expired}]]
-  - name: late report of a short session does not shorten the grace period
+  - name: late disconnect of a short session does not shorten the grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [1, player.disconnected, {session_id: s1}]

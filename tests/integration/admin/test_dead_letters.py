@@ -16,7 +16,7 @@ from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import DEAD_LETTERS, Layout
 from actors.broker.transport import Connection, Delivery, Message
 from actors.worker.messages import REDRIVEN
-from statecharts.messages.errors import RejectionCode
+from statecharts.messages.errors import RefusalCode
 from tests.conftest import Broker
 from tests.support.cli import app
 from tests.support.dead_letters import make_dead_letter, make_event, populate_broker
@@ -105,9 +105,9 @@ def test_list_groups_by_code(broker: Broker) -> None:
     add_dead_letters(
         broker,
         [
-            make_dead_letter(make_event(id_="e1"), RejectionCode.FAILED, 0),
-            make_dead_letter(make_event(id_="e2"), RejectionCode.FAILED, 60, redriven=1),
-            make_dead_letter(b"\xff\x1b[31m", RejectionCode.MALFORMED, 30),
+            make_dead_letter(make_event(id_="e1"), RefusalCode.FAILED, 0),
+            make_dead_letter(make_event(id_="e2"), RefusalCode.FAILED, 60, redriven=1),
+            make_dead_letter(b"\xff\x1b[31m", RefusalCode.MALFORMED, 30),
         ],
     )
     listed = run_command(broker, "list")
@@ -137,7 +137,7 @@ def test_show_prints_escaped_details(broker: Broker) -> None:
         broker,
         [
             make_dead_letter(make_event(id_="e1")),
-            make_dead_letter(b"\xff\x1b[31m", RejectionCode.MALFORMED),
+            make_dead_letter(b"\xff\x1b[31m", RefusalCode.MALFORMED),
         ],
     )
     shown = run_command(broker, "show")
@@ -166,12 +166,12 @@ def test_show_includes_the_redrive_history(broker: Broker) -> None:
         ],
     )
     redriven_text, new_text = run_command(broker, "show").stdout.split("\n\n")
-    assert f"2 times, first rejected {first}" in redriven_text
+    assert f"2 times, first refused {first}" in redriven_text
     assert "first " not in new_text
     letters = [
         json.loads(line) for line in run_command(broker, "show", "--json").stdout.splitlines()
     ]
-    assert [letter["first_rejected"] for letter in letters] == [first, letters[1]["received"]]
+    assert [letter["first_refused"] for letter in letters] == [first, letters[1]["received"]]
 
 
 def test_redrive_reports_skipped_messages(broker: Broker) -> None:
@@ -180,7 +180,7 @@ def test_redrive_reports_skipped_messages(broker: Broker) -> None:
         [make_dead_letter(body) for body in BODIES[:3]]
         + [
             make_dead_letter(make_event(id_="again"), redriven=1),
-            make_dead_letter(b"not json", RejectionCode.MALFORMED),
+            make_dead_letter(b"not json", RefusalCode.MALFORMED),
         ],
     )
     dry_run = run_command(broker, "redrive", "--dry-run")
@@ -210,7 +210,7 @@ def test_drop_requires_a_filter_and_confirmation(broker: Broker) -> None:
     add_dead_letters(
         broker,
         [make_dead_letter(body) for body in BODIES[:4]]
-        + [make_dead_letter(b"not json", RejectionCode.MALFORMED)],
+        + [make_dead_letter(b"not json", RefusalCode.MALFORMED)],
     )
     unfiltered = run_command(broker, "drop")
     assert unfiltered.exit_code == 2

@@ -285,7 +285,7 @@ async def test_dead_letters_are_counted(broker: Broker) -> None:
     await connection.close()
     [warning] = await check("dead letters", broker)
     assert warning.level is Level.WARNING
-    assert "3 rejected" in warning.message
+    assert "3 refused" in warning.message
 
 
 async def test_worker_count_and_clock(

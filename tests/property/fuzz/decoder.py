@@ -1,4 +1,4 @@
-"""Fuzz target: any bytes must either decode without loss or be rejected with a code."""
+"""Fuzz target: any bytes must either decode without loss or be refused with a code."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from typing import Any
 
 import pydantic_core
 
-from actors.shard.shard import build_rejection_notice
+from actors.shard.shard import build_refusal_notice
 from statecharts.base.time import from_rfc3339
 from statecharts.messages.batches import MAX_EVENTS, Batch, is_batch
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event, decode
 
 
@@ -20,15 +20,15 @@ class FuzzError(AssertionError):
 
 
 def check(body: bytes) -> str:
-    """Decode a message and return its event type or rejection code. Any exception is a bug."""
+    """Decode a message and return its event type or refusal code. Any exception is a bug."""
     return _check_batch(body) if is_batch(body) else _check_event(body)
 
 
 def _check_event(body: bytes) -> str:
     try:
         event = decode(body)
-    except EventRejectedError as error:
-        return _check_rejection(error)
+    except EventRefusedError as error:
+        return _check_refusal(error)
     _check_lossless(event, body)
     return event.name.value
 
@@ -36,15 +36,15 @@ def _check_event(body: bytes) -> str:
 def _check_batch(body: bytes) -> str:
     try:
         batch = Batch(body)
-    except EventRejectedError as error:
-        return f"batch {_check_rejection(error)}"
+    except EventRefusedError as error:
+        return f"batch {_check_refusal(error)}"
     if not 1 <= len(batch) <= MAX_EVENTS:
         raise FuzzError(f"{len(batch)} events")
     elements = [batch.element(index) for index in range(len(batch))]
     _check_elements(body, elements)
     for index, element in enumerate(elements):
-        alone = _decode_or_reject(lambda element=element: decode(element))
-        batched = _decode_or_reject(lambda index=index: batch.event(index))
+        alone = _decode_or_refuse(lambda element=element: decode(element))
+        batched = _decode_or_refuse(lambda index=index: batch.event(index))
         if alone != batched:
             raise FuzzError(f"alone {alone}, in its batch {batched}")
         if isinstance(batched, Event):
@@ -52,11 +52,11 @@ def _check_batch(body: bytes) -> str:
     return "batch"
 
 
-def _decode_or_reject(read: Any) -> Event | RejectionCode:
+def _decode_or_refuse(read: Any) -> Event | RefusalCode:
     try:
         event: Event = read()
-    except EventRejectedError as error:
-        _check_rejection(error)
+    except EventRefusedError as error:
+        _check_refusal(error)
         return error.code
     return event
 
@@ -79,17 +79,13 @@ def _check_elements(body: bytes, elements: list[bytes]) -> None:
         raise FuzzError("the elements differ from the JSON array")
 
 
-def _check_rejection(error: EventRejectedError) -> str:
-    """Check that the error yields a valid rejection notice, and return its code."""
-    if (
-        error.code not in set(RejectionCode)
-        or error.code is RejectionCode.FAILED
-        or not error.detail
-    ):
-        raise FuzzError(f"rejected with {error.code!r}, {error.detail!r}")
-    notice = json.loads(build_rejection_notice(error, 0, "digest").encode())["data"]
+def _check_refusal(error: EventRefusedError) -> str:
+    """Check that the error yields a valid refusal notice, and return its code."""
+    if error.code not in set(RefusalCode) or error.code is RefusalCode.FAILED or not error.detail:
+        raise FuzzError(f"refused with {error.code!r}, {error.detail!r}")
+    notice = json.loads(build_refusal_notice(error, 0, "digest").encode())["data"]
     if (notice["code"], notice["detail"]) != (error.code, error.detail):
-        raise FuzzError(f"rejection notice differs: {notice}")
+        raise FuzzError(f"refusal notice differs: {notice}")
     return error.code.value
 
 

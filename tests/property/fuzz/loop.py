@@ -22,7 +22,7 @@ from actors.worker.telemetry.metrics import SkipReason
 from actors.worker.ticks import TICK_TYPE
 from statecharts.base.time import to_rfc3339
 from statecharts.messages.batches import Batch, is_batch
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from tests.property.fuzz.decoder import FuzzError
 from tests.support.telemetry import counts
 from tests.support.workers import QUEUE, WorkerHarness, settle
@@ -42,7 +42,7 @@ class WorkerTarget:
         self._inputs_run = 0
 
     async def run(self, data: bytes) -> Counter[str]:
-        """Publish newline-separated messages, and return the counts of rejections and decisions."""
+        """Publish newline-separated messages, and return the counts of refusals and decisions."""
         harness = await self._ensure_worker()
         before = len(harness.dead_letters())
         metrics, expected, is_exact = harness.worker.metrics, 0, True
@@ -103,7 +103,7 @@ class WorkerTarget:
             raise FuzzError(f"unexpected decisions for the next turn: {decisions}")
 
     def _check_outputs(self, harness: WorkerHarness, before: int) -> Counter[str]:
-        """Check that the queue is empty, the worker is healthy and rejections were reported."""
+        """Check that the queue is empty, the worker is healthy and refusals were reported."""
         remaining = [
             message for message in harness.broker.messages(QUEUE) if message.kind != TICK_TYPE
         ]
@@ -114,7 +114,7 @@ class WorkerTarget:
         if errors := harness.worker.counts["internal_errors"]:
             raise FuzzError(f"{errors} internal errors")
         codes = Counter(str(message.headers["code"]) for message in harness.dead_letters()[before:])
-        if RejectionCode.FAILED in codes:
+        if RefusalCode.FAILED in codes:
             raise FuzzError("a message was dead-lettered after an internal error")
         notices = Counter(message["code"] for message in harness.payloads("event.refused"))
         decisions = Counter(decisions=len(harness.decisions()) - 1)
@@ -122,7 +122,7 @@ class WorkerTarget:
         if notices.keys() != codes.keys() or any(
             notices[code] < count for code, count in codes.items()
         ):
-            raise FuzzError(f"dead letters {codes}, rejection notices {notices}")
+            raise FuzzError(f"dead letters {codes}, refusal notices {notices}")
         if harness.running is None or harness.running.done():
             raise FuzzError("the worker has exited")
         return codes + decisions
@@ -172,7 +172,7 @@ def _count_events(line: bytes) -> int:
         return 1
     try:
         return len(Batch(line))
-    except EventRejectedError:
+    except EventRefusedError:
         return 1
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from actors.shard.shard import Shard
 from statecharts.messages import batches, events
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from tests.property.fuzz.__main__ import input_generator
 from tests.property.fuzz.decoder import FuzzError, check
 from tests.property.fuzz.loop import WorkerTarget
@@ -21,7 +21,7 @@ EVENT = event()
 
 
 @pytest.mark.parametrize("seed", range(2))
-def test_decoder_accepts_or_rejects_every_input(seed: int) -> None:
+def test_decoder_accepts_or_refuses_every_input(seed: int) -> None:
     generate = input_generator("decoder", Random(seed))
     results = {check(generate()) for _ in range(DECODER_INPUTS)}
     assert {"turn.started", "batch", "malformed", "invalid"} <= results
@@ -35,8 +35,8 @@ async def test_worker_processes_every_event_once() -> None:
         start=await worker_target.run(b""),
     )
     await worker_target.close()
-    assert results[RejectionCode.MALFORMED]
-    assert results[RejectionCode.FORBIDDEN_PUBLISHER]
+    assert results[RefusalCode.MALFORMED]
+    assert results[RefusalCode.FORBIDDEN_PUBLISHER]
     assert results["decisions"]
 
 
@@ -49,12 +49,12 @@ def test_detects_unexpected_exception(monkeypatch: pytest.MonkeyPatch) -> None:
         check(EVENT)
 
 
-def test_detects_rejection_without_detail(monkeypatch: pytest.MonkeyPatch) -> None:
-    def reject(*_: object) -> None:
-        raise EventRejectedError(RejectionCode.INVALID, "")
+def test_detects_refusal_without_detail(monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(*_: object) -> None:
+        raise EventRefusedError(RefusalCode.INVALID, "")
 
-    monkeypatch.setattr(events, "check_size", reject)
-    with pytest.raises(FuzzError, match="rejected with"):
+    monkeypatch.setattr(events, "check_size", refuse)
+    with pytest.raises(FuzzError, match="refused with"):
         check(EVENT)
 
 

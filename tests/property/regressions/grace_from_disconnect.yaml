@@ -198,7 +198,7 @@ scenarios:
     decisions:
       - [225, fold, {turn_id: h1-1}]
       - [261, fold, {turn_id: h2-1, rule: grace-used-up}]
-  - name: late reports of hands that ended before the budget was used do not count
+  - name: late disconnects of hands that ended before the budget was used do not count
     events:
       - [100, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [105, player.disconnected, {}]

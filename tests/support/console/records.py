@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from actors.console.views import Json
 from actors.policy import parse, with_default
-from actors.shard.late_reports import merge
+from actors.shard.late_disconnects import merge
 from actors.shard.shard import Shard
 from tests.support import histories
 
@@ -24,5 +24,5 @@ def record_turn(*events: histories.TimedEvent, policy: str | None = None) -> Jso
         policies = with_default(parse(policy, "custom.yaml"))
         driver = histories.ShardDriver(Shard(policies, histories="all"), Shard(policies))
     driver.send(*events).finish()
-    data: Json = merge(driver.records[-1], driver.late_reports)["data"]
+    data: Json = merge(driver.records[-1], driver.late_disconnects)["data"]
     return data

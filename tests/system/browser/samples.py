@@ -177,14 +177,14 @@ def dead_letter_group(code: str, description: str, advice: str, count: int, deta
             "table_id": "ring-104",
             "detail": detail,
             "redriven": 0,
-            "first_rejected": received,
-            "expected_rejection": None if retryable else code,
+            "first_refused": received,
+            "expected_refusal": None if retryable else code,
             "body": '{\n  "specversion": "1.0",\n  "type": "seatwarden.turn.started.v1"\n}',
         }
         for number in range(min(count, 3))
     ]
     details = {"description": description, "advice": advice, "redriven": 0, "retryable": retryable}
-    details["expected_rejections"] = 0 if retryable else count
+    details["expected_refusals"] = 0 if retryable else count
     return {"code": code, "count": count, **details, "examples": examples}
 
 

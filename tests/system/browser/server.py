@@ -42,7 +42,7 @@ class StubServer:
         self.is_stalled = False
         self.redriven: list[Json] = []
         self.simulations: list[Json] = []
-        self.rejections: list[Json] = []
+        self.refusals: list[Json] = []
         self._port = 0
         self._running: AsyncExitStack | None = None
         self.set_token(None)
@@ -164,7 +164,7 @@ class StubServer:
             "name": "example",
             "passed": None,
             "differences": [],
-            "rejections": self.rejections,
+            "refusals": self.refusals,
         }
         run |= describe_record(self.data.record)
         runs = [run]

@@ -85,10 +85,10 @@ async def test_broker_unavailable(tab: Tab, server: StubServer) -> None:
 
 async def test_redriven_messages_are_marked(tab: Tab, server: StubServer) -> None:
     group = server.data.dead_letters[0]
-    group["redriven"], group["expected_rejections"] = 2, 10
+    group["redriven"], group["expected_refusals"] = 2, 10
     first, second, *_ = group["examples"]
-    first.update(redriven=1, first_rejected="2026-03-01T19:00:00.000000Z")
-    second.update(redriven=3, first_rejected=None)
+    first.update(redriven=1, first_refused="2026-03-01T19:00:00.000000Z")
+    second.update(redriven=3, first_refused=None)
     page = await tab.open("/dead-letters")
     section = page.get_by_role("region", name="invalid (12)")
     await expect(section).to_contain_text("2 (will be skipped)")
@@ -96,27 +96,27 @@ async def test_redriven_messages_are_marked(tab: Tab, server: StubServer) -> Non
     await expect(messages.nth(0).locator(".chip")).to_have_text("Redriven 1 time")
     await expect(messages.nth(1).locator(".chip")).to_have_text("Redriven 3 times")
     await expect(messages.nth(2).get_by_text("Redriven")).to_have_count(0)
-    await expect(messages.nth(0)).to_contain_text("First rejected2026-03-01 19:00:00.000")
-    await expect(messages.nth(1)).to_contain_text(f"First rejected{NO_VALUE}")
-    await expect(messages.nth(2)).not_to_contain_text("First rejected")
+    await expect(messages.nth(0)).to_contain_text("First refused2026-03-01 19:00:00.000")
+    await expect(messages.nth(1)).to_contain_text(f"First refused{NO_VALUE}")
+    await expect(messages.nth(2)).not_to_contain_text("First refused")
     await section.get_by_role("button", name="Redrive all (10)").click()
     await tab.expect_text("dialog", "10 messages")
 
 
-async def test_warns_about_repeated_rejection(tab: Tab, server: StubServer) -> None:
+async def test_warns_about_repeated_refusal(tab: Tab, server: StubServer) -> None:
     server.data.dead_letters = [
         samples.dead_letter_group("stale", "Too late.", "Drop them.", 4, "late")
     ]
     page = await tab.open("/dead-letters")
     await tab.expect_text("#groups", "seatwarden dead-letters drop --code stale")
-    await tab.expect_text("#groups", "4 of 4 will be rejected again")
+    await tab.expect_text("#groups", "4 of 4 will be refused again")
     await page.get_by_role("button", name="Redrive all (4)").click()
-    await tab.expect_text("dialog", "4 of 4 will be rejected again")
+    await tab.expect_text("dialog", "4 of 4 will be refused again")
     await expect(page.locator("#cancel")).to_have_class("primary")
     await page.get_by_role("button", name="Cancel").click()
-    server.data.dead_letters[0]["expected_rejections"] = 1
+    server.data.dead_letters[0]["expected_refusals"] = 1
     await page.get_by_role("button", name="Refresh").click()
-    await tab.expect_text("#groups", "1 of 4 will be rejected again")
+    await tab.expect_text("#groups", "1 of 4 will be refused again")
     await tab.check_layout("letters-stale")
 
 
@@ -129,6 +129,4 @@ async def test_malformed_message(tab: Tab, server: StubServer) -> None:
     server.data.dead_letters = [group]
     page = await tab.open("/dead-letters")
     await tab.expect_text("#groups", "invalid JSON")
-    await expect(page.locator(".dead-letters dt")).to_have_text(
-        ["Id", "First rejected", "Rejected"]
-    )
+    await expect(page.locator(".dead-letters dt")).to_have_text(["Id", "First refused", "Refused"])

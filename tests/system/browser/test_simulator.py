@@ -109,8 +109,8 @@ async def test_form_errors_are_shown_at_their_fields(tab: Tab) -> None:
     tab.expect_errors("422")
 
 
-async def test_rejections_are_shown(tab: Tab, server: StubServer) -> None:
-    server.rejections = [{"at": 12.5, "code": "unknown-turn", "detail": "no such turn"}]
+async def test_refusals_are_shown(tab: Tab, server: StubServer) -> None:
+    server.refusals = [{"at": 12.5, "code": "unknown-turn", "detail": "no such turn"}]
     page = await open_form(tab)
     await simulate(page)
     await tab.expect_text("#result", "unknown-turn at 12.5 s: no such turn")

@@ -106,7 +106,7 @@ def _decision(body: bytes) -> Decision:
 
 def _postponed_turns(backend: Backend) -> set[str]:
     changes = [json.loads(copy.body)["data"] for copy in backend.outputs["seat.changed"]]
-    return {data["turn_id"] for data in changes if data["trigger"] == "interruption"}
+    return {data["turn_id"] for data in changes if data["trigger"] == "outage"}
 
 
 def _conflicting_outputs(backend: Backend) -> Iterator[str]:

@@ -113,7 +113,7 @@ async def test_tables_keep_playing(own_node: Node, tmp_path: Path, failure: str)
             await until_every_table_has(turns, "decision", answering=True)
             finished = list(turns)
             await until_every_table_has(turns, "player", answering=True)
-        assert service.logged("event_rejected") == []
+        assert service.logged("event_refused") == []
 
     endings = await reported_endings(url)
     for turn in finished:

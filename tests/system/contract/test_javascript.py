@@ -43,15 +43,15 @@ def call(project: Path, operation: str, request: object) -> Any:
     return json.loads(subprocess.check_output(command, cwd=project, input=stdin, timeout=120))
 
 
-def test_ajv_accepts_the_examples_and_rejects_invalid_events(project: Path) -> None:
+def test_ajv_accepts_the_examples_and_refuses_invalid_events(project: Path) -> None:
     # A JavaScript number cannot distinguish 10**38 from the largest valid amount.
     invalid = [event for _, event in INVALID_EVENTS if str(10**38) not in json.dumps(event)]
     request, expected = {}, {}
     for name in NAMES:
         schema = load_schema(name)
-        rejected = [event for event in invalid if event_name(event) == name]
-        request[name] = {"schema": schema, "messages": [*schema["examples"], *rejected]}
-        expected[name] = [True] * len(schema["examples"]) + [False] * len(rejected)
+        refused = [event for event in invalid if event_name(event) == name]
+        request[name] = {"schema": schema, "messages": [*schema["examples"], *refused]}
+        expected[name] = [True] * len(schema["examples"]) + [False] * len(refused)
     assert call(project, "schemas", request) == expected
 
 
@@ -111,6 +111,6 @@ async def test_amqp_1_0_publisher(project: Path, broker: Broker) -> None:
             decision = await service.wait_for("decision", after=seen)
             seen = service.log_lines().index(decision) + 1
         assert {line["table"][:-1] for line in service.logged("decision")} == set(accepted)
-        (rejection,) = service.logged("event_rejected")
-        assert rejection["code"] == "malformed"
-        assert "AMQP 1.0" in rejection["detail"]
+        (refusal,) = service.logged("event_refused")
+        assert refusal["code"] == "malformed"
+        assert "AMQP 1.0" in refusal["detail"]

@@ -13,14 +13,14 @@ tests:
       - {series: 'seatwarden_shards{instance="w2", state="live"}', values: 0x60}
       - {series: 'seatwarden_shards{instance="w2", state="standby"}', values: 8x60}
       - {series: 'seatwarden_backlog_messages{instance="w1", shard="0"}', values: 12x60}
-      - {series: 'seatwarden_unrouted_decisions_total{instance="w1"}', values: 0x60}
+      - {series: 'seatwarden_unroutable_decisions_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_gateway_expiries_total{instance="w1"}', values: 0x4 8x55}
       - {series: 'seatwarden_future_dated_events_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_leases_lost_total{instance="w1", reason="connection"}', values: 0+8x60}
-      - {series: 'seatwarden_rejected_events_total{instance="w1", code="invalid"}', values: 0+1x60}
+      - {series: 'seatwarden_refused_events_total{instance="w1", code="invalid"}', values: 0+1x60}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="0.01"}', values: 0+99.5x60}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="5"}', values: 0+100x60}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="+Inf"}', values: 0+100x60}
@@ -45,7 +45,7 @@ tests:
       - {eval_time: 20m, alertname: LeasesLost}
       - {eval_time: 20m, alertname: OutageDetected}
       - {eval_time: 20m, alertname: GatewayExpired}
-      - {eval_time: 20m, alertname: EventsRejected}
+      - {eval_time: 20m, alertname: EventsRefused}
       - {eval_time: 20m, alertname: ClockSkew}
       - {eval_time: 20m, alertname: EventLoopLag}
       - {eval_time: 20m, alertname: NoEngineConsumers}
@@ -103,7 +103,7 @@ tests:
       - {series: 'seatwarden_blocked{instance="w1"}', values: 1x40}
       - {series: 'seatwarden_backlog_messages{instance="w1", shard="0"}', values: 9000x40}
       - {series: 'seatwarden_backlog_messages{instance="w1", shard="1"}', values: 4000x40}
-      - {series: 'seatwarden_unrouted_decisions_total{instance="w1"}', values: 0x38 1x2}
+      - {series: 'seatwarden_unroutable_decisions_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_shard_queues_lost_total{instance="w1"}', values: 0x38 1x2}
@@ -115,7 +115,7 @@ tests:
       - {series: 'seatwarden_gateway_expiries_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_future_dated_events_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_leases_lost_total{instance="w1", reason="expired"}', values: 0+1x40}
-      - {series: 'seatwarden_rejected_events_total{instance="w1", code="invalid"}', values: 0+6x40}
+      - {series: 'seatwarden_refused_events_total{instance="w1", code="invalid"}', values: 0+6x40}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="0.01"}', values: 0+90x40}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="5"}', values: 0+100x40}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="+Inf"}', values: 0+100x40}
@@ -131,7 +131,7 @@ tests:
           - {labels: '{alertname="ClockSkew"}', value: 1}
           - {labels: '{alertname="DecisionsLate"}', value: 1}
           - {labels: '{alertname="DecisionsUnroutable"}', value: 1}
-          - {labels: '{alertname="EventsRejected"}', value: 1}
+          - {labels: '{alertname="EventsRefused"}', value: 1}
           - {labels: '{alertname="InternalErrors"}', value: 1}
           - {labels: '{alertname="OutageDetected"}', value: 1}
           - {labels: '{alertname="GatewayExpired"}', value: 1}

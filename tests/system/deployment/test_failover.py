@@ -31,7 +31,7 @@ async def worker(deployed: DeployedBroker) -> AsyncIterator[Service]:
         await service.wait_for("ready")
         yield service
         assert await service.stop() == 0
-        assert service.logged("connection_lost") == service.logged("event_rejected") == []
+        assert service.logged("connection_lost") == service.logged("event_refused") == []
 
 
 def turn(seat: int, seconds: float, to_call: int = 0) -> BettingTurn:

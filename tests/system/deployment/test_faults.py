@@ -94,7 +94,7 @@ async def test_worker_is_unready_and_keeps_messages_until_it_can_restore(
     deployed: DeployedBroker, service: Service, channel: AbstractChannel
 ) -> None:
     await publish(channel, b"before")
-    await service.wait_for("event_rejected")
+    await service.wait_for("event_refused")
     permit(deployed, "seatwarden", "^seatwarden.(?!audit|dead-letters)")
     for name in (AUDIT, DEAD_LETTERS):
         await channel.queue_delete(name)
@@ -141,7 +141,7 @@ async def test_broker_crash_is_not_data_loss(deployed: DeployedBroker, service: 
     assert not service.logged("shard_queue_lost")
 
 
-async def test_broker_rejects_only_oversized_messages(
+async def test_broker_refuses_only_oversized_messages(
     service: Service, channel: AbstractChannel
 ) -> None:
     body = b"[" + random.Random(0).randbytes(MAX_BYTES - 1)
@@ -175,7 +175,7 @@ async def test_oversized_body_is_truncated_if_the_broker_accepts_it(broker: Brok
             broker.url,
         )
         assert "truncated" in (await asyncio.to_thread(invoke, *command)).output
-        assert len(service.logged("event_rejected")) == 1
+        assert len(service.logged("event_refused")) == 1
 
 
 async def test_full_engine_queue_affects_nobody_else(

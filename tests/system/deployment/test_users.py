@@ -125,16 +125,16 @@ async def test_redrive_does_not_bypass_publisher_roles(deployed: DeployedBroker)
     roles = {"SEATWARDEN_PUBLISHERS": BUNDLED}
     code = "forbidden-publisher"
 
-    async def next_rejection() -> str:
+    async def next_refusal() -> str:
         return str((await receive(deployed, "event.refused", code=code))["detail"])
 
     async with running_worker(deployed, roles):
         await publish(deployed, "gateway", "turn.started", TURN)
-        assert "'gateway'" in await next_rejection()
+        assert "'gateway'" in await next_refusal()
         await publish(deployed, "engine", "player.disconnected", SESSION)
-        assert "'engine'" in await next_rejection()
+        assert "'engine'" in await next_refusal()
         await publish(deployed, "engine", "turn.started", TURN, user_id=False)
-        assert "user_id" in await next_rejection()
+        assert "user_id" in await next_refusal()
 
         for _ in range(2):
             redrive = (
@@ -147,7 +147,7 @@ async def test_redrive_does_not_bypass_publisher_roles(deployed: DeployedBroker)
             )
             assert "3 redriven" in await run_as_operator(deployed, *redrive, **roles)
             for _ in range(3):
-                await next_rejection()
+                await next_refusal()
         assert "user gateway" in await run_as_operator(
             deployed, "dead-letters", "show", "--code", code
         )

@@ -24,9 +24,9 @@ from actors.broker.slots import routing_key
 from actors.broker.topology import DEAD_LETTERS, EVENTS, Layout
 from actors.broker.transport import ConnectionLostError, Delivery, Message
 from actors.shard.shard import Shard
-from actors.worker.messages import FIRST_REJECTED, REDRIVEN, reroute
+from actors.worker.messages import FIRST_REFUSED, REDRIVEN, reroute
 from statecharts.base.time import SECOND
-from statecharts.messages.errors import RejectionCode
+from statecharts.messages.errors import RefusalCode
 from tests.support.broker import FaultyBroker
 from tests.support.dead_letters import (
     BY,
@@ -39,7 +39,7 @@ from tests.support.dead_letters import (
 from tests.support.workers import WorkerHarness, running_worker, settle
 
 SHARDS = [Layout(1, 2).queue(shard) for shard in range(2)]
-BY_CODE = Filter(codes=tuple(RejectionCode))
+BY_CODE = Filter(codes=tuple(RefusalCode))
 
 
 async def read_letters(
@@ -81,10 +81,10 @@ async def test_filters_are_combined(connection: MemoryConnection) -> None:
     await populate_broker(
         connection,
         [
-            make_dead_letter(make_event(id_="e1"), RejectionCode.FAILED, 0),
-            make_dead_letter(make_event(id_="e2", table="t2"), RejectionCode.FAILED, 10),
-            make_dead_letter(make_event("turn.acted", id_="e3"), RejectionCode.STALE, 20),
-            make_dead_letter(b"not json", RejectionCode.MALFORMED, 30),
+            make_dead_letter(make_event(id_="e1"), RefusalCode.FAILED, 0),
+            make_dead_letter(make_event(id_="e2", table="t2"), RefusalCode.FAILED, 10),
+            make_dead_letter(make_event("turn.acted", id_="e3"), RefusalCode.STALE, 20),
+            make_dead_letter(b"not json", RefusalCode.MALFORMED, 30),
         ],
     )
     by_event_id = {letter.attributes.get("id"): letter for letter in await read_letters(connection)}
@@ -114,14 +114,14 @@ async def test_arbitrary_messages_are_tolerated(
         await connection.publish(Message("", DEAD_LETTERS, body, headers={"received": "when?"}))
     letters = await read_letters(connection)
     assert [letter.body for letter in letters] == malformed
-    assert {(letter.code, letter.rejected_at, letter.table) for letter in letters} == {
+    assert {(letter.code, letter.refused_at, letter.table) for letter in letters} == {
         ("", None, None)
     }
     assert len(letters[3].routing_key) < 255
     assert plan_redrive(letters, Filter(), NOW, include_redriven=False).to_send == []
 
 
-async def test_redrive_orders_by_rejection_time(
+async def test_redrive_orders_by_refusal_time(
     broker: FaultyBroker, connection: MemoryConnection
 ) -> None:
     late = make_dead_letter(make_event(id_="first"), seconds=0)
@@ -145,8 +145,8 @@ async def test_plan_skips_unlikely_retries_unless_selected(
         [
             make_dead_letter(make_turn_started(NOW, "new")),
             make_dead_letter(old),
-            make_dead_letter(b"not json", RejectionCode.MALFORMED),
-            make_dead_letter(make_event(id_="invalid"), RejectionCode.INVALID),
+            make_dead_letter(b"not json", RefusalCode.MALFORMED),
+            make_dead_letter(make_event(id_="invalid"), RefusalCode.INVALID),
             make_dead_letter(make_event(id_="twice"), redriven=2),
             make_dead_letter(make_event(id_="newer"), "future-code"),
         ],
@@ -166,7 +166,7 @@ async def test_plan_skips_unlikely_retries_unless_selected(
         include_redriven=True,
     )
     assert len(explicit.to_send) == 6
-    assert {code for _, code in explicit.expected_rejections} == {"stale", "malformed"}
+    assert {code for _, code in explicit.expected_refusals} == {"stale", "malformed"}
 
 
 async def test_interrupted_redrive_duplicates_at_most_one_event(
@@ -207,7 +207,7 @@ async def test_unroutable_redrive_keeps_the_dead_letters(
     assert dead_letter_bodies(broker) == sent
 
 
-async def test_concurrent_reader_is_rejected(
+async def test_concurrent_reader_is_refused(
     connection: MemoryConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(dead_letters, "TIMEOUT_SECONDS", 0.01)
@@ -304,25 +304,25 @@ async def test_second_redrive_must_be_requested() -> None:
         assert letter.headers[REDRIVEN] == 2
 
 
-async def test_first_rejection_time_survives_redrives() -> None:
+async def test_first_refusal_time_survives_redrives() -> None:
     async with running_worker() as harness:
         await harness.publish_raw(b"not json", "55.t1")
         [first] = harness.dead_letters()
-        assert FIRST_REJECTED not in first.headers
+        assert FIRST_REFUSED not in first.headers
         for _ in range(2):
             await harness.advance(60)
             assert await redrive_to_worker(harness, include_redriven=True) == 1
         [last] = harness.dead_letters()
-        assert last.headers[FIRST_REJECTED] == first.headers["received"]
+        assert last.headers[FIRST_REFUSED] == first.headers["received"]
         assert str(last.headers["received"]) > str(first.headers["received"])
         letter = parse_dead_letter(Delivery(1, "", "", last.body, headers=last.headers))
-        assert letter.first_rejected == first.headers["received"]
+        assert letter.first_refused == first.headers["received"]
 
 
 @pytest.mark.parametrize("header", ["<script>", "", 7, "x" * 70, "2026-02-30T00:00:00Z"])
-def test_invalid_first_rejection_time_is_ignored(header: str | int) -> None:
-    headers = {REDRIVEN: 1, FIRST_REJECTED: header, "received": "2026-03-01T12:00:00Z"}
-    assert parse_dead_letter(Delivery(1, "", "", b"", headers=headers)).first_rejected == ""
+def test_invalid_first_refusal_time_is_ignored(header: str | int) -> None:
+    headers = {REDRIVEN: 1, FIRST_REFUSED: header, "received": "2026-03-01T12:00:00Z"}
+    assert parse_dead_letter(Delivery(1, "", "", b"", headers=headers)).first_refused == ""
 
 
 def test_rerouting_keeps_the_redrive_headers() -> None:
@@ -331,11 +331,11 @@ def test_rerouting_keeps_the_redrive_headers() -> None:
     assert REDRIVEN not in reroute(Delivery(1, EVENTS, "4.t1", b""), "t1").headers
     timestamp = "2026-03-01T12:00:00.000000Z"
     for header, kept in ((timestamp, timestamp), ("x" * 1_000, None), (7, None)):
-        headers = {REDRIVEN: 3, FIRST_REJECTED: header}
+        headers = {REDRIVEN: 3, FIRST_REFUSED: header}
         delivery = Delivery(1, EVENTS, "4.t1", b"", headers=headers)
-        assert reroute(delivery, "t1").headers.get(FIRST_REJECTED) == kept
+        assert reroute(delivery, "t1").headers.get(FIRST_REFUSED) == kept
 
 
 @pytest.mark.parametrize("lookup", [dead_letters.get_cause, dead_letters.get_remedy])
 def test_every_code_has_its_own_text(lookup: Callable[[str], str]) -> None:
-    assert len({*map(lookup, [*RejectionCode, "future-code"])}) == len(RejectionCode) + 1
+    assert len({*map(lookup, [*RefusalCode, "future-code"])}) == len(RefusalCode) + 1

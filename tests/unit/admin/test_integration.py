@@ -191,8 +191,8 @@ async def test_unapplied_decision_is_an_error_until_its_turn_closes(
     assert await alerted_engines(harness) == []
 
 
-@pytest.mark.parametrize(("to_call", "checks"), [(100, ["late reports"]), (0, [])])
-async def test_late_report_counts_if_it_cost_the_player(
+@pytest.mark.parametrize(("to_call", "checks"), [(100, ["late disconnects"]), (0, [])])
+async def test_late_disconnect_counts_if_it_cost_the_player(
     harness: WorkerHarness, to_call: int, checks: list[str]
 ) -> None:
     await connect(harness)

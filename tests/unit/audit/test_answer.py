@@ -71,7 +71,7 @@ def test_gateway_expiry_and_recovery_are_explained(times: list[int], shown: str)
     assert any(shown in sentence and "heartbeats" in sentence for sentence in text.split(". "))
 
 
-def test_unconfirmed_check() -> None:
+def test_unapplied_check() -> None:
     text = answer(STARTED, TimedEvent("player.disconnected", 5, SESSION))
     assert text.startswith("Decided to check at 20:15:20.000")
     assert "No later reconnect" in text

@@ -15,7 +15,7 @@ from actors.audit.schema import records, unreadable
 from actors.broker.memory import MemoryTransport
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Message, Queue, Topology
-from actors.shard import audit_messages, late_reports
+from actors.shard import audit_messages, late_disconnects
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.broker import FaultyBroker
 from tests.support.clock import VirtualClock
@@ -23,9 +23,9 @@ from tests.support.clock import VirtualClock
 
 def report(number: int, **changes: Any) -> dict[str, Any]:
     time = to_rfc3339(number * SECOND)
-    data = dict.fromkeys((*late_reports.ID_FIELDS, "trigger", "gateway"), "x")
+    data = dict.fromkeys((*late_disconnects.ID_FIELDS, "trigger", "gateway"), "x")
     fields = {**data, "seat": 1, "missed": "grace", "disconnected_at": time, **changes}
-    return {"id": str(number), "type": late_reports.TYPE, "time": time, "data": fields}
+    return {"id": str(number), "type": late_disconnects.TYPE, "time": time, "data": fields}
 
 
 async def until(condition: Callable[[], object]) -> None:
@@ -57,7 +57,7 @@ class Setup:
             return load_bodies(db, db.scalars(query))
 
     def stored(self) -> list[int]:
-        return [int(body["id"]) for body in self.bodies("late_report")]
+        return [int(body["id"]) for body in self.bodies("late_disconnect")]
 
     def metric(self, name: str, **labels: str) -> float | None:
         return self.archiver.registry.get_sample_value(f"seatwarden_archive_{name}", labels)

@@ -43,7 +43,7 @@ LATE = (*FOLDED[:2], TimedEvent("player.disconnected", 19.5, SESSION, 24, source
 
 def records_of(driver: ShardDriver) -> list[Json]:
     decisions = [item.cloudevent() for item in driver.outputs if item.name == "decision.made"]
-    return [*decisions, *driver.records, *driver.late_reports]
+    return [*decisions, *driver.records, *driver.late_disconnects]
 
 
 DECISION, DECIDED, CLOSED = records_of(play(*FOLDED))
@@ -128,7 +128,7 @@ FORGERIES = {
     "an unreadable addition": forge(CLOSED, entries=[*ENTRIES, {"kind": "event"}]),
     "another published action": forge(DECISION, action="check"),
     "an earlier published decision": forge(DECISION, deadline="2026-03-01T20:15:30.000000Z"),
-    "a late report": forge(play(*LATE).late_reports[0]),
+    "a late disconnect": forge(play(*LATE).late_disconnects[0]),
 }
 
 
@@ -161,7 +161,7 @@ def test_a_later_record_cannot_reword_or_move_a_turn(tmp_path: Path) -> None:
     assert examine(path, until=START + 60 * SECOND) == ([CLOSED["data"]], [])
 
 
-def test_a_turn_has_one_late_report(tmp_path: Path) -> None:
+def test_a_turn_has_one_late_disconnect(tmp_path: Path) -> None:
     *_, report = events = records_of(play(*LATE))
     store(path := tmp_path / "a.db", *events, forge(report, missed="nothing"))
     [turn], codes = examine(path)

@@ -20,9 +20,9 @@ from actors.audit.reply import write_reply
 from actors.audit.report import build_report
 from actors.cli import archive
 from actors.shard import audit_messages
-from actors.shard.shard import build_rejection_notice
+from actors.shard.shard import build_refusal_notice
 from statecharts.base.time import SECOND, to_rfc3339
-from statecharts.messages.errors import EventIdentity, EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventIdentity, EventRefusedError, RefusalCode
 from statecharts.messages.outputs import DecisionMade
 from statecharts.policies.policy import Policy
 from tests.support.audit import archived, audit_with
@@ -62,7 +62,7 @@ FOLD = (
     "  turn h77-12, hand h77, player p9, policy adda52, decided 3 ms late"
 )
 CHECK = (
-    "2026-03-01 20:17:03.000  t2/5  check (turn-timeout)  unconfirmed, closed by hand.ended at"
+    "2026-03-01 20:17:03.000  t2/5  check (turn-timeout)  unapplied, closed by hand.ended at"
     " 20:17:10.000  turn h78-1, hand h78, player p9, policy adda52, decided 3 ms late"
 )
 
@@ -70,7 +70,7 @@ CHECK = (
 @pytest.mark.parametrize(
     ("last", "response"),
     [
-        ([], "unconfirmed"),
+        ([], "unapplied"),
         ([FOLDED[-1]], "applied at 20:15:49.300"),
         (
             [TimedEvent("turn.acted", 49, {**DECISION_APPLIED, "by": "engine"})],
@@ -94,14 +94,12 @@ def test_control_characters_are_escaped(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("known", [{}, {"table_id": "t1", "seat": 0, "player_id": "p9"}])
-def test_rejected_start_is_found(archive_url: str, known: dict[str, Any]) -> None:
+def test_refused_start_is_found(archive_url: str, known: dict[str, Any]) -> None:
     errors = (
-        EventRejectedError(
-            RejectionCode.INVALID, "no \x1b pots", EventIdentity(turn_id=turn, **known)
-        )
+        EventRefusedError(RefusalCode.INVALID, "no \x1b pots", EventIdentity(turn_id=turn, **known))
         for turn in ("h77-12", "another", None)
     )
-    notices = [build_rejection_notice(e, START, str(n)).cloudevent() for n, e in enumerate(errors)]
+    notices = [build_refusal_notice(e, START, str(n)).cloudevent() for n, e in enumerate(errors)]
     with archived(archive_url, *audit_messages.encode(notices, {})) as db:
         assert coverage(db).unreadable == 0
         assert len(describe_refusals(db, TurnFilter())) == 2
@@ -242,7 +240,7 @@ def test_report_counts_each_turn_once(archive_url: str) -> None:
     assert report["actions"] == [
         {"rule": rule, "action": "fold", "count": 1} for rule in ("grace-expired", "turn-timeout")
     ]
-    assert report["late_reports"] == [{"gateway": "/gw", "count": 1}]
+    assert report["late_disconnects"] == [{"gateway": "/gw", "count": 1}]
     assert report["extra_time"] == [
         {"player_id": "p9", "turns": 2, "returned": 1, "extra_ms": 41_000}
     ]
@@ -314,7 +312,7 @@ def test_moved_flag(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     first = json.loads(call("--moved", "--json", *SINCE).stdout.splitlines()[0])
     assert (first["type"], first["data"]["trigger"]) == (
         "seatwarden.seat.changed.v1",
-        "interruption",
+        "outage",
     )
     nothing = call("--moved", "--since", to_rfc3339(LATER))
     assert nothing.exit_code == 1

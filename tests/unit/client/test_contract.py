@@ -13,7 +13,7 @@ from actors.broker.slots import group_of, slot_of
 from seatwarden_client import Decision, HandEnded, InputEvent, OutputEvent, events, outputs
 from seatwarden_client._publisher import encode, group_key, routing_key
 from seatwarden_client._subscription import queue_name, token
-from statecharts.messages.errors import EventRejectedError
+from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import decode
 from tests.support.clients import CLIENTS
 
@@ -71,7 +71,7 @@ def client_accepts(name: str, event: dict[str, Any]) -> bool:
 def service_accepts(event: dict[str, Any]) -> bool:
     try:
         decode(json.dumps(event).encode())
-    except EventRejectedError:
+    except EventRefusedError:
         return False
     return True
 
@@ -122,7 +122,7 @@ def test_client_and_service_accept_the_same_subjects(subject: str) -> None:
         ("event", HandEnded(table_id="t1", hand_id="h1", players=["p" * 256] * 256)),
     ],
 )
-def test_invalid_envelope_is_rejected(argument: str, value: Any) -> None:
+def test_invalid_envelope_is_refused(argument: str, value: Any) -> None:
     event = HandEnded(table_id="t1", hand_id="h1")
     valid: dict[str, Any] = {"event": event, "source": "/s", "event_id": "e1", "time": NOW}
     with pytest.raises(ValueError, match=argument):

@@ -49,7 +49,7 @@ async def probe(cards: list[str], guesses: list[str], *, in_advance: bool) -> li
             [await gateway.query(), await rival.query()],
             [event for event in harness.outputs if "decision.made" not in event["type"]],
             [(letter.body, letter.headers) for letter in harness.dead_letters()],
-            [counts(item) for item in (metrics.events, metrics.rejections, metrics.decisions)],
+            [counts(item) for item in (metrics.events, metrics.refusals, metrics.decisions)],
         ]
 
 

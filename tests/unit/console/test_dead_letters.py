@@ -15,7 +15,7 @@ from actors.broker.memory import MemoryTransport
 from actors.broker.topology import DEAD_LETTERS, EVENTS
 from actors.broker.transport import Binding, Message, Queue, Topology
 from actors.console import dead_letters
-from statecharts.messages.errors import RejectionCode
+from statecharts.messages.errors import RefusalCode
 from tests.support.console.client import TOKEN, Client, Response, running_console
 from tests.support.dead_letters import NOW, make_dead_letter, make_event, make_turn_started
 from tests.support.workers import WorkerHarness, running_worker, settle
@@ -56,9 +56,9 @@ def redriven_ids(harness: WorkerHarness) -> list[str]:
 async def test_messages_are_grouped_by_code() -> None:
     letters = [
         make_dead_letter(make_event(id_="e1")),
-        make_dead_letter(make_event(id_="e2"), RejectionCode.STALE, 1),
+        make_dead_letter(make_event(id_="e2"), RefusalCode.STALE, 1),
         make_dead_letter(make_event(id_="e3"), seconds=2, redriven=1),
-        make_dead_letter(b"\xff no JSON" + b"x" * 9_000, RejectionCode.MALFORMED, 3),
+        make_dead_letter(b"\xff no JSON" + b"x" * 9_000, RefusalCode.MALFORMED, 3),
     ]
     async with console_with_dead_letters(letters) as (harness, console):
         data = (await console.get("/api/dead-letters")).json
@@ -71,9 +71,9 @@ async def test_messages_are_grouped_by_code() -> None:
         assert failed["examples"][0] == {
             "id": failed["examples"][0]["id"], "received": "2026-03-01T20:15:00.000000Z",
             "source": "/engines/ring-3", "type": "seatwarden.seat.vacated.v1", "event_id": "e1",
-            "time": "2026-03-01T20:15:00.000000Z", "expected_rejection": None,
+            "time": "2026-03-01T20:15:00.000000Z", "expected_refusal": None,
             "table_id": "t1", "detail": "the detail of failed", "redriven": 0,
-            "first_rejected": "2026-03-01T20:15:00.000000Z",
+            "first_refused": "2026-03-01T20:15:00.000000Z",
             "body": make_event(id_="e1").decode(),
         }  # fmt: skip
         assert len(malformed["examples"][0]["body"]) == 4_096
@@ -82,18 +82,18 @@ async def test_messages_are_grouped_by_code() -> None:
         assert again == data
 
 
-async def test_repeated_rejection_is_predicted() -> None:
+async def test_repeated_refusal_is_predicted() -> None:
     letters = [
-        make_dead_letter(make_turn_started(NOW - 10**12), RejectionCode.STALE),
-        make_dead_letter(make_turn_started(NOW - 10**12, "e2"), RejectionCode.STALE, 1, redriven=1),
-        make_dead_letter(make_event(id_="e3"), RejectionCode.FAILED),
-        make_dead_letter(b"no JSON", RejectionCode.MALFORMED),
+        make_dead_letter(make_turn_started(NOW - 10**12), RefusalCode.STALE),
+        make_dead_letter(make_turn_started(NOW - 10**12, "e2"), RefusalCode.STALE, 1, redriven=1),
+        make_dead_letter(make_event(id_="e3"), RefusalCode.FAILED),
+        make_dead_letter(b"no JSON", RefusalCode.MALFORMED),
     ]
     async with console_with_dead_letters(letters) as (_, console):
         groups = (await console.get("/api/dead-letters")).json["groups"]
-        result = {item["code"]: (item["retryable"], item["expected_rejections"]) for item in groups}
+        result = {item["code"]: (item["retryable"], item["expected_refusals"]) for item in groups}
         assert result == {"stale": (False, 1), "failed": (True, 0), "malformed": (False, 1)}
-        reasons = {item["code"]: item["examples"][0]["expected_rejection"] for item in groups}
+        reasons = {item["code"]: item["examples"][0]["expected_refusal"] for item in groups}
         assert reasons == {"stale": "stale", "failed": None, "malformed": "malformed"}
 
 
@@ -125,7 +125,7 @@ async def test_redrive_preserves_order_and_is_logged() -> None:
         make_dead_letter(make_event(id_=f"e{number}"), seconds=number) for number in range(5)
     ]
     async with console_with_dead_letters(
-        [*letters, make_dead_letter(make_event(id_="x"), RejectionCode.STALE)]
+        [*letters, make_dead_letter(make_event(id_="x"), RefusalCode.STALE)]
     ) as (harness, console):
         response = await redrive(console, {"code": "failed"})
         assert response.status == 200
@@ -210,7 +210,7 @@ async def test_console_without_a_token_is_read_only() -> None:
     [b"", b"no", [], {}, {"code": ""}, {"code": 1}, {"ids": []}, {"ids": "all"}, {"ids": [1]},
      {"code": "failed", "ids": ["a"]}, {"all": True}, {"code": "x" * 300}],
 )  # fmt: skip
-async def test_invalid_selection_is_rejected(body: Any) -> None:
+async def test_invalid_selection_is_refused(body: Any) -> None:
     async with console_with_dead_letters([make_dead_letter(make_event())]) as (harness, console):
         response = await redrive(console, body)
         assert (response.status, response.json["error"]["code"]) == (422, "invalid-request")

@@ -136,7 +136,7 @@ scenarios:
         ({"scenario": "policy: {name: x, grace: 3}\nscenarios: [{name: a, events: []}]"}, "grace"),
     ],
 )
-async def test_invalid_request_is_rejected(body: object, message: str) -> None:
+async def test_invalid_request_is_refused(body: object, message: str) -> None:
     response = await run_request(body, 422)
     assert response["errors"]
     assert message in " ".join(response["errors"])
@@ -144,28 +144,28 @@ async def test_invalid_request_is_rejected(body: object, message: str) -> None:
     assert response["runs"] == []
 
 
-async def test_oversized_body_is_rejected() -> None:
+async def test_oversized_body_is_refused() -> None:
     response = await run_request(b"x" * 70_000, 413)
     assert response["error"]["code"] == "too-large"
 
 
-async def test_scenario_may_expect_a_rejection() -> None:
+async def test_scenario_may_expect_a_refusal() -> None:
     text = "scenarios: [{name: a, events: [[0, nonsense, {}]], refused: [[0, unknown-type]]}]"
     [run] = (await run_request({"scenario": text}))["runs"]
     assert run["passed"] is True
     assert (run["decision"], run["record"], run["explanation"], run["path"]) == (None, None, [], [])
 
 
-async def test_rejections_are_listed() -> None:
+async def test_refusals_are_listed() -> None:
     text = """
 scenarios:
 - name: a
   events: [[0, turn.started, {contributed: 999999}], [1.5, nonsense, {}]]
 """
     [run] = (await run_request({"scenario": text}))["runs"]
-    assert [(item["at"], item["code"]) for item in run["rejections"]] == [
+    assert [(item["at"], item["code"]) for item in run["refusals"]] == [
         (0, "invalid"), (1.5, "unknown-type"),
     ]  # fmt: skip
-    assert "contributed is above the sum of pots" in run["rejections"][0]["detail"]
+    assert "contributed is above the sum of pots" in run["refusals"][0]["detail"]
     [run] = (await run_request({"form": FORM}))["runs"]
-    assert run["rejections"] == []
+    assert run["refusals"] == []

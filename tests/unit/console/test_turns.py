@@ -9,7 +9,7 @@ import pytest
 
 from actors.audit.answer import explain_sentences
 from actors.console.turns import UNSUPPORTED_RECORD, describe_record
-from actors.shard.late_reports import TOO_LATE
+from actors.shard.late_disconnects import TOO_LATE
 from statecharts.chart import TRANSITIONS
 from tests.support import histories
 from tests.support.console.client import Client
@@ -129,7 +129,9 @@ def test_unsupported_record_is_returned_without_an_explanation() -> None:
     assert (description["record"], description["explanation"]) == (data, [UNSUPPORTED_RECORD])
 
 
-async def test_late_report_is_shown_and_counted(harness: WorkerHarness, console: Client) -> None:
+async def test_late_disconnect_is_shown_and_counted(
+    harness: WorkerHarness, console: Client
+) -> None:
     await harness.start_turn()
     await harness.advance(24)
     await harness.publish("turn.acted", {"hand_id": "h1", "turn_id": "u1", "by": "decision"})

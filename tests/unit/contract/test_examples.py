@@ -12,10 +12,10 @@ from actors.broker.transport import Delivery
 from actors.contract import asyncapi, examples, files
 from actors.contract.messages import NAMES, OUTPUTS
 from actors.policy import simulate
-from actors.shard.shard import Shard, Verdict, build_rejection_notice
+from actors.shard.shard import Shard, Verdict, build_refusal_notice
 from actors.worker.messages import dead_letter
 from statecharts.messages.batches import Batch
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import EventRefused
 from statecharts.messages.payloads import EVENT_TYPES, full_type
@@ -46,7 +46,7 @@ def test_input_example_is_accepted(event: dict[str, Any]) -> None:
     decoded = decode(encode(event))
     assert full_type(decoded.name) == event["type"]
     result = new_shard().apply(decoded, decoded.timestamp)
-    assert result.verdict is not Verdict.REJECTED
+    assert result.verdict is not Verdict.REFUSED
 
 
 def test_every_event_in_the_sequence_is_applied() -> None:
@@ -73,7 +73,7 @@ def test_batch_example_is_accepted() -> None:
     shard = new_shard()
     for index in range(len(batch)):
         event = batch.event(index)
-        assert shard.apply(event, event.timestamp).verdict is not Verdict.REJECTED
+        assert shard.apply(event, event.timestamp).verdict is not Verdict.REFUSED
 
 
 def test_dead_letter_example_matches_the_worker() -> None:
@@ -81,7 +81,7 @@ def test_dead_letter_example_matches_the_worker() -> None:
     [example] = message["examples"]
     body = encode(example["payload"])
     assert not is_valid(example["payload"])
-    with pytest.raises(EventRejectedError) as raised:
+    with pytest.raises(EventRefusedError) as raised:
         decode(body)
     [notice, _] = examples.OUTPUT_EXAMPLES["event.refused"]
     delivery = Delivery(1, "", "", body, headers={"seatwarden-redriven": 1})
@@ -89,9 +89,9 @@ def test_dead_letter_example_matches_the_worker() -> None:
     assert letter.headers == example["headers"]
     assert letter.body == body
     assert isinstance(notice, EventRefused)
-    built = build_rejection_notice(raised.value, notice.at, notice.body_digest)
+    built = build_refusal_notice(raised.value, notice.at, notice.body_digest)
     assert built.model_copy(update={"refused_user": notice.refused_user}) == notice
-    assert raised.value.code is RejectionCode.INVALID
+    assert raised.value.code is RefusalCode.INVALID
 
 
 def test_asyncapi_includes_all_examples() -> None:

@@ -12,7 +12,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from actors.contract.schemas import EXTRA_CONSTRAINTS
-from statecharts.messages.errors import RejectionCode
+from statecharts.messages.errors import RefusalCode
 from tests.support.invalid_events import INVALID_EVENTS, Event, with_attributes, with_data
 from tests.support.messages import boundary_timestamps, mutated_bodies, valid_events
 from tests.support.schemas import decoding_error, is_valid
@@ -31,16 +31,16 @@ DECODER_ONLY_ERRORS = (
     "contributed is above the sum",
 )
 STATECHART_CODES = (
-    RejectionCode.UNKNOWN_CARD,
-    RejectionCode.STALE,
-    RejectionCode.NO_DECISION_TO_MAKE,
+    RefusalCode.UNKNOWN_CARD,
+    RefusalCode.STALE,
+    RefusalCode.NO_DECISION_TO_MAKE,
 )
 
 
 @pytest.mark.parametrize(
     ("description", "event"), INVALID_EVENTS, ids=[description for description, _ in INVALID_EVENTS]
 )
-def test_both_reject_invalid_events(description: str, event: Event) -> None:
+def test_both_refuse_invalid_events(description: str, event: Event) -> None:
     assert decoding_error(json.dumps(event).encode()) is not None, description
     assert not is_valid(event), description
 
@@ -78,15 +78,15 @@ def test_decoder_only_rules_are_documented(description: str, event: Event) -> No
     assert any(text in error.detail for text in DECODER_ONLY_ERRORS), error.detail
 
 
-def test_statechart_rejections_are_documented() -> None:
+def test_statechart_refusals_are_documented() -> None:
     text = " ".join(EXTRA_CONSTRAINTS)
     assert all(f"`{code}`" in text for code in STATECHART_CODES)
-    assert {*RejectionCode} - {*STATECHART_CODES} >= {
-        RejectionCode.MALFORMED,
-        RejectionCode.UNKNOWN_TYPE,
-        RejectionCode.INVALID,
-        RejectionCode.TOO_LARGE,
-        RejectionCode.FAILED,
+    assert {*RefusalCode} - {*STATECHART_CODES} >= {
+        RefusalCode.MALFORMED,
+        RefusalCode.UNKNOWN_TYPE,
+        RefusalCode.INVALID,
+        RefusalCode.TOO_LARGE,
+        RefusalCode.FAILED,
     }
 
 
@@ -148,7 +148,7 @@ def assert_agreement(event: Any, body: bytes) -> None:
     """Assert that the schema and the decoder differ only as `EXTRA_CONSTRAINTS` documents."""
     error, matches_schema = decoding_error(body), is_valid(event)
     if error is None:
-        assert matches_schema, "the decoder accepted an event that the schema rejects"
+        assert matches_schema, "the decoder accepted an event that the schema refuses"
     elif matches_schema:
         assert any(text in error.detail for text in DECODER_ONLY_ERRORS), error.detail
 

@@ -83,7 +83,7 @@ def test_blank_optional_values_are_absent(name: str, blank: str | None) -> None:
         (to_structured(b'{}, "id": "2"', to_binary(turn_started())[1]), "malformed", "data: "),
     ],
 )
-def test_rejection_names_the_cause(event: Event | bytes, code: str, cause: str) -> None:
+def test_refusal_names_the_cause(event: Event | bytes, code: str, cause: str) -> None:
     error = decoding_error(event if isinstance(event, bytes) else encode(event))
     assert error is not None
     assert error.code == code

@@ -101,18 +101,18 @@ def test_events_depend_only_on_the_seed(default_run: RunRecorder) -> None:
 def test_covers_every_rule_and_matches_simulate(seed: int) -> None:
     recorder, outputs = play(create_engine(seed))
     assert set(recorder.by_rule) == DEFAULT_POLICY_RULES
-    assert not recorder.rejections
+    assert not recorder.refusals
     assert recorder.compare(POLICIES).differences == []
     decided = [output for output in outputs if isinstance(output, DecisionMade)]
     assert len(decided) == len(recorder.decisions)
 
 
-def test_no_event_is_rejected() -> None:
+def test_no_event_is_refused() -> None:
     shard = Shard(POLICIES)
     recorder, _ = play(create_engine(7, game.deal_balanced(HANDS, 20)))
     for event in sorted(recorder.events, key=lambda event: event.arrival):
         applied = shard.apply(decode(event.message.body), event.arrival)
-        assert applied.verdict is not Verdict.REJECTED
+        assert applied.verdict is not Verdict.REFUSED
         if applied.verdict is Verdict.IGNORED:
             assert event.trigger in (Trigger.PLAYER_DISCONNECTED, Trigger.CARD_CHOSEN)
 

@@ -34,7 +34,7 @@ class Run:
         if tick:
             self.outputs += self.shard.fire(START + from_seconds(arrives))
         result = self.shard.apply(event, START + from_seconds(arrives))
-        assert result.rejection is None
+        assert result.refusal is None
         self.outputs += result.outputs
         self.shard = restore_copy(self.shard)
 

@@ -89,7 +89,7 @@ def test_only_dead_gateways_are_forgotten(shard: Shard, monkeypatch: pytest.Monk
     monkeypatch.setattr("actors.shard.gateways.MAX_GATEWAYS", 2)
     heartbeat(shard, 0, source="/a")
     heartbeat(shard, 1, source="/b")
-    assert heartbeat(shard, 2, source="/c") is Verdict.REJECTED
+    assert heartbeat(shard, 2, source="/c") is Verdict.REFUSED
     assert heartbeat(shard, 3, source="/c") is Verdict.APPLIED
     assert [gateway.source for gateway in shard.gateways.snapshot()] == ["/b", "/c"]
 
@@ -100,7 +100,7 @@ def test_one_user_cannot_crowd_out_another(shard: Shard, monkeypatch: pytest.Mon
     for user, source in (("a", "/a/1"), ("a", "/a/2"), ("b", "/b/1")):
         body = encode_event("e", START, "gateway.heartbeat", {"ttl_seconds": 9, "source": source})
         verdicts.append(shard.apply(replace(decode(body), user=user), START).verdict)
-    assert verdicts == [Verdict.APPLIED, Verdict.REJECTED, Verdict.APPLIED]
+    assert verdicts == [Verdict.APPLIED, Verdict.REFUSED, Verdict.APPLIED]
 
 
 @pytest.mark.parametrize("recovers", [False, True])

@@ -24,7 +24,7 @@ def test_turn_id_reused_at_another_seat_after_eviction_and_with_a_new_journal() 
     assert len(set(ids)) == len(ids)
 
 
-def test_simultaneous_rejections_of_events_with_the_same_id() -> None:
+def test_simultaneous_refusals_of_events_with_the_same_id() -> None:
     invalid = {**FREE_CHECK, "stack": 0}
     starts = (TimedEvent("turn.started", 0, invalid, id="1", subject=f"t{n}/1") for n in (1, 2))
     first, second = ShardDriver().send(*starts).outputs

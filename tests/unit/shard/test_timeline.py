@@ -20,7 +20,7 @@ from statecharts import machine
 from statecharts.admission import Admission
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
-from statecharts.messages.errors import EventRejectedError
+from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, TurnUncovered
 from tests.support.histories import (
@@ -167,13 +167,13 @@ def test_duplicate_table_event_is_recorded_as_ignored() -> None:
     assert (second["verdict"], second["reason"]) == ("ignored", REASONS["duplicate"])
 
 
-def test_rejected_event_is_recorded_with_code() -> None:
+def test_refused_event_is_recorded_with_code() -> None:
     other = {**TURN, "turn_id": "h77-13", "policy": "unknown-policy"}
     driver = play(TimedEvent("turn.started", 0, TURN), TimedEvent("turn.started", 1, other))
-    rejected = entries_of(driver.entries, "event")[1]
-    assert (rejected["verdict"], rejected["code"]) == ("refused", "invalid")
-    assert "unknown-policy" in rejected["reason"]
-    assert rejected["payload"] == {"hand_id": "h77", "turn_id": "h77-13"}
+    refused = entries_of(driver.entries, "event")[1]
+    assert (refused["verdict"], refused["code"]) == ("refused", "invalid")
+    assert "unknown-policy" in refused["reason"]
+    assert refused["payload"] == {"hand_id": "h77", "turn_id": "h77-13"}
 
 
 def test_undecodable_message_is_recorded_for_its_seat() -> None:
@@ -186,14 +186,14 @@ def test_undecodable_message_is_recorded_for_its_seat() -> None:
         "data": DECISION_APPLIED,
     }
     body |= {"type": "seatwarden.turn.acted.v1", "time": "soon"}
-    with pytest.raises(EventRejectedError) as rejected:
+    with pytest.raises(EventRefusedError) as refused:
         decode(json.dumps(body).encode())
     for subject in ("t1/4", "t1/5", "t2/4"):
         table, seat = subject.split("/")
-        identity = replace(rejected.value.identity, table_id=table, seat=int(seat))
-        rejection = EventRejectedError(rejected.value.code, rejected.value.detail, identity)
-        driver.shard.record_rejection(rejection, START + 5 * SECOND)
-        driver.control.record_rejection(rejection, START + 5 * SECOND)
+        identity = replace(refused.value.identity, table_id=table, seat=int(seat))
+        refusal = EventRefusedError(refused.value.code, refused.value.detail, identity)
+        driver.shard.record_refusal(refusal, START + 5 * SECOND)
+        driver.control.record_refusal(refusal, START + 5 * SECOND)
     _, entry = entries_of(driver.fail_over().finish().entries, "event")
     assert (entry["type"], entry["time"], entry["code"]) == (None, None, "invalid")
     assert entry["arrival"] == "2026-03-01T20:15:05.000000Z"
@@ -339,7 +339,7 @@ def test_idle_seat_has_no_history() -> None:
     assert all(seat is not None and seat.history is None for seat in snapshot.seats.values())
 
 
-def test_recorded_rejection_marks_seat_changed() -> None:
+def test_recorded_refusal_marks_seat_changed() -> None:
     driver = ShardDriver().send(TimedEvent("turn.started", 0, TURN))
     driver.shard.drain_changes()
     driver.send(TimedEvent("turn.started", 1, {**TURN, "turn_id": "x", "policy": "unknown-policy"}))

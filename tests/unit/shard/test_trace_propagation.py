@@ -237,17 +237,17 @@ def test_reconnect_clears_disconnect_trace() -> None:
     assert [session.end for session in driver.seat.sessions] == [None]
 
 
-def test_rejection_and_uncovered_notices_use_event_trace() -> None:
+def test_refusal_and_uncovered_notices_use_event_trace() -> None:
     driver = TraceDriver()
     data = {"hand_id": "h1", "turn_id": "u1", "player_id": "p1", "turn_seconds": 20}
     betting = {"to_call": 1, "contributed": 0, "pots": [1], "big_blind": 1}
     tournament = {**data, "format": "tournament", **betting}
     driver.send(0, "turn.started", tournament, traceparent=TURN_TRACE)
     empty = {**data, "turn_id": "u2", "format": "cash", **betting, "stack": 0}
-    assert driver.send(1, "turn.started", empty, traceparent=DISCONNECT_TRACE) is Verdict.REJECTED
-    uncovered, rejection = driver.outputs
+    assert driver.send(1, "turn.started", empty, traceparent=DISCONNECT_TRACE) is Verdict.REFUSED
+    uncovered, refusal = driver.outputs
     assert uncovered.trace == TraceContext(TURN_TRACE).with_span(uncovered.span_id)
-    assert rejection.trace == TraceContext(DISCONNECT_TRACE).with_span(rejection.span_id)
+    assert refusal.trace == TraceContext(DISCONNECT_TRACE).with_span(refusal.span_id)
 
 
 def test_storm_uses_disconnect_trace() -> None:

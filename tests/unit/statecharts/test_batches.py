@@ -6,29 +6,29 @@ import pytest
 
 from statecharts.messages import events
 from statecharts.messages.batches import MAX_BYTES, MAX_EVENTS, Batch, is_batch, split
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from tests.support.messages import batch, event
 
 
 def decode_all(body: bytes) -> list[str]:
-    """Return each element's event id, or its rejection code."""
+    """Return each element's event id, or its refusal code."""
     parsed = Batch(body)
     results = []
     for index in range(len(parsed)):
         try:
             results.append(parsed.event(index).id)
-        except EventRejectedError as error:
+        except EventRefusedError as error:
             results.append(error.code.value)
     return results
 
 
-def expect_rejection(body: bytes, index: int | None = None) -> EventRejectedError:
+def expect_refusal(body: bytes, index: int | None = None) -> EventRefusedError:
     try:
         parsed = Batch(body)
         decoded = None if index is None else parsed.event(index)
-    except EventRejectedError as error:
+    except EventRefusedError as error:
         return error
-    pytest.fail(f"not rejected: {decoded}")
+    pytest.fail(f"not refused: {decoded}")
 
 
 @pytest.mark.parametrize(
@@ -72,13 +72,13 @@ def test_order_is_preserved() -> None:
         (b"[" * 500 + b"]" * 500, "too-large"),
     ],
 )
-def test_invalid_element_is_rejected_independently(element: bytes, code: str) -> None:
+def test_invalid_element_is_refused_independently(element: bytes, code: str) -> None:
     body = batch(event("before"), element, event("after"))
     assert decode_all(body) == ["before", code, "after"]
     assert Batch(body).element(1) == element
-    with pytest.raises(EventRejectedError) as alone:
+    with pytest.raises(EventRefusedError) as alone:
         events.decode(element)
-    error = expect_rejection(body, 1)
+    error = expect_refusal(body, 1)
     assert error.code is alone.value.code
     assert error.identity == alone.value.identity
     prefix = "" if error.identity.id else "batch element at index 1: "
@@ -104,30 +104,30 @@ def test_invalid_element_is_rejected_independently(element: bytes, code: str) ->
     ],
 )
 def test_unsplittable_batch_is_malformed(body: bytes) -> None:
-    error = expect_rejection(body)
-    assert error.code is RejectionCode.MALFORMED
+    error = expect_refusal(body)
+    assert error.code is RefusalCode.MALFORMED
     assert "not a JSON array" in error.detail
-    with pytest.raises(EventRejectedError, match="not a JSON array"):
+    with pytest.raises(EventRefusedError, match="not a JSON array"):
         split(body)
 
 
 @pytest.mark.parametrize("body", [b"[]", b" [\n] "])
 def test_empty_batch_is_malformed(body: bytes) -> None:
-    assert expect_rejection(body).code is RejectionCode.MALFORMED
-    assert "empty" in expect_rejection(body).detail
+    assert expect_refusal(body).code is RefusalCode.MALFORMED
+    assert "empty" in expect_refusal(body).detail
 
 
 def test_batch_limits() -> None:
     for element in (b"{}", b"NaN"):
         assert len(Batch(batch(*[element] * MAX_EVENTS))) == MAX_EVENTS
-        error = expect_rejection(batch(*[element] * (MAX_EVENTS + 1)))
-        assert (error.code, "more than 256" in error.detail) == (RejectionCode.TOO_LARGE, True)
+        error = expect_refusal(batch(*[element] * (MAX_EVENTS + 1)))
+        assert (error.code, "more than 256" in error.detail) == (RefusalCode.TOO_LARGE, True)
     padded = batch(event(), event("e2"))
     padded += b" " * (MAX_BYTES - len(padded))
     assert decode_all(padded) == ["e1", "e2"]
-    error = expect_rejection(padded + b" ")
-    assert (error.code, str(MAX_BYTES) in error.detail) == (RejectionCode.TOO_LARGE, True)
-    with pytest.raises(EventRejectedError, match=str(MAX_BYTES)):
+    error = expect_refusal(padded + b" ")
+    assert (error.code, str(MAX_BYTES) in error.detail) == (RefusalCode.TOO_LARGE, True)
+    with pytest.raises(EventRefusedError, match=str(MAX_BYTES)):
         split(padded + b" ")
 
 

@@ -10,27 +10,27 @@ import pytest
 
 from statecharts.messages import batches, events
 from statecharts.messages.batches import Batch
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import MAX_DIGITS, decode
 from tests.support.messages import batch, event
 
 
-def expect_rejection(body: bytes) -> tuple[RejectionCode, str]:
-    with pytest.raises(EventRejectedError) as caught:
+def expect_refusal(body: bytes) -> tuple[RefusalCode, str]:
+    with pytest.raises(EventRefusedError) as caught:
         decode(body)
     return caught.value.code, caught.value.detail
 
 
-def test_rejection_identifies_the_event() -> None:
+def test_refusal_identifies_the_event() -> None:
     long = event(data={"player_id": "p" * 257, "turn_id": "u1"})
     deep = event(more=json.loads("[" * 20 + "]" * 20))
     parsed = Batch(batch(long, deep, event("i" * 257)))
     for index, id_ in enumerate(("e1", "e1", None)):
-        with pytest.raises(EventRejectedError) as caught:
+        with pytest.raises(EventRefusedError) as caught:
             parsed.event(index)
         identity = caught.value.identity
         assert (caught.value.code, identity.id, identity.source) == (
-            RejectionCode.TOO_LARGE,
+            RefusalCode.TOO_LARGE,
             id_,
             "/engine",
         )
@@ -46,16 +46,16 @@ def with_number(digits: str) -> bytes:
 def test_number_with_too_many_digits(sign: str) -> None:
     assert decode(with_number(sign + "9" * MAX_DIGITS)).id == "e1"
     for many in (MAX_DIGITS + 1, 60_000):
-        code, detail = expect_rejection(with_number(sign + "9" * many))
-        assert code is RejectionCode.TOO_LARGE
+        code, detail = expect_refusal(with_number(sign + "9" * many))
+        assert code is RefusalCode.TOO_LARGE
         assert str(MAX_DIGITS) in detail
 
 
-def test_oversized_number_rejects_only_its_own_event() -> None:
+def test_oversized_number_refuses_only_its_own_event() -> None:
     parsed = Batch(batch(with_number("9" * 5000), event("e2")))
-    with pytest.raises(EventRejectedError) as caught:
+    with pytest.raises(EventRefusedError) as caught:
         parsed.event(0)
-    assert caught.value.code is RejectionCode.TOO_LARGE
+    assert caught.value.code is RefusalCode.TOO_LARGE
     assert parsed.event(1).id == "e2"
 
 
@@ -72,9 +72,9 @@ def test_oversized_number_rejects_only_its_own_event() -> None:
     ],
     ids=["gzip", "deflate", "deflate-9", "bzip2", "xz", "zstd", "gzip-bomb"],
 )
-def test_compressed_bodies_are_rejected(name: str, body: bytes) -> None:
-    code, detail = expect_rejection(body)
-    assert code is RejectionCode.MALFORMED
+def test_compressed_bodies_are_refused(name: str, body: bytes) -> None:
+    code, detail = expect_refusal(body)
+    assert code is RefusalCode.MALFORMED
     assert f"({name})" in detail
 
 
@@ -101,16 +101,16 @@ PATHOLOGICAL_BATCHES = {
 
 
 @pytest.mark.parametrize("name", PATHOLOGICAL_BATCHES)
-def test_pathological_batches_are_rejected(name: str) -> None:
+def test_pathological_batches_are_refused(name: str) -> None:
     body = PATHOLOGICAL_BATCHES[name]
     assert len(body) <= batches.MAX_BYTES
     try:
         parsed = Batch(body)
-    except EventRejectedError as error:
-        assert error.code in {RejectionCode.MALFORMED, RejectionCode.TOO_LARGE}  # noqa: PT017 - either stage may reject it
+    except EventRefusedError as error:
+        assert error.code in {RefusalCode.MALFORMED, RefusalCode.TOO_LARGE}  # noqa: PT017 - either stage may refuse it
     else:
         for index in range(len(parsed)):
-            with pytest.raises(EventRejectedError):
+            with pytest.raises(EventRefusedError):
                 parsed.event(index)
             assert parsed.element(index)
 
@@ -120,8 +120,8 @@ def test_pathological_batches_are_rejected(name: str) -> None:
     [b"[" * 60_000, b'{"a":' * 12_000, b'{"a":[' * 10_000],
     ids=["arrays", "objects", "mixed"],
 )
-def test_deep_nesting_is_rejected(body: bytes) -> None:
-    assert expect_rejection(body)[0] is RejectionCode.TOO_LARGE
+def test_deep_nesting_is_refused(body: bytes) -> None:
+    assert expect_refusal(body)[0] is RefusalCode.TOO_LARGE
 
 
 def test_oversized_message_is_not_parsed(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -129,8 +129,8 @@ def test_oversized_message_is_not_parsed(monkeypatch: pytest.MonkeyPatch) -> Non
         raise AssertionError("it was parsed")
 
     monkeypatch.setattr("pydantic_core.from_json", fail_if_called)
-    assert expect_rejection(b"{" + b" " * events.MAX_BYTES)[0] is RejectionCode.TOO_LARGE
-    with pytest.raises(EventRejectedError, match="too-large"):
+    assert expect_refusal(b"{" + b" " * events.MAX_BYTES)[0] is RefusalCode.TOO_LARGE
+    with pytest.raises(EventRefusedError, match="too-large"):
         Batch(b"[" + b" " * batches.MAX_BYTES)
 
 

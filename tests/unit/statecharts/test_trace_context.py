@@ -1,4 +1,4 @@
-"""Parsing W3C Trace Context. An invalid context is dropped without rejecting the event."""
+"""Parsing W3C Trace Context. An invalid context is dropped without refusing the event."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from statecharts.messages import traces
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import decode
 from statecharts.messages.traces import TraceContext
 
@@ -123,7 +123,7 @@ def message(**attributes: Any) -> bytes:
 @pytest.mark.parametrize(
     "value", [7, None, [], {}, "x", "x" * 5000, {"a": [[[[[[[[[[[[[[[[[[1]]]]]]]]]]]]]]]]]]}]
 )
-def test_invalid_context_does_not_reject_the_event(value: object) -> None:
+def test_invalid_context_does_not_refuse_the_event(value: object) -> None:
     assert decode(message(traceparent=value)).trace is None
     assert decode(message(tracestate=value)).trace is None
     assert decode(message(traceparent=PARENT, tracestate=value)).trace == TraceContext(PARENT)
@@ -134,13 +134,13 @@ def test_tracestate_is_exempt_from_the_string_limit() -> None:
     assert decode(message(traceparent=PARENT, tracestate=state)).trace == TraceContext(
         PARENT, state
     )
-    with pytest.raises(EventRejectedError) as caught:
+    with pytest.raises(EventRefusedError) as caught:
         decode(message(another=state))
-    assert caught.value.code is RejectionCode.TOO_LARGE
+    assert caught.value.code is RefusalCode.TOO_LARGE
     assert decode(message(traceparent=PARENT)).identity.trace == TraceContext(PARENT)
 
 
-def test_rejection_keeps_the_trace() -> None:
-    with pytest.raises(EventRejectedError) as caught:
+def test_refusal_keeps_the_trace() -> None:
+    with pytest.raises(EventRefusedError) as caught:
         decode(message(traceparent=PARENT, tracestate="a=1", type="seatwarden.no.such.v1"))
     assert caught.value.identity.trace == TraceContext(PARENT, "a=1")

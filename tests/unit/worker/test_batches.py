@@ -26,7 +26,7 @@ from actors.worker.processor import POISON_DELIVERY_COUNT, DeliveryProcessor
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.messages import events
 from statecharts.messages.batches import CONTENT_TYPE, MAX_EVENTS
-from statecharts.messages.errors import RejectionCode
+from statecharts.messages.errors import RefusalCode
 from tests.support.dead_letters import BY
 from tests.support.telemetry import counts, observed
 from tests.support.workers import (
@@ -150,10 +150,10 @@ async def test_batch_is_atomic_across_a_crash(steps: int) -> None:
             if payload["to"] == "acting"
         ]
         assert list(dict.fromkeys(opened)) == [f"u{seat}" for seat in range(1, 6)]
-        rejection_ids = {
+        refusal_ids = {
             output["id"] for output in harness.outputs if output["type"].endswith("refused.v1")
         }
-        assert len(rejection_ids) == 1
+        assert len(refusal_ids) == 1
         assert set(dead_letters(harness)) == {(b"{}", "malformed")}
         assert len({turn for turn, *_ in harness.decisions()}) == 5
 
@@ -287,7 +287,7 @@ async def redrive_letters(harness: WorkerHarness, selection: Filter) -> int:
     return sent
 
 
-async def test_rejected_element_is_redriven_individually() -> None:
+async def test_refused_element_is_redriven_individually() -> None:
     async with running_worker() as harness:
         early = encode_event("card.chosen", "early", {"hand_id": "h1", "card": "As"})
         discard = {**TURN, "kind": "discard", "cards": ["Kd", "7c"], "turn_id": "u1"}
@@ -295,7 +295,7 @@ async def test_rejected_element_is_redriven_individually() -> None:
         late = encode_event("card.chosen", "late", {"hand_id": "h1", "card": "2h"})
         await harness.publish_raw(batch([early, start, late]), KEY)
         assert dead_letters(harness) == [(late, "unknown-card")]
-        assert await redrive_letters(harness, Filter(codes=(RejectionCode.UNKNOWN_CARD,))) == 1
+        assert await redrive_letters(harness, Filter(codes=(RefusalCode.UNKNOWN_CARD,))) == 1
         assert [
             (letter.body, letter.headers["seatwarden-redriven"])
             for letter in harness.dead_letters()
@@ -342,7 +342,7 @@ async def test_repeated_crashes_lose_no_events() -> None:
         assert harness.dead_letters() == []
 
 
-def test_split_republishes_elements_and_rejects_malformed_batch() -> None:
+def test_split_republishes_elements_and_refuses_malformed_batch() -> None:
     log = structlog.wrap_logger(structlog.ReturnLogger())
     metrics = Metrics()
     processor = DeliveryProcessor(

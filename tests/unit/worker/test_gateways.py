@@ -126,7 +126,7 @@ async def test_delayed_heartbeats_do_not_hide_a_crash(monkeypatch: pytest.Monkey
         }
 
 
-async def test_other_messages_are_rejected_or_rerouted_once() -> None:
+async def test_other_messages_are_refused_or_rerouted_once() -> None:
     async with running_worker(shards=4) as harness:
         await harness.publish("gateway.heartbeat", {"ttl_seconds": -1}, key=HEARTBEAT_KEY)
         await harness.publish_raw(b'{"worker": "forged", "live": {"0": 1}}', HEARTBEAT_KEY)

@@ -30,7 +30,7 @@ async def decided_at(harness: WorkerHarness) -> float:
 
 
 def postponements(harness: WorkerHarness) -> list[dict[str, Any]]:
-    return [item for item in harness.payloads("seat.changed") if item["trigger"] == "interruption"]
+    return [item for item in harness.payloads("seat.changed") if item["trigger"] == "outage"]
 
 
 async def test_outage_stops_the_clock_and_adds_recovery_time() -> None:

@@ -10,7 +10,7 @@ import pytest
 from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS
 from actors.broker.transport import Message, PublishResult
 from actors.worker.outbox import (
-    MAX_REJECTIONS,
+    MAX_REFUSALS,
     MAX_WINDOW,
     URGENT_WINDOW,
     Outbox,
@@ -21,7 +21,7 @@ from statecharts.base.time import to_rfc3339
 DECISION = Message(DECISIONS, "decision.made.t1", json.dumps({"time": to_rfc3339(0)}).encode())
 REROUTED = Message(EVENTS, "55.t1", b"{}")
 RECORD = Message("", AUDIT, b"")
-REJECTION = [Message(DECISIONS, "event.refused.t1", b"{}"), Message(DEAD_LETTER_EXCHANGE, "", b"1")]
+REFUSAL = [Message(DECISIONS, "event.refused.t1", b"{}"), Message(DEAD_LETTER_EXCHANGE, "", b"1")]
 
 
 class SlowBroker:
@@ -66,11 +66,11 @@ async def test_decisions_in_flight_do_not_starve_other_messages(slow: SlowBroker
     assert await slow.commit([RECORD]) == [RECORD]
 
 
-async def test_rejections_hold_up_nothing_and_are_bounded(slow: SlowBroker) -> None:
-    await slow.commit(MAX_REJECTIONS * REJECTION)
+async def test_refusals_hold_up_nothing_and_are_bounded(slow: SlowBroker) -> None:
+    await slow.commit(MAX_REFUSALS * REFUSAL)
     await asyncio.wait_for(slow.outbox.wait_for_capacity(), 30)
-    assert await slow.commit([*REJECTION, RECORD, DECISION]) == [RECORD, DECISION]
-    assert len(slow.outbox) == 2 * MAX_REJECTIONS + 2
+    assert await slow.commit([*REFUSAL, RECORD, DECISION]) == [RECORD, DECISION]
+    assert len(slow.outbox) == 2 * MAX_REFUSALS + 2
 
 
 async def test_nothing_overtakes_a_decision(slow: SlowBroker) -> None:

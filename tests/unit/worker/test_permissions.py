@@ -27,7 +27,7 @@ from actors.worker.permissions import parse_publishers
 from actors.worker.processor import DeliveryProcessor, dedup_key
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.states import Trigger
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import decode
 from statecharts.messages.payloads import EVENT_TYPES
 from tests.support.dead_letters import BY
@@ -104,11 +104,11 @@ async def test_forbidden_event_is_dead_lettered() -> None:
         assert all(name in notice["detail"] for name in ("'gateway'", "sessions", "turns"))
         await publish_as(harness, "engine", turn_started("u2", "t1/2"))
         assert await decided_turns(harness) == {"u2"}
-        assert counts(harness.worker.metrics.rejections) == {"forbidden-publisher": 1}
+        assert counts(harness.worker.metrics.refusals) == {"forbidden-publisher": 1}
         assert counts(harness.worker.metrics.events)["turn.started", "refused"] == 1
 
 
-async def test_missing_user_id_is_rejected() -> None:
+async def test_missing_user_id_is_refused() -> None:
     async with running_worker(OPTIONS) as harness:
         await publish_as(harness, "engine", turn_started(), with_user_id=False)
         assert dead_letters(harness) == [(turn_started(), "forbidden-publisher", None)]
@@ -116,7 +116,7 @@ async def test_missing_user_id_is_rejected() -> None:
         assert await decided_turns(harness) == set()
 
 
-async def test_user_without_permission_is_rejected() -> None:
+async def test_user_without_permission_is_refused() -> None:
     async with running_worker(OPTIONS) as harness:
         for user in ("stranger", SERVICE_USER, "operator"):
             await publish_as(harness, user, turn_started())
@@ -183,7 +183,7 @@ async def test_forged_relay_header_is_ignored(user: str) -> None:
 
 async def redrive_letters(harness: WorkerHarness, user: str = "operator") -> int:
     connection = await MemoryTransport(harness.broker, user=user).connect()
-    selection = Filter(codes=tuple(RejectionCode))
+    selection = Filter(codes=tuple(RefusalCode))
     async with fetch_dead_letters(connection, selection) as fetched:
         plan = plan_redrive(fetched.letters, selection, harness.clock.now(), include_redriven=True)
         sent = await redrive(connection, fetched.consumer, plan.to_send, BY)
@@ -235,7 +235,7 @@ async def test_redrive_requires_relays_permission() -> None:
     async with running_worker(OPTIONS) as harness:
         await publish_as(harness, "gateway", turn_started())
         assert await redrive_letters(harness, "stranger") == 1
-        # The request for an audit record is rejected too.
+        # The request for an audit record is refused too.
         assert [publisher for *_, publisher in dead_letters(harness)] == ["stranger"] * 2
         assert await decided_turns(harness) == set()
 
@@ -300,7 +300,7 @@ def test_poison_message_keeps_publisher() -> None:
 # -- Redelivery
 
 
-async def test_committed_rejection_survives_permission_change() -> None:
+async def test_committed_refusal_survives_permission_change() -> None:
     async with running_worker(OPTIONS) as harness:
         await publish_as(harness, "gateway", turn_started())
         await harness.kill()
@@ -338,7 +338,7 @@ def test_permitted_users_by_event_type(name: Trigger) -> None:
     publishers = parse_publishers(SETTING, SERVICE_USER)
     permitted = set()
     for user in ("engine", "gateway", "operator", SERVICE_USER):
-        with suppress(EventRejectedError):
+        with suppress(EventRefusedError):
             own = structs.replace(event, source=f"/{user}/1")
             publishers.authorize(own, Delivery(1, EVENTS, KEY, b"", user=user))
             permitted.add(user)
@@ -365,7 +365,7 @@ def test_permitted_users_by_event_type(name: Trigger) -> None:
         ("a-*:turns@/x/,b:sessions", "a source has one user"),
     ],
 )
-def test_invalid_setting_is_rejected(text: str, message: str) -> None:
+def test_invalid_setting_is_refused(text: str, message: str) -> None:
     with pytest.raises(ValueError, match=message):
         parse_publishers(text, "seatwarden")
 

@@ -1,4 +1,4 @@
-"""Outputs reach the engine that started the turn, or the sender of a rejected event."""
+"""Outputs reach the engine that started the turn, or the sender of a refused event."""
 
 import json
 from pathlib import Path

@@ -77,7 +77,7 @@ async def test_all_changes_publishes_routine_transitions() -> None:
         assert [payload["to"] for payload in harness.payloads("seat.changed")] == ["acting"]
 
 
-async def test_rejected_message_is_dead_lettered_and_reported() -> None:
+async def test_refused_message_is_dead_lettered_and_reported() -> None:
     async with running_worker() as harness:
         await harness.publish_raw(b"\xff{", "55.t1")
         await harness.start_turn()
@@ -262,7 +262,7 @@ async def test_turn_after_a_handover_is_not_postponed() -> None:
         assert [
             payload
             for payload in harness.payloads("seat.changed")
-            if payload["trigger"] == "interruption"
+            if payload["trigger"] == "outage"
         ] == []
         await stop_standby()
 
@@ -278,7 +278,7 @@ async def test_forged_tick_has_no_effect(body: bytes) -> None:
         assert harness.decisions() == [("u1", "fold", "turn-timeout", 23.0)]
 
 
-async def test_internal_error_in_decoding_rejects_only_that_event(
+async def test_internal_error_in_decoding_refuses_only_that_event(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     async with running_worker() as harness:

@@ -75,7 +75,7 @@ class TurnUncovered(TurnOutput):
 
 
 class EventRefused(OutputEvent):
-    """The service rejected the event with the id `refused_id`."""
+    """The service refused the event with the id `refused_id`."""
 
     refused_source: str | None
     refused_id: str | None

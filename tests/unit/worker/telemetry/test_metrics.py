@@ -26,7 +26,7 @@ from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, running_worker,
 from tests.support.workload import MixedWorkload
 
 
-async def test_events_and_rejections() -> None:
+async def test_events_and_refusals() -> None:
     async with running_worker() as harness:
         await harness.start_turn()
         await harness.start_turn()
@@ -41,7 +41,7 @@ async def test_events_and_rejections() -> None:
             ("player.disconnected", "applied"): 1,
             ("undecoded", "refused"): 1,
         }
-        assert counts(metrics.rejections) == {"invalid": 1, "malformed": 1}
+        assert counts(metrics.refusals) == {"invalid": 1, "malformed": 1}
 
 
 def test_gateway_labels_are_bounded() -> None:
@@ -53,7 +53,7 @@ async def test_unknown_type_adds_no_label() -> None:
     async with running_worker() as harness:
         await harness.publish("made.up", {})
         assert counts(harness.worker.metrics.events) == {("undecoded", "refused"): 1}
-        assert counts(harness.worker.metrics.rejections) == {"unknown-type": 1}
+        assert counts(harness.worker.metrics.refusals) == {"unknown-type": 1}
 
 
 async def test_future_dated_events_are_counted_and_logged_once() -> None:
@@ -121,12 +121,12 @@ async def test_lateness_includes_failover() -> None:
         assert observed(metrics.lateness_until_confirmed, "sum") > 2
 
 
-async def test_unrouted_decisions() -> None:
+async def test_unroutable_decisions() -> None:
     async with running_worker() as harness:
         await harness.start_turn(to_call=0)
         harness.broker.delete("backend")
         await harness.advance(24)
-        assert counts(harness.worker.metrics.unrouted).total() == 1
+        assert counts(harness.worker.metrics.unroutable).total() == 1
         assert observed(harness.worker.metrics.lateness_until_confirmed, "count") == 0
 
 

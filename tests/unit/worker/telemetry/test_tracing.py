@@ -199,20 +199,20 @@ async def test_events_that_reach_no_seat_have_spans() -> None:
         await harness.publish("hand.ended", hand, subject="t9", attributes=trace)
         await harness.publish("no.such", {}, attributes=trace)
         await harness.start_turn(trace=START, stack=0)
-        rejections = [output for output in harness.outputs if "refused" in output["type"]]
+        refusals = [output for output in harness.outputs if "refused" in output["type"]]
     steps = [span for span in await collector.spans() if span.name != "commit"]
     assert [(span.name, span_attributes(span)["verdict"]) for span in steps] == [
         ("step hand.ended", "applied"),
         ("step hand.ended", "ignored"),
-        ("step rejected", "refused"),
-        ("step rejected", "refused"),
+        ("step refused", "refused"),
+        ("step refused", "refused"),
     ]
     assert [span_attributes(span)["code"] for span in steps[2:]] == [
         "unknown-type",
         "no-decision-to-make",
     ]
     traceparents = [f"00-{'-'.join(ids(span))}-01" for span in steps[2:]]
-    assert [notice["traceparent"] for notice in rejections] == traceparents
+    assert [notice["traceparent"] for notice in refusals] == traceparents
 
 
 async def test_spans_contain_no_secrets(monkeypatch: pytest.MonkeyPatch) -> None:

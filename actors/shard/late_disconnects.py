@@ -76,7 +76,7 @@ class Timeout(Stored, frozen=True):
         return "nothing" if excluded is None or end.reason in excluded else "protection"
 
 
-class LateReport(NamedTuple):
+class LateDisconnect(NamedTuple):
     """A report that arrived at `at` and ended the last session of a player who had timed out."""
 
     table_id: str
@@ -92,7 +92,7 @@ class LateReport(NamedTuple):
 
     @property
     def id(self) -> str:
-        """A deterministic id. A turn has at most one late report."""
+        """A deterministic id. A turn has at most one late disconnect."""
         timeout = self.timeout
         return digest128(TYPE, self.table_id, self.seat, timeout.turn_id, timeout.ended_at)
 
@@ -136,7 +136,7 @@ def find_timeout(outcome: Outcome) -> Timeout | None:
 
 
 def merge(turn: Record, reports: Iterable[Record]) -> dict[str, Any]:
-    """Return a turn's record with its first late report, if it has one, as a further entry."""
+    """Return a turn's record with its first late disconnect, if it has one, as a further entry."""
     data = turn["data"]
     for report in reports:
         # The player is not compared, because one of the records may have been erased.

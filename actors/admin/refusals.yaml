@@ -1,4 +1,4 @@
-# What each rejection code means and what to do about it, for the commands and the console.
+# What each refusal code means and what to do about it, for the commands and the console.
 
 malformed:
   cause: The message is not a valid CloudEvent.
@@ -41,4 +41,4 @@ failed:
   remedy: Report this internal error with the worker log. Redrive these once it is fixed.
 unknown:
   cause: Unknown error code.
-  remedy: Unknown rejection code. Inspect these with `seatwarden dead-letters show`.
+  remedy: Unknown refusal code. Inspect these with `seatwarden dead-letters show`.

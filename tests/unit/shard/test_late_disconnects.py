@@ -32,7 +32,7 @@ HEARTBEAT = TimedEvent("gateway.heartbeat", 19, {"ttl_seconds": 5}, source="/gw"
 
 
 def missed(driver: ShardDriver) -> list[str]:
-    return [report["data"]["missed"] for report in driver.late_reports]
+    return [report["data"]["missed"] for report in driver.late_disconnects]
 
 
 @pytest.mark.parametrize("report", [LATE, RESET])
@@ -46,12 +46,12 @@ def missed(driver: ShardDriver) -> list[str]:
         NEXT_TURN,
     ],
 )
-def test_late_report_is_explained_once(
+def test_late_disconnect_is_explained_once(
     tmp_path: Path, meanwhile: TimedEvent, report: TimedEvent
 ) -> None:
     driver = ShardDriver().send(CONNECTED, STARTED, meanwhile)
     driver.fail_over().send(report).fail_over().send(LATE, RESET).finish()
-    assert [report["data"]["gateway"] for report in driver.late_reports] == ["/gw"]
+    assert [report["data"]["gateway"] for report in driver.late_disconnects] == ["/gw"]
     with archived(tmp_path / "archive.db", driver, driver) as db:
         [record] = find_turns(db, TurnFilter("h77-12"), 10).turns
         [decision] = find_decisions(db, TurnFilter("h77-12"), 10)

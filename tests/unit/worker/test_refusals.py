@@ -3,7 +3,7 @@
 import pytest
 
 from actors.broker.slots import BROADCAST_KEY
-from actors.worker.rejections import MAX_SEPARATE
+from actors.worker.refusals import MAX_SEPARATE
 from statecharts.messages.batches import is_batch, split
 from tests.support.telemetry import counts
 from tests.support.workers import START, TURN, encode_event, running_worker, turn_started
@@ -34,7 +34,7 @@ def batch(elements: list[bytes]) -> bytes:
                 for n in range(255)
             ],
             MAX_SEPARATE + 1,
-            id="rejected-by-the-seat",
+            id="refused-by-the-seat",
         ),
     ],
 )
@@ -46,7 +46,7 @@ async def test_batch_of_invalid_events_is_not_amplified(elements: list[bytes], l
         assert len(harness.payloads("event.refused")) == len(letters) <= limit
         kept = [each for body in letters for each in (split(body) if is_batch(body) else [body])]
         assert kept == elements
-        assert sum(counts(harness.worker.metrics.rejections).values()) == len(elements)
+        assert sum(counts(harness.worker.metrics.refusals).values()) == len(elements)
         assert [turn for turn, *_ in harness.decisions()] == ["valid"]
 
 
@@ -62,7 +62,7 @@ async def test_grouped_dead_letters_keep_their_codes() -> None:
         assert groups == [("malformed", batch(100 * [b"1"])), ("stale", batch(stale[-2:]))]
 
 
-async def test_invalid_broadcast_is_rejected_by_one_shard() -> None:
+async def test_invalid_broadcast_is_refused_by_one_shard() -> None:
     async with running_worker(shards=4) as harness:
         await harness.publish_raw(b"nonsense", BROADCAST_KEY)
         await harness.advance(1)
