@@ -294,7 +294,8 @@ class Connection(Protocol):
         """Publish a message and wait for its confirm, also while the connection is blocked.
 
         Calls may overlap. Messages are sent in call order, except that each stream of the service
-        is independent of other destinations. Cancelling a call does not withdraw its message.
+        and the default exchange are independent of other destinations. Cancelling a call does not
+        withdraw its message.
 
         Raises:
             ValueError: If the routing key or a property is too long for AMQP.

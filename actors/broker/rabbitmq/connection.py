@@ -201,10 +201,11 @@ class RabbitConnection:
 
     async def publish(self, message: Message) -> PublishResult:
         # While a node is down, a channel's first message to a stream stops it for seconds. Streams,
-        # and the probes that test this node, therefore have channels of their own.
+        # and the probes that test this node, therefore have channels of their own. Ticks share
+        # another, because waiting behind the outputs of a storm would look like an outage.
         key = message.routing_key
-        is_separate = not message.exchange and (is_stream(key) or key == WORKERS)
-        return await self._publishers[key if is_separate else None].publish(message)
+        direct = key if is_stream(key) or key == WORKERS else ""
+        return await self._publishers[None if message.exchange else direct].publish(message)
 
     async def close(self, reason: str = CLOSED_BY_CLIENT) -> None:
         await asyncio.shield(asyncio.gather(self._session.end(reason), self._close_binder()))

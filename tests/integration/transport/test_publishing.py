@@ -16,7 +16,13 @@ from actors.broker.transport import (
     Queue,
     Topology,
 )
-from tests.integration.transport.harness import Harness, Inbox, eventually, wait_until_lost
+from tests.integration.transport.harness import (
+    Harness,
+    Inbox,
+    RabbitHarness,
+    eventually,
+    wait_until_lost,
+)
 
 EVENTS = Topology(
     exchanges=(Exchange("events"),),
@@ -216,6 +222,17 @@ async def test_concurrent_publishes_keep_order_and_outcomes(
     inbox = Inbox(harness)
     await connection.consume("shard", inbox, prefetch=0)
     assert await inbox.bodies(21) == [message.body for message in messages[::2]]
+
+
+@pytest.mark.broker
+async def test_tick_does_not_wait_behind_a_backlog_of_outputs(rabbit: RabbitHarness) -> None:
+    connection, tick = await rabbit.connect(), Message("", "shard", b"tick")
+    await connection.declare(EVENTS)
+    await asyncio.gather(*map(connection.publish, (tick, EVENT)))  # Opens the channels.
+    await asyncio.gather(*map(connection.publish, [*1000 * [EVENT], tick]))
+    inbox = Inbox(rabbit)
+    await connection.consume("shard", inbox, prefetch=0)
+    assert (await inbox.bodies(1003))[-1] == EVENT.body
 
 
 async def test_cancelled_publishes_leave_no_gap_and_do_not_affect_others(harness: Harness) -> None:
