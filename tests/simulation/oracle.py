@@ -253,21 +253,21 @@ class Oracle:
 
         It must not run faster than real time, during a handover or during a gap between confirms.
         """
-        clock: TurnClock | None = None
+        clock, has_ticked = TurnClock(0), False
         since, gaps = 0, list[Interval]()
         for operation in history.operations:
             if isinstance(operation, LeaseBegan):
                 since, gaps = operation.real, self._gaps(operation.confirms)
-            elif isinstance(operation, OutageApplied) and clock:
+            elif isinstance(operation, OutageApplied):
                 start, end = operation.outage.start, operation.outage.end
                 clock = clock.shift(end - start) if end < start else clock.stop([(start, end)])
             elif isinstance(operation, DeadlinesFired):
                 known = tuple(gap for gap in gaps if gap[1] <= operation.real)
                 allowed = TurnClock(since, known).reading(operation.real)
-                if clock and (ran := clock.reading(operation.before)) > allowed:
+                if has_ticked and (ran := clock.reading(operation.before)) > allowed:
                     period = f"{_elapsed(since)} to {_elapsed(operation.real)}"
                     self._report(f"{queue}: the clock ran for {ran} us, not {allowed}, {period}")
-                clock = TurnClock(operation.before, clock.stops if clock else ())
+                clock, has_ticked = TurnClock(operation.before, clock.stops), True
                 since = operation.real
 
     def _check_outages(self, queue: str, history: JournalHistory) -> None:
