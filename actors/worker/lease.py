@@ -49,6 +49,8 @@ MAX_BATCH_BYTES = batches.MAX_BYTES
 """A batch of deliveries is closed once it reaches this size."""
 MAX_BATCH_TIME = 30 * MILLISECOND
 """It is also closed after this long. Ticks wait meanwhile, which must not look like an outage."""
+MIN_BATCH_EVENTS = 16
+"""Fewer events are not worth a commit of their own, however slow the machine."""
 POISON_RETRY_SECONDS = 0.25
 """How long after a takeover a suspected poison message is retried. Doubles with each attempt."""
 DRAIN_SECONDS = 2.0
@@ -345,10 +347,11 @@ class Lease:
 
     def _is_batch_full(self, started: int) -> bool:
         """Return whether it is time to commit. One delivery can hold many events."""
+        events = self._processor.events
         return (
-            self._processor.events >= self._context.options.commit_batch_size
+            events >= self._context.options.commit_batch_size
             or self._processor.unfinished_tick is not None
-            or self._context.clock.now() - started > MAX_BATCH_TIME
+            or (events >= MIN_BATCH_EVENTS and self._context.clock.now() - started > MAX_BATCH_TIME)
         )
 
     def _can_defer(self, started: int) -> bool:

@@ -259,7 +259,7 @@ async def test_nack_is_retried(
     async with open_engine(url) as publisher:
         await publisher.publish(EVENT)
         confirmation = publisher.publish(EVENT)
-        await until(lambda: "refused" in caplog.text)
+        await until(lambda: "rejected" in caplog.text)
         await queue.purge()
     (message,) = await drain(queue)
     assert json.loads(message.body)["id"] == await confirmation

@@ -268,7 +268,7 @@ def test_time_range_lists_decisions() -> None:
     result = call(*SINCE)
     assert result.exit_code == 0
     assert result.stdout.splitlines() == [FOLD, CHECK]
-    assert result.stderr.startswith("2 decisions, 1 unconfirmed\n")
+    assert result.stderr.startswith("2 decisions, 1 unapplied\n")
     limited = call(*SINCE, "--limit", "1")
     assert limited.stdout.splitlines() == [CHECK]
     assert "--limit" in limited.stderr

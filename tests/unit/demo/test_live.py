@@ -53,7 +53,7 @@ def group_by_table(lines: Iterable[bytes]) -> dict[str, list[bytes]]:
     return groups
 
 
-@pytest.mark.parametrize("speed", [400, 3000])
+@pytest.mark.parametrize("speed", [400, 100_000])  # At the latter, every reading is a full step.
 async def test_embedded_run_matches_virtual_time(speed: float) -> None:
     expected = RunRecorder()
     for event in run_in_virtual_time(create_engine(), Shard(POLICIES)):

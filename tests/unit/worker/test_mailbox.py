@@ -78,7 +78,7 @@ async def test_commit_interval_does_not_make_an_action_late() -> None:
         assert harness.payloads("seat.changed") == []  # The turn did not time out.
 
 
-@pytest.mark.parametrize(("step_time", "batches"), [(0, 1), (MAX_BATCH_TIME // 4, 8)])
+@pytest.mark.parametrize(("step_time", "batches"), [(0, 1), (MAX_BATCH_TIME // 4, 3)])
 async def test_slow_machine_commits_smaller_batches(
     step_time: int, batches: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
