@@ -121,7 +121,11 @@ async def test_tables_keep_playing(server: str, seatwarden: Seatwarden) -> None:
             await fall_back(min(ports.values()), "outage")
 
 
-async def test_doctor_finds_no_mistake_in_the_guide(seatwarden: Seatwarden) -> None:
+async def test_doctor_finds_no_mistake_in_the_guide(
+    seatwarden: Seatwarden, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name in [name for name in os.environ if name.startswith("SEATWARDEN_TEST_")]:
+        monkeypatch.delenv(name)  # Doctor would report it as an unknown setting.
     async with (
         asyncio.timeout(180),
         running("threads", seatwarden.amqp_url) as ports,

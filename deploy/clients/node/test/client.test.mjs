@@ -91,7 +91,9 @@ test('routing matches the test vectors', () => {
 test('a turn ends once, with the action, the decision or a fallback', async () => {
   const states = [];
   const engine = await startEngine();
-  await startGateway({ onEvent: (_, data) => states.push(data.to) });
+  const gateway = await startGateway({ onEvent: (_, data) => states.push(data.to) });
+  gateway.session('opponent').join(table_id, 9);
+  await gateway.query(table_id);
   const played = engine.startTurn(turn({ turn_seconds: 600 }));
   assert.throws(() => engine.startTurn(played.event), { code: 'invalid' });
   assert.throws(() => engine.publish('turn.started', turn()), { code: 'invalid' });
