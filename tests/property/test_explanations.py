@@ -353,6 +353,7 @@ def check_archive(url: str | Path, scripts: list[Script]) -> tuple[list[str], di
 @given(st.lists(SCRIPTS, min_size=3, max_size=6))
 @example([Script([(1000, "drop"), *reconnects(40), (15_000, "outage"), *reconnects(40)])])
 @example([Script([(1000, "drop"), (24_000, "connect"), *reconnects(40), (9000, "crash")])])
+@example([Script([(100, "connect"), (21_000, "switch")], before="crash")])
 @example([Script([(24_000, "silence"), (100, "connect")])])
 @example([Script([(18_000, "silence"), (2000, "drop")], before="connect")])
 @example([Script([(21_000, "pause")]), Script([(21_000, "extend")], time_bank=8000)])

@@ -194,6 +194,7 @@ class Table:
         self.sessions.append(session := Session(f"s{len(self.sessions)}", self.now + 1))
         if self._is_open:
             truth.connects.append(session.opened)
+            self._is_cut_off = False  # As for any second session, until the heartbeat expires.
         self.now += 1
         self._send_session("player.connected", session, self.now, sole=True)
         self._wait(DETECTION)

@@ -189,12 +189,14 @@ async def test_full_engine_queue_affects_nobody_else(
     for seat, engine in enumerate("1112"):
         data = {**TURN, "turn_id": f"u{seat}", "to_call": 0, "turn_seconds": 1}
         now, mark = time.time_ns() // 1000, len(service.log_lines())
-        await publish(
-            channel,
-            encode_event(
-                "turn.started", str(seat), data, f"t{seat}/1", now, source=f"/engine/{engine}"
-            ),
-        )
+        opponent = {"player_id": "p2", "session_id": "s2"}
+        for name, payload, subject, source in (
+            ("player.connected", opponent, f"t{seat}/2", "/gateway/1"),
+            ("turn.started", data, f"t{seat}/1", f"/engine/{engine}"),
+        ):
+            await publish(
+                channel, encode_event(name, str(seat), payload, subject, now, source=source)
+            )
         await service.wait_for("decision", after=mark)
     for queue, count in (
         ("reader.decisions", 8),
