@@ -1,7 +1,7 @@
 """Apply one input to one seat: admit it, then run the chart with `transitions`.
 
 A step works on a copy of the seat, so an exception leaves the caller's seat unchanged. It returns
-one record, the `Outcome`, from which messages, histories, spans and metrics are derived. There is
+one record, the `Outcome`, from which messages, timelines, spans and metrics are derived. There is
 no clock or I/O: times are arguments, in microseconds since the Unix epoch.
 """
 
@@ -37,7 +37,7 @@ from statecharts.notation import Guard, Node, Transition, transitions_of
 from statecharts.policies.policy import Policy
 
 ABANDONED = "abandoned"
-"""The id, in place of a transition's, under which a history records an abandoned turn."""
+"""The id, in place of a transition's, under which a timeline records an abandoned turn."""
 
 _PATH_NAMES = {name: ".".join(node.name for node in path) for name, path in PATHS.items()}
 _LEAVES = {_PATH_NAMES[state]: state for state in State}

@@ -20,8 +20,8 @@ from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection
 from actors.shard import late_disconnects, timeline
 from actors.shard.gateways import GatewayStatus
-from actors.shard.history import EventEntry
 from actors.shard.shard import ENGINE_TIMEOUT, find_unapplied
+from actors.shard.timeline import EventEntry
 from actors.worker import layout
 from actors.worker.journal import JournalError, Record
 from statecharts.base.states import Trigger
@@ -96,7 +96,7 @@ class Traffic:
     unreadable: int = 0
 
     def add_record(self, record: Event) -> None:
-        """Add a refusal, late disconnect or turn history from the audit stream."""
+        """Add a refusal, late disconnect or timeline from the audit stream."""
         data = record["data"]
         if from_rfc3339(record["time"]) < self.since:
             return  # A stream cannot be read from an exact time.
@@ -121,7 +121,7 @@ class Traffic:
         resets = state.changes.resets_by_gateway()
         for entry in active:
             self._add_seat(entry.value, resets)
-            for event in entry.history.entries if entry.history else ():
+            for event in entry.timeline.entries if entry.timeline else ():
                 if isinstance(event, EventEntry) and event.name and event.timestamp:
                     self._add_event(event.name, event.source, event.arrival - event.timestamp)
         for gateway in state.changes.gateways:

@@ -2,7 +2,7 @@
 
 Queue order decides whether an event was in time. An event's arrival is when the worker took it from
 the queue. Where the producer's timestamp differs, both are given, because most complaints concern
-that gap. Totals come from a record's `facts`, because a long history omits entries.
+that gap. Totals come from a record's `facts`, because a long timeline omits entries.
 """
 
 from __future__ import annotations

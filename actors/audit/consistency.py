@@ -1,7 +1,7 @@
 """Combine the records of a turn, and find those that contradict it.
 
 The hash chain protects what is stored, but anyone who can append could store another version of a
-turn. So a turn's first history stands, and a later one can only add what followed the decision.
+turn. So a turn's first timeline stands, and a later one can only add what followed the decision.
 A record that says anything else is a contradiction: lookups report it and ignore its content.
 """
 
@@ -76,7 +76,7 @@ class TurnRecords:
     def __init__(self, stored: Iterable[Stored]) -> None:
         self.contradictions: list[Contradiction] = []
         self._accepted: list[Stored] = []
-        # Histories go first, because only they show which turn another record belongs to.
+        # Timelines go first, because only they show which turn another record belongs to.
         self._all = sorted(stored, key=lambda record: (record.kind != Kind.TURN, record.seq))
         for record in self._all:
             found = (
@@ -90,7 +90,7 @@ class TurnRecords:
                 self._accepted.append(record)
 
     def turn_of(self, seq: int) -> Event:
-        """Return the combined record of the turn that the history `seq` belongs to or contradicts.
+        """Return the combined record of the turn that the timeline `seq` belongs to or contradicts.
 
         Its data includes any late disconnect as an entry. If there are any, `contradictions` lists
         them as JSON, and `same_ids` lists the starts of other turns with these ids.
@@ -152,7 +152,7 @@ def find_contradictions(db: sa.Connection) -> Iterator[Contradiction]:
 
 
 def _find_disagreement(accepted: Stored, record: Stored) -> str | None:
-    """Return what two records disagree about. If either is a history, `accepted` is one."""
+    """Return what two records disagree about. If either is a timeline, `accepted` is one."""
     try:
         if not _is_same_turn(accepted, record):
             return "when the turn took place" if _overlaps(accepted, record) else None
@@ -161,7 +161,7 @@ def _find_disagreement(accepted: Stored, record: Stored) -> str | None:
         if len(players) > 1 or len(policies) > 1:
             return "the player" if len(players) > 1 else "the policy"
         if accepted.kind == record.kind == Kind.TURN:
-            return _compare_histories(accepted.event, record.event)
+            return _compare_timelines(accepted.event, record.event)
         return _compare_statements(accepted, record)
     except MALFORMED:
         return "the format of the record"
@@ -182,7 +182,7 @@ def _overlaps(accepted: Stored, record: Stored) -> bool:
 
 
 def _period(record: Stored) -> tuple[int, int]:
-    """Return the period that a history or a decision accounts for, by the worker's clock."""
+    """Return the period that a timeline or a decision accounts for, by the worker's clock."""
     if record.kind == Kind.DECISION:
         return (deadline := from_rfc3339(record.data["deadline"])), deadline
     # Only the entries count: they are what is shown, and `started_at` may be backdated.
@@ -192,7 +192,7 @@ def _period(record: Stored) -> tuple[int, int]:
 
 
 def _decision(record: Stored) -> dict[str, Any]:
-    """Return the decision in a history or decision record, or nothing."""
+    """Return the decision in a timeline or decision record, or nothing."""
     if record.kind == Kind.TURN:
         decision = find_decision(record.data["entries"])
     else:
@@ -226,7 +226,7 @@ def _differ(first: Event, second: Event) -> bool:
     return any(first[name] != second[name] for name in first.keys() & second.keys() - {"player_id"})
 
 
-def _compare_histories(first: Event, second: Event) -> str | None:
+def _compare_timelines(first: Event, second: Event) -> str | None:
     short, long = (event["data"] for event in sorted((first, second), key=_progress))
     added = _added_entries(short, long)
     endings = {find_ending(data["entries"]) for data in (short, long)}
@@ -240,7 +240,7 @@ def _compare_histories(first: Event, second: Event) -> str | None:
 
 
 def _compare_start(short: Event, long: Event, added: list[Event]) -> str | None:
-    """Compare the part that the longer history should only repeat."""
+    """Compare the part that the longer timeline should only repeat."""
     old, new = (_identify(find_decision(data["entries"]) or {}) for data in (short, long))
     if old != new:
         return "the decision"
@@ -258,7 +258,7 @@ def _is_readable(turn: Event) -> bool:
 
 
 def _repeats(short: Event, long: Event, added: list[Event]) -> bool:
-    """Return whether a history has the entries of a shorter one, apart from those omitted."""
+    """Return whether a timeline has the entries of a shorter one, apart from those omitted."""
     old, new = ([_identify(entry) for entry in data["entries"]] for data in (short, long))
     if not short["omitted_entries"] and not long["omitted_entries"]:
         return new == old + [_identify(entry) for entry in added]
@@ -270,7 +270,7 @@ def _repeats(short: Event, long: Event, added: list[Event]) -> bool:
 
 
 def _combine(first: Event, second: Event) -> Event:
-    """Return the first history with what the second adds. They must not contradict each other."""
+    """Return the first timeline with what the second adds. They must not contradict each other."""
     short, long = sorted((first, second), key=_progress)
     if _is_closed(short["data"]) or (long is first and not _is_sequel(long["data"])):
         return first
@@ -280,8 +280,8 @@ def _combine(first: Event, second: Event) -> Event:
     return {**long, "data": {**data, "entries": entries, "omitted_entries": omitted}}
 
 
-def _progress(history: Event) -> tuple[bool, bool, int]:
-    return _is_closed(history["data"]), _is_sequel(history["data"]), entry_count(history)
+def _progress(timeline: Event) -> tuple[bool, bool, int]:
+    return _is_closed(timeline["data"]), _is_sequel(timeline["data"]), entry_count(timeline)
 
 
 def _is_closed(data: Event) -> bool:
@@ -289,13 +289,13 @@ def _is_closed(data: Event) -> bool:
 
 
 def _is_sequel(data: Event) -> bool:
-    """Return whether a history starts after the decision, because a worker could not restore it."""
+    """Return whether a timeline starts after the decision, because it could not be restored."""
     sources = {entry["from"] for entry in data["entries"] if entry["kind"] == "transition"}
     return sources == {State.AUTO_ACTION} and find_decision(data["entries"]) is None
 
 
 def _added_entries(short: Event, long: Event) -> list[Event]:
-    """Return the entries after the decision that only the longer history has."""
+    """Return the entries after the decision that only the longer timeline has."""
     entries, known = long["entries"], set(map(_identify, _after_decision(short["entries"])))
     following = entries if _is_sequel(long) else _after_decision(entries)
     return [entry for entry in following if _identify(entry) not in known]

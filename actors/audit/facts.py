@@ -113,7 +113,7 @@ def extract_facts(event: Event) -> dict[str, Any]:
     data = event["data"]
     entries = data.get("entries", [])
     decision, ending = find_decision(entries) or data, find_ending(entries)
-    facts = data.get("facts") or {}  # only the history of a covered turn has them
+    facts = data.get("facts") or {}  # only the timeline of a covered turn has them
     presence, extra_ms = facts.get("presence"), facts.get("extra_time_ms", 0)
     is_protected = (
         decision.get("action") == Action.ALL_IN

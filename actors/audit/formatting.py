@@ -1,4 +1,4 @@
-"""Text rendering of turn histories, decisions and postponed deadlines.
+"""Text rendering of timelines, decisions and postponed deadlines.
 
 The text contains untrusted ids. Control characters are escaped here, and callers must not interpret
 the text as markup.
@@ -23,8 +23,8 @@ from actors.audit.answer import (
 )
 from actors.audit.facts import Decision, Event, find_decision, is_applied
 from actors.audit.reply import write_reply
-from actors.shard.history import Payload
 from actors.shard.late_disconnects import ENTRY_KIND
+from actors.shard.timeline import Payload
 from statecharts.base.formatting import (
     escape_unprintable,
     format_duration,
@@ -130,7 +130,7 @@ def _format_rule(decision: Entry) -> str:
 def _format_timeline(record: Event, *, verbose: bool) -> Iterator[Line]:
     data = record["data"]
     entries = data["entries"]
-    # A history that began in the middle of a turn has no `turn.started`.
+    # A timeline that began in the middle of a turn has no `turn.started`.
     start = entries[0].get("effective_time") if entries else None
     yield Line(_ROW.format("TIME (UTC)", "ELAPSED", "EVENT", "DETAILS"), "bold")
     for entry in entries:

@@ -34,7 +34,7 @@ _SAME_TURN = _SAME_IDS & (_other.c.started_at == records.c.started_at)
 
 
 def _rank(table: sa.FromClause) -> sa.Tuple:
-    """Rank the records of a turn and kind. A history that ends the turn is never superseded."""
+    """Rank the records of a turn and kind. A timeline that ends the turn is never superseded."""
     is_final = (table.c.kind == Kind.TURN) & table.c.ended_by.is_not(None)
     revision = sa.case((table.c.kind == Kind.COMPARISON, table.c.entry_count), else_=0)
     return sa.tuple_(sa.case((is_final, 1), else_=revision), -table.c.seq)
@@ -141,7 +141,7 @@ def find_turns(
 
     Args:
         db: The transaction.
-        turns: The filter. It applies to a turn's first history, which no later record can change.
+        turns: The filter. It applies to a turn's first timeline, which no later record can change.
             Its time is that of the decision or, without one, of the turn's end.
         limit: The page size.
         before: The `next` cursor of the previous page.
@@ -251,7 +251,7 @@ def _assign_ids(turns: TurnFilter) -> Iterator[TurnFilter]:
 
 
 def hide_cards(db: sa.Connection, data: dict[str, Any]) -> None:
-    """Replace the cards in a history or a decision, unless its hand is known to have ended."""
+    """Replace the cards in a timeline or a decision, unless its hand is known to have ended."""
     places = [(data, "card")] if "card" in data else []
     for entry in data.get("entries", ()):
         payload = entry.get("payload", {})

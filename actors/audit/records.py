@@ -36,7 +36,7 @@ _KINDS = {
     "seatwarden.seat.changed.v1": Kind.MOVED_DEADLINE,
     "seatwarden.connection.storm.v1": Kind.STORM,
     "seatwarden.event.refused.v1": Kind.REFUSAL,
-    # Where these concern a recorded turn, its history has them.
+    # Where these concern a recorded turn, its timeline has them.
     "seatwarden.seat.advice.v1": None,
     "seatwarden.turn.uncovered.v1": None,
 }

@@ -17,11 +17,11 @@ from statecharts.base.time import SECOND, to_rfc3339
 Rows = list[dict[str, Any]]
 _DAY = 86_400 * SECOND
 _ALWAYS = sa.true()
-_history = records.alias("history")
+_timeline = records.alias("timeline")
 _IS_COSTLY = (records.c.missed != "nothing") & ~sa.exists().where(
-    _history.c.turn_key == records.c.turn_key,
-    _history.c.started_at == records.c.started_at,
-    _history.c.ended_by == "player",
+    _timeline.c.turn_key == records.c.turn_key,
+    _timeline.c.started_at == records.c.started_at,
+    _timeline.c.ended_by == "player",
 )
 """Selects the late disconnects that cost something. None did if the engine let the player act."""
 

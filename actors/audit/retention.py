@@ -51,7 +51,7 @@ def prune(archive: Archive, before: int, now: int, by: Attribution) -> None:
 
 def delete_unused(archive: Archive) -> None:
     """Delete the player ids and the unreadable content that no record refers to."""
-    # A history can name a second player, so only the bodies show that an id is unused. That scan
+    # A timeline can name a second player, so only the bodies show that an id is unused. That scan
     # is long, and runs without the write lock.
     with archive.read() as db:
         scanned = db.scalar(sa.select(state.c.head_seq))

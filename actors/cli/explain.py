@@ -172,7 +172,7 @@ def _print_explanations(found: Sequence[Event], *, verbose: bool, as_json: bool)
 
 
 def print_turns(found: Sequence[Event], console: Console, *, verbose: bool = False) -> None:
-    """Print turn histories, wrapping lines only on a terminal."""
+    """Print timelines, wrapping lines only on a terminal."""
     for number, record in enumerate(found):
         if number:
             console.print()

@@ -98,7 +98,7 @@ def read_statistics(db: sa.Connection, now: int) -> Statistics:
 
 
 def transitions_taken(data: Event) -> Iterator[tuple[str, int | None]]:
-    """Yield the id of each transition in a turn history, with its lateness in ms if timed."""
+    """Yield the id of each transition in a timeline, with its lateness in ms if timed."""
     for entry in data["entries"]:
         if entry["kind"] == "transition":
             yield entry["transition_id"], entry.get("late_ms")

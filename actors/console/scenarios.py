@@ -208,7 +208,7 @@ def _with_default(policy: str | Policy, policies: Policies) -> Policies:
 
 def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Output]]:
     observed: list[Observation] = []
-    shard = Shard(policies, histories="all", observer=observed.append)
+    shard = Shard(policies, timelines="all", observer=observed.append)
     outputs = [output for batch in scenarios.run_events(scenario, shard) for output in batch]
     for observation in observed:
         raise_errors(observation)
@@ -238,8 +238,8 @@ def _select_record(observed: list[Observation], turn_id: str | None) -> Json | N
     """Return the most complete record of a turn, by default of the one that closed last."""
     timelines = [item for item in observed if isinstance(item, Timeline)]
     reports = [item.as_json() for item in observed if isinstance(item, LateDisconnect)]
-    turn_id = turn_id or (timelines[-1].history.turn_id if timelines else None)
-    records = [timeline.as_json() for timeline in timelines if timeline.history.turn_id == turn_id]
+    turn_id = turn_id or (timelines[-1].turn_id if timelines else None)
+    records = [timeline.as_json() for timeline in timelines if timeline.turn_id == turn_id]
     return max((merge(record, reports) for record in records), key=entry_count, default=None)
 
 

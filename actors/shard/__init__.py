@@ -1,1 +1,1 @@
-"""The in-memory core of a shard: seat actors, deadlines, snapshots and turn histories. No I/O."""
+"""The in-memory core of a shard: seat actors, deadlines, snapshots and timelines. No I/O."""

@@ -1,6 +1,6 @@
 """The audit stream's messages: gzip-compressed JSON arrays of CloudEvents.
 
-A message holds the outputs, turn histories and other audit records of one commit. It starts
+A message holds the outputs, timelines and other audit records of one commit. It starts
 with the text of every policy that they name, so it stays complete when older messages expire.
 """
 
@@ -33,7 +33,7 @@ _GZIP_LEVEL = 3
 
 
 def collect(outgoing: Iterable[Message], turns: Iterable[AuditRecord | Operation]) -> list[Any]:
-    """Return a commit's CloudEvents. A decision is included even if its history was lost."""
+    """Return a commit's CloudEvents. A decision is included even if its timeline was lost."""
     # Binding the stream to the exchange instead of copying the outputs would make every decision
     # routable, and so hide a missing engine queue.
     outputs = (message.body for message in outgoing if message.exchange == DECISIONS)
@@ -57,7 +57,7 @@ def encode(records: Sequence[Mapping[str, Any]], policies: Mapping[str, Policy])
     if is_too_large and (half := len(records) // 2):
         return encode(records[:half], policies) + encode(records[half:], policies)
     if is_too_large and len(entries := [*records[0]["data"].get("entries", ())]) > 1:
-        # The broker would reject this history forever. Only extremely long ids make it so large.
+        # The broker would reject this timeline forever. Only extremely long ids make it so large.
         entries.remove(max(entries[1:], key=lambda entry: len(str(entry))))
         data = {**records[0]["data"], "entries": entries}
         data["omitted_entries"] += 1

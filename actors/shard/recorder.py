@@ -8,7 +8,10 @@ from typing import Any
 from msgspec.structs import replace
 
 from actors.shard import shadow
-from actors.shard.history import (
+from actors.shard.late_disconnects import MAX_TIMEOUTS, RETENTION, LateDisconnect, find_timeout
+from actors.shard.seat_actor import SeatActor
+from actors.shard.tally import find_facts, start_tally, update_tally, used_time
+from actors.shard.timeline import (
     AdviceEntry,
     DecisionEntry,
     Entry,
@@ -16,14 +19,10 @@ from actors.shard.history import (
     OutageEntry,
     Payload,
     SessionSummary,
+    Timeline,
     TransitionEntry,
-    TurnHistory,
     UncoveredEntry,
 )
-from actors.shard.late_disconnects import MAX_TIMEOUTS, RETENTION, LateDisconnect, find_timeout
-from actors.shard.seat_actor import SeatActor
-from actors.shard.tally import find_facts, start_tally, update_tally, used_time
-from actors.shard.timeline import Timeline
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.states import OPEN_STATES, PRESENCE_TRIGGERS, TURN_TIME_STATES, State, Trigger
@@ -44,10 +43,10 @@ _OTHER_TURN_FIELDS = ("hand_id", "turn_id")
 def record_step(
     actor: SeatActor, outcome: Outcome, *, skip_uneventful: bool
 ) -> Iterator[Timeline | LateDisconnect | shadow.Comparison]:
-    """Add a step to its seat's history, and yield the audit records that it completes.
+    """Add a step to its seat's timeline, and yield the audit records that it completes.
 
     Args:
-        actor: The seat's actor, whose `history`, `timeouts` and `shadows` are updated.
+        actor: The seat's actor, whose `timeline`, `timeouts` and `shadows` are updated.
         outcome: The record of the step.
         skip_uneventful: Whether to discard a turn that a connected player played in time.
     """
@@ -55,12 +54,12 @@ def record_step(
         yield from _find_late_disconnects(actor, outcome)
     if isinstance(outcome.cause, TimerFired):
         _remember_timeout(actor, outcome)
-    if actor.history and skip_uneventful and _ends_uneventfully(actor.history, outcome):
-        actor.history = None
-    if actor.history:
-        yield from _append(actor, actor.history, outcome)
+    if actor.timeline and skip_uneventful and _ends_uneventfully(actor.timeline, outcome):
+        actor.timeline = None
+    if actor.timeline:
+        yield from _append(actor, actor.timeline, outcome)
     if outcome.admission is Admission.TURN_STARTED:
-        yield from _append(actor, _new_history(outcome), outcome)
+        yield from _append(actor, _new_timeline(outcome), outcome)
     if actor.shadows or shadow.is_engine_timeout(outcome):
         actor.shadows, comparisons = shadow.follow(actor.shadows, outcome)
         yield from comparisons
@@ -69,8 +68,8 @@ def record_step(
 def record_refusal(
     actor: SeatActor, refusal: EventRefusedError, at: int, event: Event | None
 ) -> None:
-    """Add a refused message to its seat's history, if any. `event` is None if it is undecoded."""
-    if (history := actor.history) is None:
+    """Add a refused message to its seat's timeline, if any. `event` is None if it is undecoded."""
+    if (timeline := actor.timeline) is None:
         return
     identity, code = refusal.identity, refusal.code.value
     if event is None:
@@ -79,27 +78,27 @@ def record_refusal(
         header = None, identity.id or "?", identity.source or "?", None, at, at
         entry = EventEntry(*header, "refused", None, refusal.detail, code, None, payload)
     else:
-        payload = _recorded_payload(event, history, ())
+        payload = _recorded_payload(event, timeline, ())
         known = _header(event, at, min(event.timestamp, at))
         entry = EventEntry(*known, "refused", None, refusal.detail, code, None, payload)
-    actor.history = history.add(replace(entry, user=identity.user))
+    actor.timeline = timeline.add(replace(entry, user=identity.user))
 
 
 def record_abandoned(actor: SeatActor, before: Seat, notice: TurnUncovered) -> Timeline | None:
-    """Close the history of a turn that the service has given up, and return its record."""
-    history, actor.history, at = actor.history, None, notice.at
-    if history is None:
+    """Close the timeline of a turn that the service has given up, and return its record."""
+    timeline, actor.timeline, at = actor.timeline, None, notice.at
+    if timeline is None:
         return None
     change = at, before.state, State.IDLE, Trigger.DEADLINE, None, ABANDONED, before.presence()
-    history = history.add(UncoveredEntry(at, notice.reason), TransitionEntry(*change, None))
+    timeline = timeline.add(UncoveredEntry(at, notice.reason), TransitionEntry(*change, None))
     if before.turn:
-        facts = find_facts(history.tally, before, before.turn.clock.reading(at))
-        history = replace(history, facts=facts)
-    return Timeline(before.table_id, before.number, at, history)
+        facts = find_facts(timeline.tally, before, before.turn.clock.reading(at))
+        timeline = replace(timeline, facts=facts)
+    return replace(timeline, at=at)
 
 
-def _new_history(outcome: Outcome) -> TurnHistory:
-    """Return an empty history for the turn that a step started or found to be uncovered."""
+def _new_timeline(outcome: Outcome) -> Timeline:
+    """Return an empty timeline for the turn that a step started or found to be uncovered."""
     assert isinstance(outcome.cause, Event)  # noqa: S101 - only events start a turn
     data, turn, last = outcome.cause.payload(TurnStarted), outcome.seat.turn, outcome.effects[-1]
     assert isinstance(last, Change | TurnUncovered)  # noqa: S101 - the two results of a start
@@ -108,21 +107,21 @@ def _new_history(outcome: Outcome) -> TurnHistory:
     earliest = outcome.at - outcome.context.max_clock_lag
     started = turn.clock.started if turn else max(outcome.date, earliest)
     sessions = _summarize_sessions(outcome.seat, data.player_id)
-    ids = data.turn_id, data.hand_id, data.player_id
+    ids = outcome.seat.table_id, outcome.seat.number, data.turn_id, data.hand_id, data.player_id
     tally = start_tally(outcome.seat)
-    return TurnHistory(*ids, started, (policy.name, policy.digest), sessions, tally=tally)
+    return Timeline(*ids, started, (policy.name, policy.digest), sessions, tally=tally)
 
 
-def _append(actor: SeatActor, history: TurnHistory, outcome: Outcome) -> Iterator[Timeline]:
+def _append(actor: SeatActor, timeline: Timeline, outcome: Outcome) -> Iterator[Timeline]:
     """Append the part of a step that concerns this turn. Yield it if it is decided or closed."""
     entries: list[Entry] = []
     if isinstance(outcome.cause, Event):
-        entries.append(_event_entry(outcome.cause, outcome, history))
-    if (tally := update_tally(history.tally, outcome)) is not history.tally:
-        history = replace(history, tally=tally)
+        entries.append(_event_entry(outcome.cause, outcome, timeline))
+    if (tally := update_tally(timeline.tally, outcome)) is not timeline.tally:
+        timeline = replace(timeline, tally=tally)
     is_closed = is_complete = False
     for effect in outcome.effects:
-        if (effect.turn if isinstance(effect, Change) else effect).turn_id != history.turn_id:
+        if (effect.turn if isinstance(effect, Change) else effect).turn_id != timeline.turn_id:
             continue
         if not outcome.is_forecast(effect):
             entries.append(_effect_entry(effect, outcome))
@@ -130,28 +129,28 @@ def _append(actor: SeatActor, history: TurnHistory, outcome: Outcome) -> Iterato
             is_closed = is_complete = True
         elif isinstance(effect, Change) and effect.target not in OPEN_STATES:
             is_closed, is_complete = effect.target is State.IDLE, True
-            facts = history.facts or find_facts(tally, outcome.before, used_time(outcome))
-            history = replace(history, facts=facts)
+            facts = timeline.facts or find_facts(tally, outcome.before, used_time(outcome))
+            timeline = replace(timeline, facts=facts)
         elif isinstance(effect, Change) and effect.source is State.IDLE:
-            started, outages = history.started_at, outcome.context.outages
+            started, outages = timeline.started_at, outcome.context.outages
             during = (outage for outage in outages if outage[1] > started)
             entries += (OutageEntry(outcome.at, *outage, effect.until) for outage in during)
-    history = history.add(*entries)
-    actor.history = None if is_closed else history
+    timeline = timeline.add(*entries)
+    actor.timeline = None if is_closed else timeline
     if is_complete:
-        yield Timeline(outcome.seat.table_id, outcome.seat.number, outcome.at, history)
+        yield replace(timeline, at=outcome.at)
 
 
-def _ends_uneventfully(history: TurnHistory, outcome: Outcome) -> bool:
-    """Return whether the player has just acted, and a complete history shows nothing to dispute."""
+def _ends_uneventfully(timeline: Timeline, outcome: Outcome) -> bool:
+    """Return whether the player has just acted, and a full timeline shows nothing to dispute."""
     turn, cause = outcome.before.turn, outcome.cause
     return (
         outcome.admission is Admission.ACTED
         and isinstance(cause, Event)
         and cause.payload(TurnActed).by == "player"
-        and not (turn is None or turn.had_outage or history.omitted)
-        and any(isinstance(e, TransitionEntry) and e.source == State.IDLE for e in history.entries)
-        and all(map(_is_uneventful, history.entries))
+        and not (turn is None or turn.had_outage or timeline.omitted)
+        and any(isinstance(e, TransitionEntry) and e.source == State.IDLE for e in timeline.entries)
+        and all(map(_is_uneventful, timeline.entries))
     )
 
 
@@ -174,9 +173,11 @@ def _remember_timeout(actor: SeatActor, outcome: Outcome) -> None:
         return
     recent = (item for item in actor.timeouts if outcome.at <= item.ended_at + RETENTION)
     actor.timeouts = (*recent, timeout)[-MAX_TIMEOUTS:]
-    if actor.history is not None:
+    if actor.timeline is not None:
         sessions = _summarize_sessions(outcome.before, timeout.player_id)
-        actor.history = replace(actor.history, end_sessions=sessions, timed_out_at=timeout.ended_at)
+        actor.timeline = replace(
+            actor.timeline, end_sessions=sessions, timed_out_at=timeout.ended_at
+        )
 
 
 def _find_late_disconnects(actor: SeatActor, outcome: Outcome) -> Iterator[LateDisconnect]:
@@ -212,35 +213,37 @@ def _header(event: Event, arrival: int, date: int) -> tuple[str, str, str, int, 
     return event.name.value, event.id, event.source, event.timestamp, arrival, date
 
 
-def _event_entry(event: Event, outcome: Outcome, history: TurnHistory) -> EventEntry:
+def _event_entry(event: Event, outcome: Outcome, timeline: Timeline) -> EventEntry:
     admission, turn = outcome.admission, outcome.seat.turn
     presence = outcome.seat.presence() if turn and event.name in PRESENCE_TRIGGERS else None
     return EventEntry(
-        *_header(event, outcome.at, outcome.date if history.entries else history.started_at),
+        *_header(event, outcome.at, outcome.date if timeline.entries else timeline.started_at),
         verdict="ignored" if admission.is_ignored else "applied",
         transition=admission.id,
         reason=None,
         code=None,
         presence=presence,
-        payload=_recorded_payload(event, history, turn.cards if turn else ()),
+        payload=_recorded_payload(event, timeline, turn.cards if turn else ()),
         user=event.user,
     )
 
 
-def _recorded_payload(event: Event, history: TurnHistory, cards: tuple[str, ...]) -> Payload:
+def _recorded_payload(event: Event, timeline: Timeline, cards: tuple[str, ...]) -> Payload:
     """Return the payload fields to record, including a chosen card only if it is among `cards`."""
     data = event.data
     names, fields = event.type.audit_fields, vars(data)
-    if isinstance(data, TurnStarted) and (history.entries or data.turn_id != history.turn_id):
+    if isinstance(data, TurnStarted) and (timeline.entries or data.turn_id != timeline.turn_id):
         names = _OTHER_TURN_FIELDS
     payload: dict[str, Any] = {
-        field: value for field in names if (value := fields.get(field)) is not None
+        field: [*value] if isinstance(value, tuple) else value
+        for field in names
+        if (value := fields.get(field)) is not None
     }
     if (
         cards
         and isinstance(data, CardChosen)
-        and data.hand_id == history.hand_id
-        and data.turn_id in (None, history.turn_id)
+        and data.hand_id == timeline.hand_id
+        and data.turn_id in (None, timeline.turn_id)
         and data.card in (None, *cards)
     ):
         payload["card"] = data.card  # None withdraws the choice.

@@ -2,10 +2,10 @@
 
 from msgspec import Struct
 
-from actors.shard.history import TurnHistory
 from actors.shard.late_disconnects import Timeout
 from actors.shard.shadow import Shadow
 from actors.shard.storms import Player
+from actors.shard.timeline import Timeline
 from statecharts.model.seat import Seat
 
 
@@ -15,8 +15,8 @@ class SeatActor(Struct, gc=False):
     seat: Seat
     last_arrival: int
     """Arrival time of the last event, in microseconds since the Unix epoch."""
-    history: TurnHistory | None = None
-    """History of the current turn, if the shard records histories."""
+    timeline: Timeline | None = None
+    """History of the current turn, if the shard records timelines."""
     timeouts: tuple[Timeout, ...] = ()
     """Recent timeouts for which a disconnect may still be reported."""
     shadows: tuple[Shadow, ...] = ()

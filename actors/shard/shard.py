@@ -15,7 +15,6 @@ from msgspec import Struct
 
 from actors.shard import recorder, table_records
 from actors.shard.gateways import MAX_GATEWAYS, GatewayMonitor
-from actors.shard.history import empty_history
 from actors.shard.late_disconnects import LateDisconnect
 from actors.shard.queries import describe_allowances, describe_seat
 from actors.shard.seat_actor import SeatActor
@@ -24,7 +23,7 @@ from actors.shard.snapshots import SeatKey, ShardSnapshot
 from actors.shard.store import SWEEP_INTERVAL, DeadlineQueue, Seats, SeatStore, Tables
 from actors.shard.storms import DISCONNECT_TRIGGERS, StormDetector
 from actors.shard.table_records import TableRecord
-from actors.shard.timeline import Timeline
+from actors.shard.timeline import Timeline, empty_timeline
 from statecharts import machine, ownership
 from statecharts.admission import Admission
 from statecharts.base.states import OPEN_STATES, State, Trigger
@@ -99,7 +98,7 @@ class Shard:
         policies: Policies,
         *,
         max_clock_lag: int = MAX_CLOCK_LAG,
-        histories: Literal["none", "eventful", "all"] = "none",
+        timelines: Literal["none", "eventful", "all"] = "none",
         all_changes: bool = True,
         observer: Callable[[Observation], None] = raise_errors,
     ) -> None:
@@ -109,7 +108,7 @@ class Shard:
             policies: The policies that turns may use.
             max_clock_lag: How long before its arrival a turn may start, in microseconds. This
                 protects players from an engine whose clock is behind.
-            histories: The turns for which to keep a history. `eventful` omits those that a
+            timelines: The turns for which to keep a timeline. `eventful` omits those that a
                 connected player played in time.
             all_changes: Whether the outputs include routine `seat.changed` messages.
             observer: Called with each observation. If it does not raise an internal error, the
@@ -119,7 +118,7 @@ class Shard:
         """The policies for new turns. May be replaced between calls; open turns keep theirs."""
         self.max_clock_lag = max_clock_lag
         self.observer = observer
-        self._histories = histories
+        self._timelines = timelines
         self._all_changes = all_changes
         self._store = SeatStore()
         self.deadlines = DeadlineQueue()
@@ -276,11 +275,11 @@ class Shard:
     def record_refusal(
         self, refusal: EventRefusedError, at: int, event: Event | None = None
     ) -> None:
-        """Add a refused message to the history of the seat that it names, if there is one."""
+        """Add a refused message to the timeline of the seat that it names, if there is one."""
         table_id, number = refusal.identity.table_id, refusal.identity.seat
         if table_id is not None and number is not None:
             actor = self._store.actor((table_id, number))
-            if actor and actor.history:
+            if actor and actor.timeline:
                 recorder.record_refusal(actor, refusal, at, event)
                 self._store.mark_changed((table_id, number))
 
@@ -329,7 +328,7 @@ class Shard:
             table = table_records.follow_hand(table, event, self._date(event, arrival))
         if table is not before:
             self._store.update_table(event.table_id, table)
-            if self._histories != "none":
+            if self._timelines != "none":
                 for record in table_records.find_records(before, table, event, arrival):
                     self.observer(record)
 
@@ -458,19 +457,19 @@ class Shard:
             actor.seat, actor.player = seat, self.storms.update(key, actor.player, seat)
 
     def _record(self, actor: SeatActor, outcome: Outcome) -> None:
-        """Pass a step's record to the observer, and derive the turn's history from it."""
+        """Pass a step's record to the observer, and derive the turn's timeline from it."""
         self.observer(outcome)
-        if self._histories == "none":
+        if self._timelines == "none":
             return
-        if actor.history or actor.timeouts or actor.shadows:
+        if actor.timeline or actor.timeouts or actor.shadows:
             self._store.mark_changed(_key(actor))
-        skip = self._histories == "eventful"
+        skip = self._timelines == "eventful"
         try:
             records: list[Observation] = [
                 *recorder.record_step(actor, outcome, skip_uneventful=skip)
             ]
         except Exception as error:  # noqa: BLE001 - recording must never prevent a decision
-            actor.history, actor.shadows, records = None, (), [error]
+            actor.timeline, actor.shadows, records = None, (), [error]
         for record in records:
             self.observer(record)
 
@@ -513,11 +512,11 @@ class Shard:
     def restore(self, snapshot: ShardSnapshot) -> None:
         """Replace the shard's state with a full snapshot."""
         self.deadlines, self.storms = DeadlineQueue(), StormDetector()
-        keep_histories = self._histories != "none"
-        for key, actor in self._store.restore(snapshot, keep_histories=keep_histories):
-            if keep_histories and actor.history is None and actor.seat.turn:
-                # The previous owner recorded no history, or it was unreadable.
-                actor.history = empty_history(actor.seat.turn)
+        keep_timelines = self._timelines != "none"
+        for key, actor in self._store.restore(snapshot, keep_timelines=keep_timelines):
+            if keep_timelines and actor.timeline is None:
+                # The previous owner recorded no timeline, or it was unreadable.
+                actor.timeline = empty_timeline(actor.seat)
             self.deadlines.move(key, actor.seat.deadline)
             actor.player = self.storms.update(key, None, actor.seat)
         self.storms.recent = snapshot.storms

@@ -10,11 +10,11 @@ from typing import Any, Generic, TypeVar
 
 from msgspec import Struct, convert
 
-from actors.shard import history, shadow
+from actors.shard import shadow, timeline
 from actors.shard.gateways import Gateway
-from actors.shard.history import TurnHistory
 from actors.shard.late_disconnects import Timeout
 from actors.shard.shadow import Shadow
+from actors.shard.timeline import Timeline
 from statecharts.model import seat as seats
 from statecharts.model.clock import Interval
 from statecharts.model.context import ShardContext, Storm
@@ -34,8 +34,8 @@ class SnapshotEntry(Struct, Generic[Value], frozen=True, array_like=True, gc=Fal
 
     value: Value
     last_arrival: int
-    history: TurnHistory | None = None
-    """The history of a seat's current turn, if the shard records histories."""
+    timeline: Timeline | None = None
+    """The timeline of a seat's current turn, if the shard records timelines."""
     timeouts: tuple[Timeout, ...] = ()
     """A seat's recent timeouts for which a disconnect may still be reported."""
     shadows: tuple[Shadow, ...] = ()
@@ -89,12 +89,11 @@ def load_seat(data: Sequence[Any], policies: Mapping[str, Policy]) -> SnapshotEn
     Raises:
         SnapshotError: If the seat cannot be restored.
     """
-    seat_data, last_arrival, history_data, timeout_data, shadow_data, *_ = data
-    turn_history = None if history_data is None else history.load(history_data)
+    seat_data, last_arrival, timeline_data, timeout_data, shadow_data, *_ = data
     timeouts = convert(timeout_data, tuple[Timeout, ...]) if timeout_data else ()
     shadows = tuple(shadow.load(values, policies) for values in shadow_data)
     seat = seats.load(seat_data, policies)
-    return SnapshotEntry(seat, last_arrival, turn_history, timeouts, shadows)
+    return SnapshotEntry(seat, last_arrival, timeline.load(timeline_data), timeouts, shadows)
 
 
 def dumped_seat_key(data: Sequence[Any]) -> SeatKey:

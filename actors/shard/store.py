@@ -170,7 +170,7 @@ class SeatStore:
         for key in seat_entries:
             if (table := self.tables.get(key[0])) and (actor := table.seats.get(key[1])):
                 seat_entries[key] = SnapshotEntry(
-                    actor.seat, actor.last_arrival, actor.history, actor.timeouts, actor.shadows
+                    actor.seat, actor.last_arrival, actor.timeline, actor.timeouts, actor.shadows
                 )
         table_entries: Tables = dict.fromkeys(tables)
         for table_id in table_entries:
@@ -179,7 +179,7 @@ class SeatStore:
         return seat_entries, table_entries
 
     def restore(
-        self, snapshot: ShardSnapshot, *, keep_histories: bool
+        self, snapshot: ShardSnapshot, *, keep_timelines: bool
     ) -> Iterator[tuple[SeatKey, SeatActor]]:
         """Load a full snapshot and yield each actor with its key."""
         self.tables = {
@@ -195,8 +195,8 @@ class SeatStore:
                 self.state_counts[seat.value.state] += 1
                 self._index_sessions((table_id, number), (), seat.value.sessions)
                 actor = SeatActor(seat.value, seat.last_arrival)
-                if keep_histories:
-                    actor.history, actor.timeouts = seat.history, seat.timeouts
+                if keep_timelines:
+                    actor.timeline, actor.timeouts = seat.timeline, seat.timeouts
                     actor.shadows = seat.shadows
                 self.tables[table_id].seats[number] = actor
                 yield (table_id, number), actor

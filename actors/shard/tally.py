@@ -1,6 +1,6 @@
 """Work out a turn's `Facts`: the time that the player got, and whether the operator caused it.
 
-The recorder updates a `Tally` at each step, because a history omits entries and a seat forgets
+The recorder updates a `Tally` at each step, because a timeline omits entries and a seat forgets
 sessions. `model.clock` explains instants and readings.
 """
 
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from actors.shard.history import Facts, Tally
+from actors.shard.timeline import Facts, Tally
 from statecharts.admission import Admission
 from statecharts.base.states import PRESENCE_TRIGGERS, Trigger
 from statecharts.base.time import from_seconds

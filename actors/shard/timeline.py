@@ -1,39 +1,41 @@
-"""Encode turn histories as CloudEvents for the audit stream.
+"""The timeline of a turn: its events, transitions and decision, in processing order.
 
-A decided turn is written twice: at the decision, and again when the engine closes it. The second
-record may only add to the first, which `actors.audit.consistency` checks.
+A seat actor holds the timeline of its current turn. Snapshots include it, so it survives a
+failover. Times are microseconds since the Unix epoch.
+
+A decided turn is written to the audit stream twice: at the decision, and again when the engine
+closes it. The second record may only add to the first, which `actors.audit.consistency` checks.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from typing import Any, NamedTuple
+from collections.abc import Mapping
+from typing import Any, Literal
 
-from msgspec.structs import asdict
+from msgspec import ValidationError, convert
+from msgspec.structs import asdict, replace
 
-from actors.shard.history import (
-    AdviceEntry,
-    DecisionEntry,
-    Entry,
-    EventEntry,
-    Facts,
-    OutageEntry,
-    SessionSummary,
-    TransitionEntry,
-    TurnHistory,
-    UncoveredEntry,
-)
 from statecharts.admission import Admission
 from statecharts.base.digests import digest128
+from statecharts.base.states import GRACE_STATES
 from statecharts.base.time import MILLISECOND, to_rfc3339
 from statecharts.chart import TRANSITIONS
 from statecharts.machine import ABANDONED
 from statecharts.messages.outputs import to_cloudevent
 from statecharts.model.presence import Presence, SessionStatus
+from statecharts.model.seat import Seat
+from statecharts.model.stored import Stored
 from statecharts.policies.rules import ASSUMPTION, CITED_DIGEST, RATIONALES, Basis, Rule
 
 NAME = "turn.timeline"
 TYPE = f"seatwarden.{NAME}.v1"
+MAX_ENTRIES = 64
+PROTECTED_ENTRIES = MAX_ENTRIES // 2
+"""The number of leading entries that are never dropped."""
+
+Verdict = Literal["applied", "ignored", "refused"]
+Payload = Mapping[str, Any]
+"""The recorded fields of an event's `data`, as JSON types."""
 
 _REASONS = {
     ABANDONED: "the service gave up the turn",
@@ -41,45 +43,346 @@ _REASONS = {
     **{transition.id: transition.branches[-1].description for transition in TRANSITIONS},
 }
 _CITATIONS = {transition.id: transition.branches[-1].clause for transition in TRANSITIONS}
+_PRESENCE_FIELDS: Mapping[Presence | None, dict[str, Any]] = {
+    presence: {"connected": presence is Presence.CONNECTED, "presence": presence.value}
+    for presence in Presence
+}
 
 
-class Timeline(NamedTuple):
-    """A turn's history as of `at`, in microseconds since the Unix epoch."""
+class _Entry(Stored, frozen=True, tag=True):
+    """An entry. Its encoding starts with the name of its class."""
+
+
+class EventEntry(_Entry, frozen=True):
+    """An incoming event and how the seat handled it.
+
+    `name` and `timestamp` are None for a message that was refused before it reached the shard.
+    """
+
+    name: str | None
+    id: str
+    source: str
+    timestamp: int | None
+    """The event time, set by the producer."""
+    arrival: int
+    """When the worker took the event from its queue."""
+    effective_time: int
+    """The event time, corrected for clock skew. Never later than the arrival time."""
+    verdict: Verdict
+    transition: str | None
+    """The id of the `Admission` that applied or ignored the event, if any."""
+    reason: str | None
+    """Why the event was not applied, if `transition` is None."""
+    code: str | None
+    presence: Presence | None
+    """For a connection event, the player's presence afterwards."""
+    payload: Payload
+    user: str | None = None
+    """The broker user that published the event, if known."""
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the entry as JSON types."""
+        return {
+            "kind": "event",
+            "type": self.name,
+            "id": self.id,
+            "source": self.source,
+            **_optional("user", self.user),
+            "time": _optional_time(self.timestamp),
+            "arrival": to_rfc3339(self.arrival),
+            "effective_time": to_rfc3339(self.effective_time),
+            "verdict": self.verdict,
+            "transition_id": self.transition,
+            "reason": self.reason or _REASONS.get(self.transition or ""),
+            **_optional("code", self.code),
+            **_PRESENCE_FIELDS.get(self.presence, {}),
+            "payload": self.payload,
+        }
+
+
+class TransitionEntry(_Entry, frozen=True):
+    """A change of state or deadline. `processed_at` is set only if a timer caused it."""
+
+    at: int
+    source: str
+    target: str
+    trigger: str
+    until: int | None
+    transition: str
+    presence: Presence
+    processed_at: int | None
+    budget_left_ms: int | None = None
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the entry as JSON types."""
+        return {
+            "kind": "transition",
+            "at": to_rfc3339(self.at),
+            "from": str(self.source),
+            "to": str(self.target),
+            "trigger": str(self.trigger),
+            "until": _optional_time(self.until),
+            "transition_id": self.transition,
+            "reason": _REASONS.get(self.transition),
+            "citation": _CITATIONS.get(self.transition),
+            **_PRESENCE_FIELDS[self.presence],
+            **_optional("budget_left_ms", self.budget_left_ms),
+            **_lateness(self.at, self.processed_at),
+        }
+
+
+class OutageEntry(_Entry, frozen=True):
+    """An outage from `start` to `end` that postponed the deadline to `until`."""
+
+    at: int
+    start: int
+    end: int
+    until: int | None
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the entry as JSON types."""
+        times = {name: _optional_time(time) for name, time in asdict(self).items()}
+        return {"kind": "outage", **times}
+
+
+class DecisionEntry(_Entry, frozen=True):
+    """The action decided for the player. `at` is the deadline."""
+
+    at: int
+    processed_at: int
+    action: str
+    card: str | None
+    rule: str
+    basis: str
+    """`text` if the poker room published the rule, or `ours` if it is an assumption."""
+    connected: bool
+    budget_left_ms: int | None = None
+    protection_left: int | None = None
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the entry as JSON types."""
+        return {
+            "kind": "decision",
+            "action": str(self.action),
+            **_optional("card", self.card),
+            "rule": str(self.rule),
+            "basis": str(self.basis),
+            "clause": RATIONALES[Rule(self.rule)].source
+            if self.basis == Basis.TEXT
+            else ASSUMPTION,
+            "deadline": to_rfc3339(self.at),
+            **_lateness(self.at, self.processed_at),
+            "connected": self.connected,
+            **_optional("budget_left_ms", self.budget_left_ms),
+            **_optional("protection_left", self.protection_left),
+        }
+
+
+class AdviceEntry(_Entry, frozen=True):
+    """Advice to sit a player out or vacate their seat after repeated automatic decisions."""
+
+    at: int
+    advice: str
+    when: str
+    decisions: int
+    hands: int
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the entry as JSON types."""
+        return {"kind": "advice", **asdict(self), "at": to_rfc3339(self.at)}
+
+
+class UncoveredEntry(_Entry, frozen=True):
+    """A notice that the service will not decide this turn."""
+
+    at: int
+    reason: str
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the entry as JSON types."""
+        return {"kind": "uncovered", "at": to_rfc3339(self.at), "reason": self.reason}
+
+
+Entry = EventEntry | TransitionEntry | OutageEntry | DecisionEntry | AdviceEntry | UncoveredEntry
+
+
+class SessionSummary(Stored, frozen=True):
+    """One of the player's sessions at one instant. `id` is a digest of the session id."""
+
+    id: int
+    since: int
+    status: int
+    """A `SessionStatus` value."""
+    user: str | None = None
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the session as JSON types."""
+        return {
+            "session": session_digest(self.id),
+            "status": SessionStatus(self.status).name.lower(),
+            "since": to_rfc3339(self.since),
+            **_optional("user", self.user),
+        }
+
+
+class Facts(Stored, frozen=True):
+    """Totals for a turn up to its decision or closing. They hold even if entries were dropped."""
+
+    presence: Presence
+    disconnects: int
+    reconnects: int
+    extra_time: int
+    """The time used after `turn_time` through a disconnect or reconnect, unless it is excused."""
+    disconnected_at: int | None
+    """When the player's last session ended, if they were not connected throughout."""
+    lost_to_gateway: bool = False
+    """Whether that session ended because its gateway was reset or fell silent."""
+    gateway_failed: bool = False
+    """Whether such a failure left the player without a connection at any time in the turn."""
+    is_excused: bool = False
+    """Whether a gateway's failure, an outage or a storm affected the time after the turn."""
+    turn_time: int = 0
+    """The turn timer, the engine's extensions, and the time bank if it started."""
+    elapsed: int = 0
+    """How long the turn's clock ran."""
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the facts as JSON types."""
+        return {
+            "presence": self.presence.value,
+            "disconnects": self.disconnects,
+            "reconnects": self.reconnects,
+            "disconnected_at": _optional_time(self.disconnected_at),
+            "lost_to_gateway": self.lost_to_gateway,
+            "gateway_failed": self.gateway_failed,
+            "turn_time_ms": self.turn_time // MILLISECOND,
+            "elapsed_ms": self.elapsed // MILLISECOND,
+            "extra_time_ms": self.extra_time // MILLISECOND,
+            "excused": self.is_excused,
+        }
+
+
+class Tally(Stored, frozen=True):
+    """What `Facts` need to know about the earlier steps of a turn."""
+
+    gateway_failed: bool = False
+    is_cut_off: bool = False
+    """Whether a gateway's failure caused the latest disconnect or reconnect."""
+    excused_from: int | None = None
+    """The reading of the turn's clock after which extra time is the operator's doing."""
+    late_extension: int = 0
+    """The time that the engine added after the extra time had started."""
+
+
+class Timeline(Stored, frozen=True):
+    """An immutable, bounded timeline of one turn."""
 
     table_id: str
     seat: int
-    at: int
-    history: TurnHistory
+    turn_id: str
+    hand_id: str
+    player_id: str
+    started_at: int
+    policy: tuple[str, str]
+    """The policy's name and digest."""
+    sessions: tuple[SessionSummary, ...] = ()
+    entries: tuple[Entry, ...] = ()
+    omitted: int = 0
+    """The number of entries dropped to stay within `MAX_ENTRIES`."""
+    end_sessions: tuple[SessionSummary, ...] = ()
+    """The player's sessions when their time ran out, if they counted as connected."""
+    timed_out_at: int | None = None
+    """When the player's time ran out, if they counted as connected."""
+    facts: Facts | None = None
+    tally: Tally = Tally()
+    at: int = 0
+    """When the turn was decided or closed, once it is."""
 
     @property
     def id(self) -> str:
         """A deterministic id, derived from the turn, the time and the number of entries."""
-        length = len(self.history.entries) + self.history.omitted
-        return digest128(NAME, self.table_id, self.seat, self.history.turn_id, self.at, length)
+        length = len(self.entries) + self.omitted
+        return digest128(NAME, self.table_id, self.seat, self.turn_id, self.at, length)
+
+    def add(self, *entries: Entry) -> Timeline:
+        """Return a copy with entries appended, dropping the least important beyond the limit."""
+        kept, omitted = [*self.entries, *entries], self.omitted
+        while len(kept) > MAX_ENTRIES:
+            # The last two may be the event that closed the turn, and the closing itself.
+            middle = [*range(PROTECTED_ENTRIES, len(kept) - 2)]
+            if self.facts and (late := _find_late_change(kept, self.facts.presence)) in middle:
+                middle.remove(late)
+            del kept[min(middle, key=lambda index: _importance(kept[index]))]
+            omitted += 1
+        return replace(self, entries=tuple(kept), omitted=omitted)
 
     def as_json(self) -> dict[str, Any]:
         """Return the CloudEvent, as JSON types."""
-        history = self.history
-        name, digest = history.policy
-        entries = [_ENCODERS[type(entry)](entry) for entry in history.entries]
+        name, digest = self.policy
+        entries = [entry.as_json() for entry in self.entries]
         if digest != CITED_DIGEST:
             for entry in entries:
                 entry |= {field: None for field in ("clause", "citation") if field in entry}
         data = {
             "table_id": self.table_id,
             "seat": self.seat,
-            "hand_id": history.hand_id,
-            "turn_id": history.turn_id,
-            "player_id": history.player_id,
-            "started_at": to_rfc3339(history.started_at),
+            "hand_id": self.hand_id,
+            "turn_id": self.turn_id,
+            "player_id": self.player_id,
+            "started_at": to_rfc3339(self.started_at),
             "policy": {"name": name, "digest": digest},
-            "sessions": [_encode_session(session) for session in history.sessions],
+            "sessions": [session.as_json() for session in self.sessions],
             "entries": entries,
-            "omitted_entries": history.omitted,
-            "facts": history.facts and _encode_facts(history.facts),
-            **_encode_timeout(history),
+            "omitted_entries": self.omitted,
+            "facts": self.facts and self.facts.as_json(),
         }
+        if self.timed_out_at is not None:
+            sessions = [session.as_json() for session in self.end_sessions]
+            data["connected_timeout"] = {"at": to_rfc3339(self.timed_out_at), "sessions": sessions}
         return to_cloudevent(TYPE, self.id, self.at, f"{self.table_id}/{self.seat}", data)
+
+
+def empty_timeline(seat: Seat) -> Timeline | None:
+    """Return an empty timeline for a seat's turn, if any, whose start was not recorded."""
+    if (turn := seat.turn) is None:
+        return None
+    ids = seat.table_id, seat.number, turn.turn_id, turn.hand_id, turn.player_id
+    return Timeline(*ids, turn.clock.started, (turn.policy.name, turn.policy.digest))
+
+
+def _importance(entry: Entry) -> int:
+    """Rank an entry. The lowest rank is dropped first, and the oldest entry within a rank."""
+    match entry:
+        case EventEntry():
+            return int(entry.verdict == "applied")
+        case TransitionEntry() if entry.processed_at is None and (
+            entry.source in GRACE_STATES or entry.target not in GRACE_STATES
+        ):
+            return 2  # Events can cause any number of these.
+        case OutageEntry():
+            return 3
+    return 4  # Timeouts, the start of the extra time and the decision, which `explain` cites.
+
+
+def _find_late_change(entries: list[Entry], presence: Presence) -> int:
+    """Return the index of the first connect or disconnect that missed the decision, or 0."""
+    is_decided, unchanged = False, (None, presence, Presence.UNKNOWN)
+    for index, entry in enumerate(entries):
+        is_decided |= isinstance(entry, DecisionEntry)
+        if is_decided and isinstance(entry, EventEntry) and entry.presence not in unchanged:
+            return index
+    return 0
+
+
+def load(data: object) -> Timeline | None:
+    """Rebuild a timeline from its decoded JSON, or return None if it is absent or unreadable.
+
+    An unreadable timeline must not prevent the turn from being restored and decided.
+    """
+    try:
+        return convert(data, Timeline | None)
+    except ValidationError:
+        return None
 
 
 def entry_count(record: Mapping[str, Any]) -> int:
@@ -93,138 +396,15 @@ def session_digest(id_: int) -> str:
     return f"{id_:016x}"
 
 
-def _encode_facts(facts: Facts) -> dict[str, Any]:
-    return {
-        "presence": facts.presence.value,
-        "disconnects": facts.disconnects,
-        "reconnects": facts.reconnects,
-        "disconnected_at": _optional_time(facts.disconnected_at),
-        "lost_to_gateway": facts.lost_to_gateway,
-        "gateway_failed": facts.gateway_failed,
-        "turn_time_ms": facts.turn_time // MILLISECOND,
-        "elapsed_ms": facts.elapsed // MILLISECOND,
-        "extra_time_ms": facts.extra_time // MILLISECOND,
-        "excused": facts.is_excused,
-    }
-
-
-def _encode_presence(presence: Presence) -> dict[str, Any]:
-    return {"connected": presence is Presence.CONNECTED, "presence": presence.value}
-
-
-def _encode_timeout(history: TurnHistory) -> dict[str, Any]:
-    if history.timed_out_at is None:
+def _lateness(at: int, processed_at: int | None) -> dict[str, Any]:
+    if processed_at is None:
         return {}
-    sessions = [_encode_session(session) for session in history.end_sessions]
-    return {"connected_timeout": {"at": to_rfc3339(history.timed_out_at), "sessions": sessions}}
+    late_ms = max(0, processed_at - at) // MILLISECOND
+    return {"processed_at": to_rfc3339(processed_at), "late_ms": late_ms}
 
 
-def _encode_session(session: SessionSummary) -> dict[str, Any]:
-    return {
-        "session": session_digest(session.id),
-        "status": SessionStatus(session.status).name.lower(),
-        "since": to_rfc3339(session.since),
-        **({} if session.user is None else {"user": session.user}),
-    }
-
-
-def _encode_event(entry: EventEntry) -> dict[str, Any]:
-    record: dict[str, Any] = {
-        "kind": "event",
-        "type": entry.name,
-        "id": entry.id,
-        "source": entry.source,
-        **({} if entry.user is None else {"user": entry.user}),
-        "time": _optional_time(entry.timestamp),
-        "arrival": to_rfc3339(entry.arrival),
-        "effective_time": to_rfc3339(entry.effective_time),
-        "verdict": entry.verdict,
-        "transition_id": entry.transition,
-        "reason": entry.reason or _REASONS.get(entry.transition or ""),
-    }
-    if entry.code is not None:
-        record["code"] = entry.code
-    if entry.presence is not None:
-        record |= _encode_presence(entry.presence)
-    payload = {
-        name: [*value] if isinstance(value, tuple) else value
-        for name, value in entry.payload.items()
-    }
-    return {**record, "payload": payload}
-
-
-def _encode_transition(entry: TransitionEntry) -> dict[str, Any]:
-    record: dict[str, Any] = {
-        "kind": "transition",
-        "at": to_rfc3339(entry.at),
-        "from": str(entry.source),
-        "to": str(entry.target),
-        "trigger": str(entry.trigger),
-        "until": _optional_time(entry.until),
-        "transition_id": entry.transition,
-        "reason": _REASONS.get(entry.transition),
-        "citation": _CITATIONS.get(entry.transition),
-        **_encode_presence(entry.presence),
-    }
-    if entry.budget_left_ms is not None:
-        record["budget_left_ms"] = entry.budget_left_ms
-    if entry.processed_at is None:
-        return record
-    return {
-        **record,
-        "processed_at": to_rfc3339(entry.processed_at),
-        "late_ms": _delay_ms(entry.at, entry.processed_at),
-    }
-
-
-def _encode_outage(entry: OutageEntry) -> dict[str, Any]:
-    return {
-        "kind": "outage",
-        "at": to_rfc3339(entry.at),
-        "start": to_rfc3339(entry.start),
-        "end": to_rfc3339(entry.end),
-        "until": _optional_time(entry.until),
-    }
-
-
-def _encode_decision(entry: DecisionEntry) -> dict[str, Any]:
-    rule = Rule(entry.rule)
-    return {
-        "kind": "decision",
-        "action": str(entry.action),
-        **({} if entry.card is None else {"card": entry.card}),
-        "rule": str(entry.rule),
-        "basis": str(entry.basis),
-        "clause": RATIONALES[rule].source if entry.basis == Basis.TEXT else ASSUMPTION,
-        "deadline": to_rfc3339(entry.at),
-        "processed_at": to_rfc3339(entry.processed_at),
-        "late_ms": _delay_ms(entry.at, entry.processed_at),
-        "connected": entry.connected,
-        **({} if entry.budget_left_ms is None else {"budget_left_ms": entry.budget_left_ms}),
-        **({} if entry.protection_left is None else {"protection_left": entry.protection_left}),
-    }
-
-
-def _encode_advice(entry: AdviceEntry) -> dict[str, Any]:
-    return {"kind": "advice", **asdict(entry), "at": to_rfc3339(entry.at)}
-
-
-def _encode_uncovered(entry: UncoveredEntry) -> dict[str, Any]:
-    return {"kind": "uncovered", "at": to_rfc3339(entry.at), "reason": entry.reason}
-
-
-_ENCODERS: Mapping[type[Entry], Callable[[Any], dict[str, Any]]] = {
-    EventEntry: _encode_event,
-    TransitionEntry: _encode_transition,
-    OutageEntry: _encode_outage,
-    DecisionEntry: _encode_decision,
-    AdviceEntry: _encode_advice,
-    UncoveredEntry: _encode_uncovered,
-}
-
-
-def _delay_ms(at: int, processed_at: int) -> int:
-    return max(0, processed_at - at) // MILLISECOND
+def _optional(name: str, value: object) -> dict[str, Any]:
+    return {} if value is None else {name: value}
 
 
 def _optional_time(time: int | None) -> str | None:

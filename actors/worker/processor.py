@@ -97,7 +97,7 @@ class DeliveryProcessor:
         self.shard = Shard(
             policies,
             max_clock_lag=from_seconds(options.max_clock_lag),
-            histories="all" if options.audit_all_turns else "eventful",
+            timelines="all" if options.audit_all_turns else "eventful",
             all_changes=options.all_changes,
             observer=self._observe,
         )

@@ -40,7 +40,7 @@ def from_rfc3339(text: str) -> int:
     return (moment - _EPOCH) // _MICROSECOND
 
 
-@lru_cache(maxsize=256)  # A turn's outputs and history repeat the same few instants.
+@lru_cache(maxsize=256)  # A turn's outputs and timeline repeat the same few instants.
 def to_rfc3339(instant: int) -> str:
     """Format an instant in UTC, always with six fractional digits."""
     return f"{_format_second(instant // SECOND)}.{instant % SECOND:06}Z"

@@ -99,7 +99,7 @@ def event_type(
         name: The statechart trigger. The CloudEvents type is `seatwarden.<name>.v1`.
         scope: Whether the event applies to a seat, a table or all tables.
         producers: The parts of the backend that are allowed to publish it.
-        audit_fields: The payload fields to copy into the turn history. Never list a field that
+        audit_fields: The payload fields to copy into the timeline. Never list a field that
             reveals a player's hand.
         example: A valid payload, shown in the JSON Schema and the AsyncAPI document.
 

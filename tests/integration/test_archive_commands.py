@@ -23,7 +23,7 @@ from actors.shard import audit_messages
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.cli import invoke
 from tests.support.dead_letters import BY
-from tests.support.histories import FOLDED, POLICIES, START, play
+from tests.support.timelines import FOLDED, POLICIES, START, play
 
 NOW = 1000
 REASON = "--user", BY.user, "--reason", BY.reason
@@ -242,7 +242,7 @@ def test_prune_keeps_the_players_of_remaining_records(archive: Archive) -> None:
         assert db.scalar(sa.select(state.c.covered_since)) == 40
 
 
-def test_a_turn_that_spans_the_cutoff_keeps_its_complete_history(archive: Archive) -> None:
+def test_a_turn_that_spans_the_cutoff_keeps_its_complete_timeline(archive: Archive) -> None:
     append(archive, *filter(None, map(to_record, play(*FOLDED).records)))
     explained, cutoff = invoke("explain", "--turn", "h77-12").stdout, START + 49 * SECOND
     retention.prune(archive, cutoff, cutoff, BY)

@@ -109,7 +109,7 @@ class ShardOwner:
         self.processor.report_committed()
 
     def snapshot(self) -> str:
-        """Return the shard's state and its completed turn histories as JSON."""
+        """Return the shard's state and its completed timelines as JSON."""
         snapshot = self.processor.shard.snapshot()
         timelines = [record.as_json() for record in self.processor.audit]
         return BATCH_ERROR_PREFIX.sub("", json.dumps([dump(snapshot), timelines]))

@@ -12,7 +12,7 @@ from actors.audit.consistency import TurnRecords
 from actors.audit.facts import find_ending
 from actors.audit.records import has_true_text
 from actors.audit.schema import Kind
-from actors.shard import audit_messages, history
+from actors.shard import audit_messages, timeline
 from actors.shard.late_disconnects import LateDisconnect
 from actors.shard.shadow import Comparison
 from actors.shard.shard import Observation, Shard
@@ -37,12 +37,12 @@ OTHER_STEPS = st.tuples(
 def run(config: dict[str, Any], steps: list[Step]) -> list[Any]:
     """Return the audit stream's records."""
     policies, observed, outputs = build_policies(config), list[Observation](), list[Output]()
-    shard, now = Shard(policies, histories="all", observer=observed.append), START
+    shard, now = Shard(policies, timelines="all", observer=observed.append), START
     for number, (name, data, wait, delay) in enumerate(steps):
         now += wait * SECOND
         outputs += shard.fire(now)
         if name == "new journal":  # The shard forgets the ids that were used.
-            shard = Shard(policies, histories="all", observer=observed.append)
+            shard = Shard(policies, timelines="all", observer=observed.append)
             now += 3 * SECOND
         elif name == "outage":
             outputs += shard.apply_outage(Outage(now - SECOND, now + 3 * SECOND), now)
@@ -64,13 +64,13 @@ def run(config: dict[str, Any], steps: list[Step]) -> list[Any]:
 @given(
     config=policy_configs([*KEY_VALUES]),
     steps=st.lists(st.one_of(*[SEAT_EVENTS] * 2, OTHER_STEPS), min_size=10, max_size=80),
-    limit=st.sampled_from([12, history.MAX_ENTRIES]),
+    limit=st.sampled_from([12, timeline.MAX_ENTRIES]),
     random=st.randoms(),
 )
 def test_true_records_are_consistent(
     config: dict[str, Any], steps: list[Step], limit: int, random: Random
 ) -> None:
-    with patch.multiple(history, MAX_ENTRIES=limit, PROTECTED_ENTRIES=limit // 2):
+    with patch.multiple(timeline, MAX_ENTRIES=limit, PROTECTED_ENTRIES=limit // 2):
         events = run(config, steps)
     random.shuffle(events)
     assert all(has_true_text(e["data"]) for e in events if e["type"] == audit_messages.POLICY_TYPE)

@@ -15,7 +15,7 @@ from actors.shard.shard import Shard
 from statecharts.base.time import MILLISECOND, from_rfc3339
 from statecharts.model.step import Outage
 from statecharts.policies.policy import Policies, Policy
-from tests.support.histories import POLICIES, START, TURN, ShardDriver, TimedEvent
+from tests.support.timelines import POLICIES, START, TURN, ShardDriver, TimedEvent
 
 TURN_IDS = {name: TURN[name] for name in ("hand_id", "turn_id")}
 TURN_TIME = 20_000
@@ -154,7 +154,7 @@ class Table:
         available = POLICIES
         if keys := HOUSE_RULES.get(script.policy):
             available = Policies({keys["name"]: Policy.model_validate(keys)}, keys["name"])
-        self.driver = ShardDriver(Shard(available, histories="all"), Shard(available))
+        self.driver = ShardDriver(Shard(available, timelines="all"), Shard(available))
         self.sessions: list[Session] = []
         self.now, self._received = -9000, 0
         self._is_cut_off = self._was_silent_at_end = self._has_used_bank = False

@@ -23,9 +23,9 @@ def archiver_process(amqp_url: str, archive_url: str, **settings: str) -> Servic
 
 
 def simulated_records(events: Iterable[TimedEvent]) -> list[Any]:
-    """Return the decisions that the events lead to, and the histories of all turns."""
+    """Return the decisions that the events lead to, and the timelines of all turns."""
     observed: list[Observation] = []
-    shard = Shard(load_bundled(), histories="all", observer=observed.append)
+    shard = Shard(load_bundled(), timelines="all", observer=observed.append)
     outputs = simulate.run_outputs((event.body for event in events), shard)
     decisions = [output_message(output) for output in outputs if output.name == "decision.made"]
     timelines = [item for item in observed if isinstance(item, Timeline)]

@@ -17,11 +17,11 @@ from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.topology import shared_topology
 from actors.broker.transport import Connection, Message
 from actors.shard import audit_messages
-from tests.support.histories import ShardDriver
+from tests.support.timelines import ShardDriver
 
 
 async def publish(connection: Connection, driver: ShardDriver) -> None:
-    """Write outputs and turn histories to the audit stream, as a worker does."""
+    """Write outputs and timelines to the audit stream, as a worker does."""
     outputs = [output.cloudevent() for output in driver.outputs]
     records = [*outputs, *driver.records, *driver.late_disconnects]
     for message in audit_messages.encode(records, driver.shard.policies.by_digest):

@@ -3,7 +3,7 @@
 import { get, post } from "./api.js";
 import { renderNotice } from "./components.js";
 import { byId, el, printable, setAttribute, setChildren, setText } from "./dom.js";
-import { renderTurn } from "./history.js";
+import { renderTurn } from "./turn-record.js";
 import { announce, initPage, reportErrors } from "./page.js";
 
 const EVENT_LABELS = {

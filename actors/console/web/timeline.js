@@ -14,16 +14,16 @@ const MAX_LABEL_LENGTH = 24;
 const MIN_TICK_SPACING = 70;
 const TICK_SECONDS = [0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600];
 
-/** Return the timestamp of a history entry. For an event this is its arrival time. */
+/** Return the timestamp of a timeline entry. For an event this is its arrival time. */
 export const getEntryTime = (entry) => entry.arrival ?? entry.at ?? entry.deadline ?? null;
 
-/** Return the timestamp at which a turn started, or else the first one in its history. */
+/** Return the timestamp at which a turn started, or else the first one in its timeline. */
 export function findStartTime(entries) {
   const first = entries.find((entry) => entry.kind === "event") ?? entries[0] ?? {};
   return first.type === "turn.started" ? first.effective_time : getEntryTime(first);
 }
 
-/** Render a turn's history entries, each of which must have a `number` to display. */
+/** Render a turn's timeline entries, each of which must have a `number` to display. */
 export function renderTimeline(entries) {
   const model = buildModel(entries);
   const container = el("div", { class: "plot timeline" });
@@ -137,7 +137,7 @@ function draw(model, width) {
   const height = deadlinesTop + measureRows(deadlines) + MARGIN;
   return svg(
     "svg",
-    { width, height, role: "img", "aria-label": "Timeline of the entries in the history table" },
+    { width, height, role: "img", "aria-label": "Timeline of the entries in the table below" },
     drawAxis(model.range, toX, width, height),
     drawLaneTitle("State", LANE_TOP.state),
     drawStates(model, toX),

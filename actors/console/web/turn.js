@@ -12,7 +12,7 @@ import {
 } from "./components.js";
 import { byId, el, printable, setChildren } from "./dom.js";
 import { ERASED, NO_VALUE, formatDateTime, pluralize } from "./format.js";
-import { renderTurn } from "./history.js";
+import { renderTurn } from "./turn-record.js";
 import { announce, initPage, reportErrors, showPeriod } from "./page.js";
 import { SeatTable } from "./seats.js";
 

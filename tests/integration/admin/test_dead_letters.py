@@ -156,7 +156,7 @@ def test_show_prints_escaped_details(broker: Broker) -> None:
     assert run_command(broker, "show", "--id", "e9").exit_code == 1
 
 
-def test_show_includes_the_redrive_history(broker: Broker) -> None:
+def test_show_includes_the_redrive_timeline(broker: Broker) -> None:
     first = "2026-03-01T19:00:00.000000Z"
     add_dead_letters(
         broker,

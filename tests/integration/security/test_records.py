@@ -16,9 +16,9 @@ from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DECISIONS, EVENT
 from actors.broker.transport import Message
 from actors.shard import audit_messages
 from tests.support.cli import invoke
-from tests.support.histories import FOLDED, POLICIES, play
 from tests.support.publishers import BUNDLED
 from tests.support.service import TIMEOUT_SECONDS, Service
+from tests.support.timelines import FOLDED, POLICIES, play
 from tests.system.deployment import files
 from tests.system.deployment.broker import DeployedBroker, deploy
 

@@ -6,7 +6,7 @@ from actors.console.views import Json
 from actors.policy import parse, with_default
 from actors.shard.late_disconnects import merge
 from actors.shard.shard import Shard
-from tests.support import histories
+from tests.support import timelines
 
 STORM_POLICY = """\
 name: night
@@ -17,12 +17,12 @@ storm: {at_least_players: 1, share: 0.1, within_seconds: 5, hold_seconds: 40}
 """A custom policy under which a single disconnect counts as a storm."""
 
 
-def record_turn(*events: histories.TimedEvent, policy: str | None = None) -> Json:
+def record_turn(*events: timelines.TimedEvent, policy: str | None = None) -> Json:
     """Play events, optionally under a policy given as YAML, and return the turn's record data."""
-    driver = histories.ShardDriver()
+    driver = timelines.ShardDriver()
     if policy is not None:
         policies = with_default(parse(policy, "custom.yaml"))
-        driver = histories.ShardDriver(Shard(policies, histories="all"), Shard(policies))
+        driver = timelines.ShardDriver(Shard(policies, timelines="all"), Shard(policies))
     driver.send(*events).finish()
     data: Json = merge(driver.records[-1], driver.late_disconnects)["data"]
     return data

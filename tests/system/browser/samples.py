@@ -17,7 +17,7 @@ from actors.audit.report import Report, ShadowReport
 from actors.console.views import Json
 from statecharts.base.states import State
 from statecharts.policies.rules import RATIONALES, Rule
-from tests.support import histories
+from tests.support import timelines
 from tests.support.console.records import record_turn
 
 COVERAGE = "The archive covers March."
@@ -51,7 +51,7 @@ class Dataset:
     loading: list[str] = field(default_factory=list)
     broker_unreachable: bool = False
     read_lag_seconds: float | None = 0
-    record: Json = field(default_factory=lambda: record_turn(*histories.FOLDED))
+    record: Json = field(default_factory=lambda: record_turn(*timelines.FOLDED))
     is_open: bool = False
     """Whether the turn in `record` is reported as still open."""
     dead_letters: list[Json] = field(default_factory=list)

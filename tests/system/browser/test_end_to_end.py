@@ -19,7 +19,7 @@ from actors.broker.slots import routing_key
 from actors.broker.topology import EVENTS
 from actors.broker.transport import Message, PublishResult
 from tests.conftest import Broker
-from tests.support import histories
+from tests.support import timelines
 from tests.support.console.client import TOKEN
 from tests.support.service import Service
 from tests.system.browser import samples
@@ -110,7 +110,7 @@ async def start_turns(url: str, tables: Iterable[str], big_blind: int = 100) -> 
             "type": "seatwarden.turn.started.v1",
             "time": samples.timestamp(datetime.now(UTC)),
             "subject": f"{table}/1",
-            "data": {**histories.TURN, **data, "big_blind": big_blind},
+            "data": {**timelines.TURN, **data, "big_blind": big_blind},
         }
         message = Message(EVENTS, routing_key(table), json.dumps(event).encode())
         assert await connection.publish(message) is PublishResult.CONFIRMED
@@ -133,7 +133,7 @@ async def check_turn_lookup(tab: Tab) -> None:
     await expect(links).to_have_count(len(TABLES))
     await page.get_by_role("link", name=f"t-{TABLES[0]}", exact=True).click()
     await expect(page.locator(".outcome")).to_contain_text("Decided to fold")
-    await tab.expect_text(".history", "grace-expired")
+    await tab.expect_text(".entries", "grace-expired")
     await page.locator(".badge-step").first.wait_for()
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from playwright.async_api import expect
 
 from actors.console.turns import describe_record
-from tests.support import histories
+from tests.support import timelines
 from tests.support.console.records import STORM_POLICY, record_turn
 from tests.system.browser.samples import COVERAGE
 from tests.system.browser.server import StubServer
@@ -63,9 +63,9 @@ async def test_timeline_is_to_scale(tab: Tab) -> None:
     assert event_time < deadline < arrival_time
 
 
-async def test_history_entries(tab: Tab) -> None:
+async def test_timeline_entries(tab: Tab) -> None:
     page = await tab.open(TURN)
-    entries = page.locator(".history tbody tr")
+    entries = page.locator(".entries tbody tr")
     await expect(entries).to_have_count(10)
     await expect(entries.nth(2)).to_contain_text("6.790 s")
     await expect(entries.nth(2).locator("dd")).to_contain_text(["20:15:07.040", "40 ms"])
@@ -74,12 +74,12 @@ async def test_history_entries(tab: Tab) -> None:
 
 
 async def test_late_disconnect_report(tab: Tab) -> None:
-    late = histories.TimedEvent("player.disconnected", 10, histories.SESSION, 25)
-    turn = describe_record(record_turn(*histories.FOLDED[:2], late))
+    late = timelines.TimedEvent("player.disconnected", 10, timelines.SESSION, 25)
+    turn = describe_record(record_turn(*timelines.FOLDED[:2], late))
     await tab.page.route("**/api/turn?*", lambda route: route.fulfill(json=turn))
     await tab.open(TURN)
     await tab.expect_text(".outcome", "too late for a grace period")
-    await tab.expect_text(".history", "Disconnect reported late")
+    await tab.expect_text(".entries", "Disconnect reported late")
     await expect(tab.page.locator(".timeline .band", has_text="disconnected")).to_have_count(1)
 
 
@@ -123,7 +123,7 @@ async def test_unknown_turn(tab: Tab) -> None:
 
 
 async def test_custom_policy_does_not_cite_published_clauses(tab: Tab, server: StubServer) -> None:
-    server.data.record = record_turn(*histories.FOLDED[:3], policy=STORM_POLICY)
+    server.data.record = record_turn(*timelines.FOLDED[:3], policy=STORM_POLICY)
     page = await tab.open(TURN)
     await tab.expect_text("#turn > .properties", "night")
     await tab.expect_text(".outcome", "8790 ms")
@@ -135,9 +135,9 @@ async def test_custom_policy_does_not_cite_published_clauses(tab: Tab, server: S
 
 
 async def test_other_sessions_are_listed(tab: Tab, server: StubServer) -> None:
-    first, started, disconnected, *_ = histories.FOLDED
+    first, started, disconnected, *_ = timelines.FOLDED
     other = {"player_id": "p9", "session_id": "s-77"}
-    before = histories.TimedEvent("player.connected", -57, other, source="/gateways/eu-2")
+    before = timelines.TimedEvent("player.connected", -57, other, source="/gateways/eu-2")
     server.data.record = record_turn(before, first, started, disconnected)
     page = await tab.open(TURN)
     await tab.expect_text(".outcome", "session")

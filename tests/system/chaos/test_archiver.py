@@ -18,7 +18,7 @@ from actors.shard import audit_messages
 from tests.conftest import Broker
 from tests.support.archiver import archiver_process, simulated_records, wait_for_record
 from tests.support.cli import invoke
-from tests.support.histories import START
+from tests.support.timelines import START
 from tests.support.workload import MixedWorkload
 
 # Once records are inserted, the process sends itself SIGKILL before a given statement or commit.

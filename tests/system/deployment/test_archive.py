@@ -12,9 +12,9 @@ from actors.broker.rabbitmq import RabbitTransport
 from actors.shard import audit_messages
 from tests.support.archiver import simulated_records, wait_for_record
 from tests.support.cli import invoke
-from tests.support.histories import START
 from tests.support.postgres import Postgres
 from tests.support.service import Service
+from tests.support.timelines import START
 from tests.support.tools import run_tool
 from tests.support.workload import DisconnectStorm
 from tests.system.deployment.broker import DeployedBroker, generate_passwords

@@ -33,7 +33,7 @@ from statecharts.base.time import SECOND
 from tests.support.audit import publish
 from tests.support.broker import FaultyBroker
 from tests.support.clock import VirtualClock
-from tests.support.histories import FOLDED, START, TURN, ShardDriver, TimedEvent
+from tests.support.timelines import FOLDED, START, TURN, ShardDriver, TimedEvent
 
 SPEC = Options(shards=4)
 POLICIES = policies.load_bundled()

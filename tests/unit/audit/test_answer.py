@@ -15,7 +15,7 @@ from actors.audit.answer import UNCOVERED_REASONS, explain_outcome, explain_sent
 from actors.audit.facts import extract_facts
 from actors.audit.reply import write_reply
 from statecharts.base.digests import digest64
-from tests.support.histories import (
+from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,
     FOLDED,

@@ -19,12 +19,12 @@ from actors.audit.report import build_report
 from actors.audit.verification import find_forgeries, verify
 from actors.policy import load_bundled
 from actors.shard import audit_messages
-from actors.shard.history import MAX_ENTRIES
+from actors.shard.timeline import MAX_ENTRIES
 from statecharts.base.time import SECOND
 from tests.support.audit import archived
 from tests.support.cli import invoke
 from tests.support.dead_letters import BY
-from tests.support.histories import (
+from tests.support.timelines import (
     DECISION_APPLIED,
     FOLDED,
     POLICIES,
@@ -191,7 +191,7 @@ def test_reused_ids_are_pointed_out_and_hide_nothing(tmp_path: Path) -> None:
     assert (result.exit_code, result.stdout.count("Folded")) == (2, 1)
 
 
-def test_a_truncated_history_keeps_what_its_first_record_had(tmp_path: Path) -> None:
+def test_a_truncated_timeline_keeps_what_its_first_record_had(tmp_path: Path) -> None:
     names = ("player.connected", "player.disconnected") * MAX_ENTRIES
     flaps = [TimedEvent(name, 8 + n / 100, SESSION) for n, name in enumerate(names)]
     after = [replace(event, seconds=event.seconds + 100) for event in flaps]
@@ -205,10 +205,10 @@ def test_a_truncated_history_keeps_what_its_first_record_had(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("order", [1, -1])
-def test_a_history_lost_after_the_decision_is_continued(tmp_path: Path, order: int) -> None:
+def test_a_timeline_lost_after_the_decision_is_continued(tmp_path: Path, order: int) -> None:
     driver = ShardDriver().send(*FOLDED[:3]).advance_to(49)
     snapshot = driver.shard.snapshot()
-    seats = {k: seat and structs.replace(seat, history=None) for k, seat in snapshot.seats.items()}
+    seats = {k: seat and structs.replace(seat, timeline=None) for k, seat in snapshot.seats.items()}
     driver.shard.restore(replace(snapshot, seats=seats))
     events = records_of(driver.send(*FOLDED[3:]))
     assert find_decision([*driver.entries]) is None

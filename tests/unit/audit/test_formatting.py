@@ -14,7 +14,7 @@ from actors.audit.formatting import format_turn
 from actors.cli.explain import print_turns
 from statecharts.chart import TRANSITIONS
 from statecharts.policies.rules import Action, Rule, explain_to_player
-from tests.support.histories import (
+from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,
     FOLDED,

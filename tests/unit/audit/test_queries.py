@@ -27,7 +27,7 @@ from statecharts.messages.outputs import DecisionMade
 from statecharts.policies.policy import Policy
 from tests.support.audit import archived, audit_with
 from tests.support.cli import invoke
-from tests.support.histories import (
+from tests.support.timelines import (
     DECISION_APPLIED,
     FOLDED,
     FREE_CHECK,

@@ -34,7 +34,7 @@ async def run_request(body: object, status: int = 200) -> Any:
         return response.json
 
 
-async def test_form_returns_the_decision_and_its_history() -> None:
+async def test_form_returns_the_decision_and_its_timeline() -> None:
     data = await run_request({"form": FORM})
     [run] = data["runs"]
     assert data["errors"] == []

@@ -11,7 +11,7 @@ from actors.audit.answer import explain_sentences
 from actors.console.turns import UNSUPPORTED_RECORD, describe_record
 from actors.shard.late_disconnects import TOO_LATE
 from statecharts.chart import TRANSITIONS
-from tests.support import histories
+from tests.support import timelines
 from tests.support.console.client import Client
 from tests.support.console.records import record_turn
 from tests.support.telemetry import counts
@@ -116,14 +116,14 @@ async def test_unknown_turn_reports_the_period_covered(
 
 
 def test_record_description() -> None:
-    description = describe_record(record_turn(*histories.FOLDED))
+    description = describe_record(record_turn(*timelines.FOLDED))
     assert "I.ii.B" in description["rule_source"]
     [session] = description["sessions"]
     assert (session["id"], session["status"]) == ("s-31", "live")
 
 
 def test_unsupported_record_is_returned_without_an_explanation() -> None:
-    data = record_turn(*histories.FOLDED)
+    data = record_turn(*timelines.FOLDED)
     del data["facts"]
     description = describe_record(data)
     assert (description["record"], description["explanation"]) == (data, [UNSUPPORTED_RECORD])

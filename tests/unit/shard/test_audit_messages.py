@@ -9,12 +9,12 @@ import pytest
 from actors.broker.topology import AUDIT, MAX_MESSAGE_BYTES
 from actors.policy import parse
 from actors.shard.audit_messages import MAX_BYTES, decode, encode
-from actors.shard.history import MAX_ENTRIES
 from actors.shard.shard import Shard
+from actors.shard.timeline import MAX_ENTRIES
 from actors.worker.options import Options
 from statecharts.policies.policy import Policies, Policy
 from tests.support.audit import audit_records
-from tests.support.histories import (
+from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,
     FOLDED,
@@ -54,7 +54,7 @@ EVENTFUL = {
 
 
 def selective_shard(previous: Shard) -> Shard:
-    shard = Shard(POLICIES, histories="eventful", observer=previous.observer)
+    shard = Shard(POLICIES, timelines="eventful", observer=previous.observer)
     shard.restore(restore_copy(previous).snapshot())
     return shard
 
@@ -76,7 +76,7 @@ def test_outage_during_a_turn_makes_it_eventful(start: int, end: int, records: i
     assert len(driver.outage(start, end, detected=5).send(ACTED).records) == records
 
 
-def test_turn_with_a_lost_history_is_recorded() -> None:
+def test_turn_with_a_lost_timeline_is_recorded() -> None:
     driver = ShardDriver().send(STARTED, LOST)
     driver.control.observer = driver.shard.observer
     driver.shard = selective_shard(driver.control)
@@ -93,7 +93,7 @@ async def test_setting_records_all_turns(*, all_turns: bool) -> None:
 
 
 @pytest.mark.parametrize("failover", [False, True])
-async def test_decision_and_replaced_policy_are_audited_without_a_history(
+async def test_decision_and_replaced_policy_are_audited_without_a_timeline(
     *, failover: bool
 ) -> None:
     night = parse("name: night\ngrace: [{seconds: 9}]\n", "night.yaml")
@@ -136,7 +136,7 @@ def test_unreadable_message_raises_with_the_reason(reason: str) -> None:
         decode(UNREADABLE[reason])
 
 
-def test_incompressible_histories_fit_the_broker_limit() -> None:
+def test_incompressible_timelines_fit_the_broker_limit() -> None:
     entries = ["start", random.Random(0).randbytes(MAX_MESSAGE_BYTES).hex(), "decision"]
     messages = encode([{"data": {"entries": entries, "omitted_entries": 0}}] * 2, {})
     shortened = {"data": {"entries": ["start", "decision"], "omitted_entries": 1}}

@@ -11,7 +11,7 @@ from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, Output
 from statecharts.messages.payloads import EVENT_TYPES
-from tests.support.histories import POLICIES, restore_copy
+from tests.support.timelines import POLICIES, restore_copy
 
 FIELDS = {
     "to_call": 100, "contributed": 50, "pots": [450], "seconds": 7, "card": "As",

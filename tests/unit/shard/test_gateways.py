@@ -37,7 +37,7 @@ def decided_as_connected(shard: Shard) -> list[bool]:
 
 @pytest.fixture
 def shard() -> Shard:
-    shard = Shard(load_bundled(), histories="all")
+    shard = Shard(load_bundled(), timelines="all")
     apply(shard, 0, "player.connected")
     apply(shard, 0, "turn.started")
     return shard

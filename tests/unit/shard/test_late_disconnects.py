@@ -11,7 +11,7 @@ import pytest
 from actors.audit.formatting import format_decision, format_turn
 from actors.audit.queries import TurnFilter, find_decisions, find_turns
 from tests.support.audit import archived
-from tests.support.histories import (
+from tests.support.timelines import (
     DECISION_APPLIED,
     NEW_SESSION,
     SESSION,

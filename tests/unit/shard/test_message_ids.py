@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from statecharts.messages.outputs import DecisionMade
-from tests.support.histories import DECISION_APPLIED, FREE_CHECK, ShardDriver, TimedEvent
+from tests.support.timelines import DECISION_APPLIED, FREE_CHECK, ShardDriver, TimedEvent
 
 
 def play_turn(driver: ShardDriver, at: int, subject: str) -> ShardDriver:

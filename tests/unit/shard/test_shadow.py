@@ -44,7 +44,7 @@ class Run:
 
     def __init__(self, *events: TimedEvent) -> None:
         observed: list[Observation] = []
-        self.shard = Shard(POLICIES, histories="eventful", observer=observed.append)
+        self.shard = Shard(POLICIES, timelines="eventful", observer=observed.append)
         outputs: list[Output] = []
         for number, (seconds, name, data) in enumerate(sorted(events, key=lambda item: item[0])):
             at, subject = START + from_seconds(seconds), "t1" if "table" in name else "t1/1"

@@ -1,4 +1,4 @@
-"""Recording turn histories and encoding them for the audit stream."""
+"""Recording timelines and encoding them for the audit stream."""
 
 from __future__ import annotations
 
@@ -10,10 +10,11 @@ from unittest.mock import patch
 import pytest
 
 from actors.audit.formatting import format_turn
-from actors.shard.history import MAX_ENTRIES, PROTECTED_ENTRIES
 from actors.shard.shard import Shard
 from actors.shard.snapshots import ShardSnapshot
 from actors.shard.timeline import (
+    MAX_ENTRIES,
+    PROTECTED_ENTRIES,
     entry_count,
 )
 from statecharts import machine
@@ -23,7 +24,8 @@ from statecharts.base.time import SECOND
 from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, TurnUncovered
-from tests.support.histories import (
+from tests.support.snapshots import dump, load
+from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,
     FOLDED,
@@ -37,7 +39,6 @@ from tests.support.histories import (
     entries_of,
     play,
 )
-from tests.support.snapshots import dump, load
 
 REASONS = {admission.id: admission.description for admission in Admission}
 
@@ -202,11 +203,11 @@ def test_undecodable_message_is_recorded_for_its_seat() -> None:
     assert any(line.startswith("20:15:05.000") and "(invalid)" in line for line in lines)
 
 
-def test_unreadable_history_does_not_prevent_decision() -> None:
+def test_unreadable_timeline_does_not_prevent_decision() -> None:
     driver = ShardDriver().send(*FOLDED[:3])
     data = json.loads(json.dumps(dump(driver.shard.snapshot())))
     data["seats"][0][2] = [1, 2]
-    driver.shard = Shard(POLICIES, histories="all", observer=driver.shard.observer)
+    driver.shard = Shard(POLICIES, timelines="all", observer=driver.shard.observer)
     driver.shard.restore(load(data, POLICIES.by_digest))
     assert states(driver.finish().entries) == ["buffer", "disconnection_grace", "auto_action"]
 
@@ -309,7 +310,7 @@ def test_truncation_keeps_first_and_last_entries() -> None:
 
 
 @pytest.mark.parametrize("split", range(1, len(FOLDED) + 1))
-def test_history_survives_failover(split: int) -> None:
+def test_timeline_survives_failover(split: int) -> None:
     driver = ShardDriver().send(*FOLDED[:split]).fail_over().send(*FOLDED[split:]).finish()
     assert driver.records == play(*FOLDED).records
 
@@ -317,26 +318,26 @@ def test_history_survives_failover(split: int) -> None:
 def test_recording_can_start_mid_turn() -> None:
     driver = ShardDriver().send(*FOLDED[:3])
     snapshot = driver.control.snapshot()
-    assert all(seat is not None and seat.history is None for seat in snapshot.seats.values())
-    driver.shard = Shard(POLICIES, histories="all", observer=driver.shard.observer)
+    assert all(seat is not None and seat.timeline is None for seat in snapshot.seats.values())
+    driver.shard = Shard(POLICIES, timelines="all", observer=driver.shard.observer)
     driver.shard.restore(snapshot)
     driver.send(*FOLDED[3:])
     assert driver.records[-1]["data"]["turn_id"] == "h77-12"
     assert states(driver.entries) == ["buffer", "disconnection_grace", "auto_action", "idle"]
 
 
-def test_restore_discards_histories_when_not_recording() -> None:
+def test_restore_discards_timelines_when_not_recording() -> None:
     snapshot: ShardSnapshot = ShardDriver().send(*FOLDED[:3]).shard.snapshot()
     shard = Shard(POLICIES)
     shard.restore(snapshot)
     assert all(
-        seat is not None and seat.history is None for seat in shard.snapshot().seats.values()
+        seat is not None and seat.timeline is None for seat in shard.snapshot().seats.values()
     )
 
 
-def test_idle_seat_has_no_history() -> None:
+def test_idle_seat_has_no_timeline() -> None:
     snapshot = play(*FOLDED).shard.snapshot()
-    assert all(seat is not None and seat.history is None for seat in snapshot.seats.values())
+    assert all(seat is not None and seat.timeline is None for seat in snapshot.seats.values())
 
 
 def test_recorded_refusal_marks_seat_changed() -> None:

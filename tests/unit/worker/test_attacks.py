@@ -303,7 +303,7 @@ async def test_doctor_reports_the_workers_setting_not_its_own(
             assert [item.level for item in findings if item.check == "publishers"] == [level]
 
 
-async def test_history_names_the_user_of_each_event(harness: WorkerHarness) -> None:
+async def test_timeline_names_the_user_of_each_event(harness: WorkerHarness) -> None:
     await Backend(harness, "gateway").send("player.disconnected", SESSION)
     await Backend(harness, "engine-blue").send("turn.cancelled", OWN_IDS)
     await Backend(harness, "gateway-blue").send("turn.cancelled", OWN_IDS, source="/engine/1")

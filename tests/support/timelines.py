@@ -55,9 +55,9 @@ class TimedEvent:
 
 @dataclass
 class ShardDriver:
-    """Drives a shard that records histories, and checks its outputs against one that does not."""
+    """Drives a shard that records timelines, and checks its outputs against one that does not."""
 
-    shard: Shard = field(default_factory=lambda: Shard(POLICIES, histories="all"))
+    shard: Shard = field(default_factory=lambda: Shard(POLICIES, timelines="all"))
     control: Shard = field(default_factory=lambda: Shard(POLICIES))
     outputs: list[Output] = field(default_factory=list)
     records: list[dict[str, Any]] = field(default_factory=list)
@@ -142,7 +142,7 @@ def restore_copy(shard: Shard) -> Shard:
     snapshot = shard.snapshot()
     restored = load(json.loads(json.dumps(dump(snapshot))), POLICIES.by_digest)
     assert restored == snapshot
-    successor = Shard(POLICIES, histories="all")
+    successor = Shard(POLICIES, timelines="all")
     successor.restore(restored)
     return successor
 
@@ -156,7 +156,7 @@ def play_with_policy(keys: dict[str, Any], *events: TimedEvent) -> ShardDriver:
     """Run `play` under a custom policy: a 25 s grace period, overridden by `keys`."""
     policy = Policy.model_validate({"name": "custom", "grace": [{"seconds": 25}], **keys})
     available = Policies({policy.name: policy}, policy.name)
-    driver = ShardDriver(Shard(available, histories="all"), Shard(available))
+    driver = ShardDriver(Shard(available, timelines="all"), Shard(available))
     return driver.send(*events).finish()
 
 

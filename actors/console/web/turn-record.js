@@ -1,4 +1,4 @@
-/* A turn's audit record: its outcome, timeline, history table and path through the statechart. */
+/* A turn's audit record: its outcome, timeline, entries and path through the statechart. */
 
 import {
   renderDecision,
@@ -123,7 +123,7 @@ function renderEntries(entries) {
     },
   ];
   const rows = entries.map((entry) => ({ entry, ...describeEntry(entry) }));
-  return el("div", { class: "history" }, renderTable("Timeline events", columns, rows));
+  return el("div", { class: "entries" }, renderTable("Timeline events", columns, rows));
 }
 
 /** Return an entry's `title`, and the `properties` that are shown when it is expanded. */

@@ -1,4 +1,4 @@
-"""Recording turn histories changes no output, and the histories survive a failover."""
+"""Recording timelines changes no output, and the timelines survive a failover."""
 
 from __future__ import annotations
 
@@ -10,10 +10,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actors.audit.formatting import format_turn
-from actors.shard.history import MAX_ENTRIES
 from actors.shard.late_disconnects import LateDisconnect
 from actors.shard.shard import Observation, Shard, raise_errors
-from actors.shard.timeline import Timeline
+from actors.shard.timeline import MAX_ENTRIES, Timeline
 from statecharts.base.states import OPEN_STATES, State
 from statecharts.base.time import SECOND
 from statecharts.messages.outputs import Output, SeatChanged, TurnUncovered
@@ -54,18 +53,18 @@ def run(steps: list[Step], recording: Recording, *, restarts: bool = False) -> I
         else:
             event = ModelEvent(name, now - delay * SECOND, data, "t1", 1, "/source", f"e{number}")
             yield from apply_event(shard, event, now).outputs
-        if recording.options.get("histories") == "all":
+        if recording.options.get("timelines") == "all":
             for seat in shard.snapshot().seats.values():
                 assert seat is not None
-                assert (seat.history is None) == (seat.value.turn is None)
+                assert (seat.timeline is None) == (seat.value.turn is None)
         if restarts:
             recording.restart()
     yield from recording.shard.fire(END_OF_TIME)
 
 
 @given(st.lists(SEAT_EVENTS, max_size=40))
-def test_recording_histories_does_not_change_outputs(steps: list[Step]) -> None:
-    recording, successor = Recording(histories="all"), Recording(histories="all")
+def test_recording_timelines_does_not_change_outputs(steps: list[Step]) -> None:
+    recording, successor = Recording(timelines="all"), Recording(timelines="all")
 
     outputs = [*run(steps, Recording())]
 
@@ -79,15 +78,15 @@ def test_recording_histories_does_not_change_outputs(steps: list[Step]) -> None:
         for output in outputs
     )
     for timeline in timelines:
-        assert len(timeline.history.entries) <= MAX_ENTRIES
+        assert len(timeline.entries) <= MAX_ENTRIES
         assert [*format_turn(json.loads(json.dumps(timeline.as_json())))]
 
 
 @given(st.lists(SEAT_EVENTS, max_size=20))
-def test_omitting_routine_changes_affects_neither_other_messages_nor_histories(
+def test_omitting_routine_changes_affects_neither_other_messages_nor_timelines(
     steps: list[Step],
 ) -> None:
-    full, brief = (Recording(histories="eventful", all_changes=value) for value in (True, False))
+    full, brief = (Recording(timelines="eventful", all_changes=value) for value in (True, False))
 
     everything, published = [*run(steps, full)], [*run(steps, brief, restarts=True)]
 
