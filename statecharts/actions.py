@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from statecharts.admission import choice_at_start, is_away, start_hashes, sync_pauses
 from statecharts.base.digests import digest64
 from statecharts.base.time import MILLISECOND, from_seconds
+from statecharts.decision_table import find_basis, find_row
 from statecharts.guards import is_unknown, uncovered_reason
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, PolicyRef, SeatAdvice, TurnUncovered
@@ -28,7 +29,6 @@ from statecharts.model.table import MAX_SOURCES
 from statecharts.model.turn import Grace, Stakes, Turn
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import Action, Rule
-from statecharts.verdict import find_basis, find_verdict
 
 _NO_STAKES = Stakes()
 
@@ -289,14 +289,14 @@ def _spend(step: Step, account: Account) -> None:
 
 
 def decide(step: Step) -> None:
-    """Publish the verdict, and any advice that follows from it."""
+    """Publish the decision, and any advice that follows from it."""
     turn, seat, policy = step.turn, step.seat, step.turn.policy
-    verdict, presence = find_verdict(step), seat.presence()
-    basis = find_basis(step, verdict)
+    row, presence = find_row(step), seat.presence()
+    basis = find_basis(step, row)
     # A grace period that counts from the disconnect may have run out within the turn.
     if not turn.grace and turn.away_at is None and (period := _chargeable_period(step)):
         _charge(step, *period)
-    if verdict.action is Action.ALL_IN and not (is_unknown(step) or entitlements.is_in_doubt(step)):
+    if row.action is Action.ALL_IN and not (is_unknown(step) or entitlements.is_in_doubt(step)):
         _use_protection(step)
     if policy.consecutive_grace_seconds and presence is Presence.DISCONNECTED:
         _spend(step, step.account.after_disconnected_turn(step.at))
@@ -305,9 +305,9 @@ def decide(step: Step) -> None:
     assert isinstance(step.cause, TimerFired)  # noqa: S101 - only timers decide
     turn.decision = DecisionMade(
         **header(seat, turn, turn.engine, policy, step.at),
-        action=verdict.action,
-        card=(chosen or turn.cards[-1]) if verdict.action is Action.DISCARD else None,
-        rule=verdict.rule,
+        action=row.action,
+        card=(chosen or turn.cards[-1]) if row.action is Action.DISCARD else None,
+        rule=row.rule,
         basis=basis,
         connected=presence is Presence.CONNECTED,
         to_call=turn.stakes.to_call,
@@ -318,7 +318,7 @@ def decide(step: Step) -> None:
     )
     step.effects.append(turn.decision)
     seat.remember_closed(turn.turn_id, turn.fingerprint)
-    if policy.advice and (presence is Presence.DISCONNECTED or verdict.rule is Rule.AWAY_STATUS):
+    if policy.advice and (presence is Presence.DISCONNECTED or row.rule is Rule.AWAY_STATUS):
         _advise(step)
     turn.away_at = None
 

@@ -1,7 +1,7 @@
 """The statechart of a seat: when a player's time ends. The machine and the diagrams come from here.
 
 Before an event reaches the chart, `admission` reduces it to a signal. When the time has ended,
-`verdict` chooses the action. Timers run on the turn's clock, which pauses and outages stop.
+`decision_table` chooses the action. Timers run on the turn's clock, which pauses and outages stop.
 
 Of a signal's branches, the first whose guards hold is taken. If none does, the enclosing state
 handles the signal. `policies/adda52.md` lists the clauses and assumptions that are cited.

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from actors.policy.descriptions import HEADINGS, describe_section
-from statecharts.diagrams.graph import reachable_verdicts
+from statecharts.diagrams.graph import reachable_rows
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import Rule
 
@@ -100,4 +100,4 @@ def _affected_rules(key: str, a: Policy, b: Policy) -> tuple[Rule, ...]:
 
 def possible_rules(policy: Policy) -> frozenset[Rule]:
     """Return the rules that decisions under a policy can carry."""
-    return frozenset(verdict.rule for verdict in reachable_verdicts(policy))
+    return frozenset(row.rule for row in reachable_rows(policy))

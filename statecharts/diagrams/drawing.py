@@ -8,7 +8,7 @@ from html import escape
 
 from statecharts.base.states import State
 from statecharts.diagrams.graph import Change, Edge, Graph, Row, Vertex
-from statecharts.diagrams.labels import VERDICT_COLUMNS
+from statecharts.diagrams.labels import DECISION_COLUMNS
 
 # The console's diagram.css maps these colours to its dark theme.
 _TEXT = "#1f2933"
@@ -59,8 +59,8 @@ def to_mermaid(graph: Graph) -> str:
         texts = [_with_remark(edge.label, edge.clause) for edge in edges]
         label = _mermaid_text([*texts, "(recovery)"] if edges[0].is_recovery else texts)
         lines.append(f"{edges[0].source} --> {edges[0].target}" + (label and f": {label}"))
-    rows = [f"{VERDICT_COLUMNS[0]}:"]
-    for row in graph.verdicts:
+    rows = [f"{DECISION_COLUMNS[0]}:"]
+    for row in graph.decision_table:
         condition, action, *references = row.cells
         remark = ", ".join(filter(None, references))
         rows.append(_with_remark(f"{row.change.value}[{condition}] / {action}", remark))
@@ -98,22 +98,22 @@ def _dot_vertex(graph: Graph, vertex: Vertex) -> str:
         position, border = "b" if vertex.parent else "t", _CHANGE_COLORS.get(vertex.change, _FRAME)
         style = f'style=rounded, color="{border}", penwidth=2, margin=14, labelloc={position}'
         return f"subgraph cluster_{name} {{ graph [{style}, label=<{label}>]; {content}}}"
-    has_verdicts = name == State.AUTO_ACTION
+    has_table = name == State.AUTO_ACTION
     rows = [_row(heading, "center")]
     for detail in vertex.details:
         detail_color = _CHANGE_COLORS.get(detail.change, _ACCENT if detail.is_timer else _MUTED)
-        lines = textwrap.wrap(detail.label, 3 * _COLUMNS if has_verdicts else _COLUMNS)
+        lines = textwrap.wrap(detail.label, 3 * _COLUMNS if has_table else _COLUMNS)
         rows += [_row(_font(line, detail_color, bold=detail.is_timer), "center") for line in lines]
         rows.append(_SPACER)
-    if has_verdicts:
-        rows.append(_row(_dot_verdicts(graph.verdicts), "center"))
+    if has_table:
+        rows.append(_row(_dot_decision_table(graph.decision_table), "center"))
     style = f'style="rounded,filled", color="{color}"'
     return f'{name} [id="state {name}", {style}, label=<{_table(rows)}>]'
 
 
-def _dot_verdicts(verdicts: Sequence[Row]) -> str:
-    rows = [[_font(column, _MUTED, bold=True) for column in VERDICT_COLUMNS]]
-    for row in verdicts:
+def _dot_decision_table(decision_table: Sequence[Row]) -> str:
+    rows = [[_font(column, _MUTED, bold=True) for column in DECISION_COLUMNS]]
+    for row in decision_table:
         condition, action, *references = row.cells
         color = _CHANGE_COLORS.get(row.change)
         rows.append(
@@ -123,7 +123,7 @@ def _dot_verdicts(verdicts: Sequence[Row]) -> str:
                 *(_font(text, color or _MUTED) for text in references),
             ]
         )
-    if not any(row.cells[-1] for row in verdicts):
+    if not any(row.cells[-1] for row in decision_table):
         rows = [cells[:-1] for cells in rows]
     lines = ("".join(f'<td align="left">{cell}</td>' for cell in cells) for cells in rows)
     style = f'border="0" cellborder="1" cellspacing="0" cellpadding="5" color="{_FRAME}"'

@@ -9,10 +9,10 @@ from typing import TypeVar
 
 from statecharts.base.states import State
 from statecharts.chart import PATHS, TRANSITIONS
+from statecharts.decision_table import DECISION_TABLE, DecisionRow
 from statecharts.diagrams import labels
 from statecharts.notation import Branch, Choice, Guard, Transition
 from statecharts.policies.policy import Policy
-from statecharts.verdict import VERDICTS, Verdict
 
 
 class Change(Enum):
@@ -77,7 +77,7 @@ class Row:
     """A row of the decision table."""
 
     cells: tuple[str, ...]
-    """The values of `labels.VERDICT_COLUMNS`."""
+    """The values of `labels.DECISION_COLUMNS`."""
     change: Change = Change.NONE
 
 
@@ -88,7 +88,7 @@ class Graph:
     title: str
     vertices: tuple[Vertex, ...]
     edges: tuple[Edge, ...]
-    verdicts: tuple[Row, ...]
+    decision_table: tuple[Row, ...]
     is_diff: bool = False
 
     def children(self, parent: str | None) -> list[Vertex]:
@@ -98,7 +98,7 @@ class Graph:
 
 # -- What a policy leaves of the chart
 
-_Alternative = TypeVar("_Alternative", Transition, Verdict)
+_Alternative = TypeVar("_Alternative", Transition, DecisionRow)
 
 
 def reachable_transitions(policy: Policy | None) -> list[Transition]:
@@ -123,9 +123,9 @@ def states_of(transitions: Iterable[Transition]) -> list[str]:
     return [name for name in PATHS if name in names]
 
 
-def reachable_verdicts(policy: Policy | None) -> list[Verdict]:
+def reachable_rows(policy: Policy | None) -> list[DecisionRow]:
     """Return the rows of the decision table that a policy does not rule out, in order."""
-    return list(_enabled(VERDICTS, policy))
+    return list(_enabled(DECISION_TABLE, policy))
 
 
 def variable_guards(guards: Iterable[Guard], policy: Policy | None) -> list[Guard]:
@@ -147,7 +147,7 @@ def _enabled(alternatives: Iterable[_Alternative], policy: Policy | None) -> Ite
 
 
 def build_graph(policy: Policy | None, *, recovery: bool = False) -> Graph:
-    """Return the state changes and verdicts that are reachable under a policy.
+    """Return the state changes and decisions that are reachable under a policy.
 
     Args:
         policy: The policy, or None for every optional feature.
@@ -176,7 +176,7 @@ def build_graph(policy: Policy | None, *, recovery: bool = False) -> Graph:
         del vertices[last.source]
         edges.remove(last)
         edges = [replace(e, target=last.target) if e.target == last.source else e for e in edges]
-    rows = [Row(labels.describe_verdict(item, policy)) for item in reachable_verdicts(policy)]
+    rows = [Row(labels.describe_row(item, policy)) for item in reachable_rows(policy)]
     return Graph(
         f"Policy {policy.name}" if policy else "All policies",
         tuple(vertices.values()),
@@ -195,7 +195,7 @@ def build_diff(old_policy: Policy, new_policy: Policy, *, recovery: bool = False
     )
     # Clauses and sources are facts about a room's text, not changes of behaviour.
     old_edges, new_edges = ([replace(edge, clause="") for edge in g.edges] for g in (old, new))
-    old_rows, new_rows = (_without_sources(graph.verdicts) for graph in (old, new))
+    old_rows, new_rows = (_without_sources(graph.decision_table) for graph in (old, new))
     return Graph(
         f"Changes from {old_policy.name} to {new_policy.name}",
         vertices,
@@ -258,7 +258,7 @@ def _compare_sets(old: Sequence[_Member], new: Sequence[_Member]) -> tuple[_Memb
 
 
 def _compare_lists(old: Sequence[_Line], new: Sequence[_Line]) -> Iterator[_Line]:
-    """Merge two lists and keep their order, which decides which verdict applies."""
+    """Merge two lists and keep their order, which decides which row applies."""
     for tag, old_start, old_end, start, end in SequenceMatcher(None, old, new).get_opcodes():
         if tag == "equal":
             yield from new[start:end]

@@ -5,12 +5,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from statecharts import guards
 from statecharts.base.states import State
 from statecharts.base.time import SECOND
+from statecharts.decision_table import DecisionRow
 from statecharts.notation import Branch, Guard, Node
 from statecharts.policies.policy import Policy, is_assumed
 from statecharts.policies.rules import ASSUMPTION, CITED_DIGEST, RATIONALES, Rule
-from statecharts.verdict import Verdict
 
-VERDICT_COLUMNS = ("First row that applies", "Action", "Rule", "Source")
+DECISION_COLUMNS = ("First row that applies", "Action", "Rule", "Source")
 
 _ACTIONS = {"left-to-engine": "leave to the engine", "too-many-disconnects": "end the grace period"}
 """The effects that the target of a branch does not imply."""
@@ -34,16 +34,16 @@ def describe_guards(conditions: Iterable[Guard], policy: Policy | None) -> str:
     return ", ".join(wording.get(guard, guard.label) for guard in conditions)
 
 
-def describe_verdict(verdict: Verdict, policy: Policy | None) -> tuple[str, ...]:
+def describe_row(row: DecisionRow, policy: Policy | None) -> tuple[str, ...]:
     """Return the cells of a row of the decision table."""
     if not has_clauses(policy):
-        source = ASSUMPTION if policy and is_assumed(policy, verdict.keys) else "published"
-    elif policy or RATIONALES[verdict.rule].source != ASSUMPTION:
-        source = RATIONALES[verdict.rule].source
+        source = ASSUMPTION if policy and is_assumed(policy, row.keys) else "published"
+    elif policy or RATIONALES[row.rule].source != ASSUMPTION:
+        source = RATIONALES[row.rule].source
     else:
         source = ""  # it depends on the policy
-    action = _DISCARDS.get(verdict.rule, verdict.action.replace("_", " "))
-    return describe_guards(verdict.guards, policy), action, verdict.rule.value, source
+    action = _DISCARDS.get(row.rule, row.action.replace("_", " "))
+    return describe_guards(row.guards, policy), action, row.rule.value, source
 
 
 def describe_timer(node: Node, policy: Policy | None) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""Every transition and verdict reached under a policy is in its diagram, with a true label."""
+"""Every transition and decision reached under a policy is in its diagram, with a true label."""
 
 from pathlib import Path
 from random import Random
@@ -12,7 +12,7 @@ from actors.policy import scenarios
 from actors.shard.shard import Shard
 from statecharts.base.time import SECOND
 from statecharts.chart import TRANSITIONS
-from statecharts.diagrams.graph import build_graph, reachable_transitions, reachable_verdicts
+from statecharts.diagrams.graph import build_graph, reachable_rows, reachable_transitions
 from statecharts.machine import Outcome
 from statecharts.messages.outputs import DecisionMade
 from statecharts.model.step import Change, Outage
@@ -122,13 +122,13 @@ def check_diagram(policy: Policy, changes: list[Change]) -> None:
         assert not any(contradicts(edge.text, change.turn) for edge in path), change.transition
         is_shown = any(change.transition in edge.transition_ids for edge in short.edges)
         assert is_shown is not reachable[change.transition].is_recovery
-    rows = list(zip(reachable_verdicts(policy), short.verdicts, strict=True))
+    rows = list(zip(reachable_rows(policy), short.decision_table, strict=True))
     for turn in (change.turn for change in changes):
         if decision := turn.decision:
             assert any(
-                (verdict.action, row.cells[2]) == (decision.action, decision.rule)
+                (item.action, row.cells[2]) == (decision.action, decision.rule)
                 and not contradicts(row.cells[0], turn)
-                for verdict, row in rows
+                for item, row in rows
             ), decision
 
 
@@ -170,5 +170,5 @@ def test_everything_in_the_default_diagram_can_happen() -> None:
         item for step in outcomes for item in step.effects if isinstance(item, DecisionMade)
     )
     assert {(item.action, item.rule) for item in decisions} == {
-        (verdict.action, verdict.rule) for verdict in reachable_verdicts(policy)
+        (row.action, row.rule) for row in reachable_rows(policy)
     }

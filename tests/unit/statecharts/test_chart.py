@@ -14,13 +14,13 @@ from statecharts import guards, machine
 from statecharts.admission import Admission
 from statecharts.base.states import OPEN_STATES, Signal, State
 from statecharts.chart import PATHS, TRANSITIONS
+from statecharts.decision_table import DECISION_TABLE
 from statecharts.machine import Outcome
 from statecharts.messages.outputs import DecisionMade
 from statecharts.model.seat import dump
 from statecharts.model.step import Change, TimerFired
 from statecharts.notation import transitions_of
 from statecharts.policies.rules import Basis
-from statecharts.verdict import VERDICTS
 
 SIGNALS = {
     **dict.fromkeys(OPEN_STATES, frozenset(Signal) - {Signal.START}),
@@ -73,10 +73,10 @@ def test_every_branch_is_reached() -> None:
     assert declared - reached == {"turn-uncovered"}  # It changes neither state nor deadline.
 
 
-def test_every_admission_and_verdict_is_reached() -> None:
+def test_every_admission_and_decision_row_is_reached() -> None:
     assert set(Admission) - {step.admission for step in outcomes()} == {Admission.OUTAGE}
     reached = {(decision.action, decision.rule) for decision in decisions()}
-    assert reached == {(row.action, row.rule) for row in VERDICTS}
+    assert reached == {(row.action, row.rule) for row in DECISION_TABLE}
 
 
 @pytest.mark.parametrize(

@@ -51,7 +51,7 @@ def test_default_policy() -> None:
     assert exits(graph, State.DISCONNECTION_GRACE) == {"reconnect": "returned"}
     assert exits(graph, "grace") == {"timeout": "auto_action"}
     assert exits(graph, "open") == {"close": "idle"}
-    assert [row.cells for row in graph.verdicts[-3:]] == [
+    assert [row.cells for row in graph.decision_table[-3:]] == [
         ("can check", "check", "check-available", "I.i"),
         ("grace period expired", "fold", "grace-expired", "I.ii.B"),
         ("facing a bet, nothing in the pot", "fold", "nothing-in-pot", "I.ii.A"),
@@ -64,7 +64,7 @@ def test_cited_digest_is_that_of_the_bundled_policy() -> None:
 
 def test_other_policies_cite_no_clauses() -> None:
     policy = make_policy(assumed=["free_check"])
-    sources = {row.cells[2]: row.cells[3] for row in build_graph(policy).verdicts}
+    sources = {row.cells[2]: row.cells[3] for row in build_graph(policy).decision_table}
     assert (sources["check-available"], sources["grace-expired"]) == ("assumption", "published")
     for text in (
         to_mermaid(build_graph(policy)),
@@ -136,7 +136,7 @@ def test_full_chart_has_a_path_for_every_state_change_and_a_row_for_every_rule()
         while path:
             vertex = path.pop(vertex)
         assert vertex == (transition.target or transition.source.name), transition.id
-    assert {row.cells[2] for row in graph.verdicts} == set(Rule)
+    assert {row.cells[2] for row in graph.decision_table} == set(Rule)
 
 
 def test_diff_marks_a_retimed_state() -> None:
@@ -145,7 +145,7 @@ def test_diff_marks_a_retimed_state() -> None:
     assert changes == {"buffer": Change.RETIMED}
     assert timers(graph, State.BUFFER) == ["old: 3 s", "new: 5 s"]
     assert {edge.change for edge in graph.edges} == {Change.NONE}
-    assert {row.change for row in graph.verdicts} == {Change.NONE}
+    assert {row.change for row in graph.decision_table} == {Change.NONE}
 
 
 def test_diff_marks_added_and_removed_elements() -> None:
@@ -154,7 +154,9 @@ def test_diff_marks_added_and_removed_elements() -> None:
         graph = build_diff(old, new)
         assert {vertex.change for vertex in graph.vertices if vertex.name == "grace"} == {change}
         assert {edge.change for edge in graph.edges if edge.target == "buffer"} == {change}
-        assert {row.change for row in graph.verdicts if "grace-expired" in row.cells} == {change}
+        assert {row.change for row in graph.decision_table if "grace-expired" in row.cells} == {
+            change
+        }
         assert "[disconnected, can check]" in exits(graph, "end_of_turn")
 
 

@@ -15,7 +15,7 @@ from statecharts.policies.rules import Action, Basis, Rule
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class DecisionRow:
     """One row of the decision table."""
 
     guards: tuple[Guard, ...]
@@ -25,12 +25,12 @@ class Verdict:
     """The policy keys that state the rule. It is an assumption if any of them is assumed."""
 
 
-def _row(guards: list[Guard], action: Action, rule: Rule, *keys: str) -> Verdict:
-    return Verdict(tuple(guards), action, rule, keys)
+def _row(guards: list[Guard], action: Action, rule: Rule, *keys: str) -> DecisionRow:
+    return DecisionRow(tuple(guards), action, rule, keys)
 
 
 # fmt: off
-VERDICTS = (
+DECISION_TABLE = (
     # Turns without betting (clauses D6a and D6b)
     _row([when.discard, when.card_chosen], Action.DISCARD, Rule.CHOSEN_CARD, "covers_discards"),
     _row([when.discard], Action.DISCARD, Rule.RIGHTMOST_CARD, "covers_discards"),
@@ -67,18 +67,18 @@ VERDICTS = (
 _GRACE_LIMITS = ("budget", "grace_uses_per_hand", "consecutive_grace_seconds")
 
 
-def find_verdict(step: Step) -> Verdict:
+def find_row(step: Step) -> DecisionRow:
     """Return the first row that applies. The last always does."""
-    return next(row for row in VERDICTS if all(guard.test(step) for guard in row.guards))
+    return next(row for row in DECISION_TABLE if all(guard.test(step) for guard in row.guards))
 
 
-def find_basis(step: Step, verdict: Verdict) -> Basis:
+def find_basis(step: Step, row: DecisionRow) -> Basis:
     """Return whether the room whose policy applies has published the rule for this case."""
-    turn, keys, presence = step.turn, verdict.keys, step.seat.presence()
-    if verdict.rule is Rule.GRACE_USED_UP:
+    turn, keys, presence = step.turn, row.keys, step.seat.presence()
+    if row.rule is Rule.GRACE_USED_UP:
         keys += tuple(key for key in _GRACE_LIMITS if getattr(turn.policy, key))
     # The published discard rules cover only disconnected players and cards chosen in advance.
-    is_unpublished_discard = verdict.action is Action.DISCARD and (
+    is_unpublished_discard = row.action is Action.DISCARD and (
         presence is Presence.CONNECTED
         or (turn.choice is not None and turn.choice.card and turn.choice.date > turn.clock.started)
     )
