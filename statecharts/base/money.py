@@ -6,7 +6,6 @@ exact for any number of decimal places.
 
 import re
 from collections.abc import Mapping, Sequence
-from fractions import Fraction
 from functools import lru_cache
 from typing import Any, cast
 
@@ -128,8 +127,3 @@ def to_integers(amounts: Sequence[int | str]) -> Sequence[int]:
     parsed = [_parse(str(amount)) for amount in amounts]
     scale = max(places for _, places in parsed)
     return [value * 10 ** (scale - places) for value, places in parsed]
-
-
-def in_big_blinds(pot: int, big_blind: int) -> Fraction:
-    """Return the exact pot size in big blinds. Both amounts must be in the same unit."""
-    return Fraction(pot, big_blind)

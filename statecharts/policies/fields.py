@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from decimal import Decimal
 from fractions import Fraction
 from functools import cached_property
 from itertools import pairwise
@@ -198,12 +199,15 @@ class GraceTier(Section):
         """The duration, as seconds or as a multiple of the turn time."""
         return self.seconds, self.turn_time_factor
 
-    def applies_to(self, size: Fraction) -> bool:
-        """Return whether a pot of this many big blinds is within the tier's limit."""
+    def applies_to(self, pot: int, big_blind: int) -> bool:
+        """Return whether a pot is within the tier's limit. Both amounts are in the same unit."""
         if self.bound is None:
             return True
         limit, is_inclusive = self.bound
-        return size < limit or (is_inclusive and size == limit)
+        # The limit counts as the decimal that its author wrote, which a float only approximates.
+        numerator, denominator = Decimal(str(limit)).as_integer_ratio()
+        excess = pot * denominator - numerator * big_blind
+        return excess <= 0 if is_inclusive else excess < 0
 
     def duration(self, turn_time: int) -> int:
         """Return the grace period for a turn time. Both are in microseconds."""

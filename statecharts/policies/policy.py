@@ -14,7 +14,6 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import AfterValidator, Field, ValidationInfo, model_validator
 
 from statecharts.base.digests import digest128
-from statecharts.base.money import in_big_blinds
 from statecharts.base.time import from_seconds
 from statecharts.policies.fields import (
     JOURNAL_CONTEXT,
@@ -303,7 +302,7 @@ class Policy(Section):
             The length in microseconds, or 0 if the policy has no grace period.
         """
         for tier in self.grace[:-1]:
-            if big_blind and tier.applies_to(in_big_blinds(pot, big_blind)):
+            if big_blind and tier.applies_to(pot, big_blind):
                 return tier.duration(turn_time)
         return self.grace[-1].duration(turn_time) if self.grace else 0
 

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import ValidationError
 
-from statecharts.base.money import in_big_blinds, is_zero, validate_amount
+from statecharts.base.money import is_zero, validate_amount
 from statecharts.messages.payloads import BettingTurn
 from tests.property.harness import POLICIES
 from tests.property.model import SECOND
@@ -92,6 +92,5 @@ def test_betting_turn_amounts_are_validated_and_exact(money: Any) -> None:
 @given(st.integers(1, 10**37), st.integers(-1, 1))
 def test_grace_threshold_is_exact_for_large_blinds(blind: int, offset: int) -> None:
     pot = 5 * blind + offset
-    assert (in_big_blinds(pot, blind) < 5) == (offset < 0)
     grace = POLICIES.default.grace_period(pot, blind, 0)
     assert grace == (15 if offset < 0 else 25) * SECOND

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from fractions import Fraction
 from pathlib import Path
 
 import pytest
@@ -11,8 +10,7 @@ from actors import policy as policies
 from actors.broker.slots import is_routed_correctly, routing_key, slot_of
 from actors.policy import PolicyError
 from statecharts.base import money
-from statecharts.base.money import in_big_blinds
-from statecharts.base.time import from_rfc3339, to_rfc3339
+from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.policies.policy import Policy
 
 
@@ -51,9 +49,14 @@ def test_invalid_timestamps(timestamp: str) -> None:
         from_rfc3339(timestamp)
 
 
-def test_pot_in_big_blinds_is_exact() -> None:
-    assert in_big_blinds(499, 100) < 5 == in_big_blinds(500, 100)
-    assert in_big_blinds(1, 3) == Fraction(1, 3)
+@pytest.mark.parametrize("pot", [10, 210, 230, 500])  # As floats, 2.1 is larger and 2.3 smaller.
+@pytest.mark.parametrize(
+    ("key", "seconds"), [("pot_below_big_blinds", [1, 2, 2]), ("pot_at_most_big_blinds", [1, 1, 2])]
+)
+def test_pot_limit_of_a_grace_tier_is_exact(pot: int, key: str, seconds: list[int]) -> None:
+    tiers = [{key: pot / 100, "seconds": 1}, {"seconds": 2}]
+    policy = Policy.model_validate({"name": "x", "grace": tiers})
+    assert [policy.grace_period(pot + offset, 100, 0) / SECOND for offset in (-1, 0, 1)] == seconds
 
 
 @pytest.mark.parametrize("amount", [True, None, 0.5, -7, "-1", ".", "1e", " 1", "٣", ""])
