@@ -6,6 +6,7 @@ from contextlib import suppress
 
 import pydantic_core
 from msgspec.structs import replace
+from pydantic_core import to_json
 
 from actors.broker.slots import BROADCAST_KEY, GROUPS, SLOTS, routing_key, slot_of
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS
@@ -42,8 +43,9 @@ def output_message(output: Output, gateways: Iterable[str] = ()) -> Message:
     # Subscribing to state changes is optional, and a return doubles the cost of a publish.
     mandatory = not isinstance(output, SeatChanged)
     bcc = tuple(map(countdown_key, gateways))
+    event = output.cloudevent()
     return Message(
-        DECISIONS, output.routing_key, output.encode(), id=output.id(), mandatory=mandatory, bcc=bcc
+        DECISIONS, output.routing_key, to_json(event), id=event["id"], mandatory=mandatory, bcc=bcc
     )
 
 

@@ -29,7 +29,6 @@ SCHEMA: Mapping[str, Any] = {
     "pattern": f"^{_DECIMAL_PATTERN}$",
 }
 """The JSON Schema of an amount. It cannot express the limits on the value of a string."""
-NULLABLE_SCHEMA: Mapping[str, Any] = {"anyOf": [SCHEMA, {"type": "null"}]}
 
 
 def validate_amount(amount: object) -> int | str:

@@ -6,10 +6,10 @@ duplicates. Class and field docstrings become the descriptions in the JSON Schem
 
 from functools import lru_cache
 from hashlib import sha256
-from typing import Annotated, Any, ClassVar, Literal, Self
+from typing import Annotated, Any, ClassVar, Literal, Self, TypeVar
 
 import pydantic_core
-from pydantic import BaseModel, ConfigDict, WithJsonSchema
+from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, WithJsonSchema
 
 from statecharts.base import money
 from statecharts.base.digests import digest128
@@ -27,7 +27,12 @@ _ESCAPES = str.maketrans({"%": "%25", ".": "%2E", "*": "%2A", "#": "%23"})
 
 Count = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0})]
 Timestamp = Annotated[str, WithJsonSchema({"type": "string", "format": "date-time"})]
+Instant = Annotated[int, PlainSerializer(to_rfc3339, Timestamp)]
+"""Microseconds since the Unix epoch, which are published as a timestamp."""
 SeatNumber = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0, "maximum": 10})]
+T = TypeVar("T")
+Omissible = Annotated[T | None, Field(exclude_if=lambda value: value is None)]
+"""A field that is left out of the payload instead of being null."""
 
 
 @lru_cache(maxsize=256)
@@ -66,10 +71,12 @@ def to_cloudevent(
     }
 
 
-class PolicyRef(BaseModel):
-    """Identifies one version of a policy."""
-
+class _Model(BaseModel):
     model_config = ConfigDict(frozen=True, use_attribute_docstrings=True)
+
+
+class PolicyRef(_Model):
+    """Identifies one version of a policy."""
 
     name: str
     """The policy's name."""
@@ -78,19 +85,20 @@ class PolicyRef(BaseModel):
     """A hash of the policy's rules. It changes whenever they do."""
 
 
-class Output(BaseModel):
+class Output(_Model):
     """The base class of published messages. Times are in microseconds since the Unix epoch."""
 
-    model_config = ConfigDict(frozen=True, use_attribute_docstrings=True)
     name: ClassVar[str]
+    unpublished: ClassVar[set[str]] = {"at", "trace", "recipient"}
+    """The fields that are not part of the payload."""
 
     at: int
     """The time at which the message took effect. For a decision, this is the deadline."""
 
-    table_id: str | None
+    table_id: Omissible[str]
     """The table's id."""
 
-    seat: SeatNumber | None
+    seat: Omissible[SeatNumber]
     """The seat number, starting at 1."""
 
     trace: TraceContext | None = None
@@ -128,7 +136,7 @@ class Output(BaseModel):
 
     def data(self) -> dict[str, Any]:
         """Return the payload as JSON types."""
-        raise NotImplementedError
+        return self.model_dump(mode="json", by_alias=True, exclude=self.unpublished)
 
     def cloudevent(self) -> dict[str, Any]:
         """Return the complete CloudEvent as JSON types."""
@@ -165,20 +173,6 @@ class TurnOutput(Output):
         # Include the time: an engine may reuse a turn id, and `seq` restarts with a new journal.
         return digest128(self.name, self.table_id, self.seat, self.turn_id, self.seq, self.at)
 
-    def data(self) -> dict[str, Any]:
-        return {
-            "table_id": self.table_id,
-            "seat": self.seat,
-            "hand_id": self.hand_id,
-            "turn_id": self.turn_id,
-            "player_id": self.player_id,
-            "seq": self.seq,
-        }
-
-
-def _omit_none(**optional: float | None) -> dict[str, float]:
-    return {name: value for name, value in optional.items() if value is not None}
-
 
 class DecisionMade(TurnOutput):
     """The service decided on an action for the player.
@@ -191,7 +185,7 @@ class DecisionMade(TurnOutput):
     action: Action
     """The action that the engine must apply, unless it has already closed the turn."""
 
-    card: str | None
+    card: Omissible[str] = None
     """The card to discard, as named in `turn.started`. Present only for a discard."""
 
     rule: Rule
@@ -208,7 +202,7 @@ class DecisionMade(TurnOutput):
     connected: bool
     """Whether the player was known to be connected at the deadline."""
 
-    to_call: Annotated[int | str | None, WithJsonSchema(money.NULLABLE_SCHEMA)]
+    to_call: Annotated[int | str, WithJsonSchema(money.SCHEMA)] | None
     """The `to_call` from `turn.started`, or null if this was not a betting turn."""
 
     time_bank_used_ms: Count
@@ -217,27 +211,14 @@ class DecisionMade(TurnOutput):
     late_ms: Count
     """How long after its deadline the decision was made, in milliseconds."""
 
-    budget_left_ms: Count | None = None
+    budget_left_ms: Omissible[Count] = None
     """The player's remaining budget of grace time, in milliseconds, if the policy has a budget."""
 
-    protection_left: Count | None = None
+    protection_left: Omissible[Count] = None
     """The player's remaining uses of all-in protection, if the policy offers it."""
 
     def data(self) -> dict[str, Any]:
-        return {
-            **super().data(),
-            "action": self.action.value,
-            **({"card": self.card} if self.action is Action.DISCARD else {}),
-            "rule": self.rule.value,
-            "basis": self.basis.value,
-            "policy": self.policy.model_dump(),
-            "connected": self.connected,
-            "deadline": to_rfc3339(self.at),
-            "to_call": self.to_call,
-            "time_bank_used_ms": self.time_bank_used_ms,
-            "late_ms": self.late_ms,
-            **_omit_none(budget_left_ms=self.budget_left_ms, protection_left=self.protection_left),
-        }
+        return {**super().data(), "deadline": to_rfc3339(self.at)}
 
 
 class SeatChanged(TurnOutput):
@@ -245,7 +226,7 @@ class SeatChanged(TurnOutput):
 
     name = "seat.changed"
 
-    from_: State
+    from_: State = Field(serialization_alias="from")
     """The previous state. It equals `to` if only the deadline changed."""
 
     to: State
@@ -256,10 +237,10 @@ class SeatChanged(TurnOutput):
     player who is marked away) or `outage` (the service or the broker had failed).
     """
 
-    until: int | None
+    until: Instant | None
     """The new state's deadline. Null if there is none or the table is paused."""
 
-    act_by: int | None
+    act_by: Instant | None
     """When the service will decide the turn if no more events arrive, after any time bank, buffer
     and grace period. Null if `until` is, or if the policy leaves the timeout to the engine.
     """
@@ -267,29 +248,15 @@ class SeatChanged(TurnOutput):
     connected: bool
     """Whether the player is known to be connected."""
 
-    time_bank_used_ms: Count | None = None
+    time_bank_used_ms: Omissible[Count] = None
     """The time bank used during the turn, in milliseconds. Present only on the change that decides
     or closes an undecided turn.
     """
 
-    budget_left_ms: Count | None = None
+    budget_left_ms: Omissible[Count] = None
     """The player's remaining budget of grace time, in milliseconds. Present together with
     `time_bank_used_ms`, if the policy has a budget.
     """
-
-    def data(self) -> dict[str, Any]:
-        return {
-            **super().data(),
-            "from": self.from_.value,
-            "to": self.to.value,
-            "trigger": self.trigger.value,
-            "until": None if self.until is None else to_rfc3339(self.until),
-            "act_by": None if self.act_by is None else to_rfc3339(self.act_by),
-            "connected": self.connected,
-            **_omit_none(
-                time_bank_used_ms=self.time_bank_used_ms, budget_left_ms=self.budget_left_ms
-            ),
-        }
 
 
 class TurnUncovered(TurnOutput):
@@ -307,9 +274,6 @@ class TurnUncovered(TurnOutput):
     """The field of `turn.started` whose value the policy does not cover; `failed` after an
     internal error; or `expired` if the table stayed paused for more than a day without events.
     """
-
-    def data(self) -> dict[str, Any]:
-        return {**super().data(), "policy": self.policy.model_dump(), "reason": self.reason}
 
 
 class SeatAdvice(TurnOutput):
@@ -332,14 +296,10 @@ class SeatAdvice(TurnOutput):
     hands: Count
     """The number of hands in which those decisions were made."""
 
-    at_most_seconds: float | None
+    at_most_seconds: Omissible[float]
     """How long the player may sit out before losing the seat, in seconds. Omitted if the policy
     sets no limit.
     """
-
-    def data(self) -> dict[str, Any]:
-        own_fields = self.model_dump(exclude=set(TurnOutput.model_fields), exclude_none=True)
-        return {**super().data(), **own_fields}
 
 
 class ConnectionStorm(Output):
@@ -365,7 +325,7 @@ class ConnectionStorm(Output):
     within_seconds: float
     """The length of the detection window, in seconds."""
 
-    held_until: int | None
+    held_until: Instant | None
     """The time until which the players' decisions are postponed, or null if the policy does not
     postpone them.
     """
@@ -380,15 +340,9 @@ class ConnectionStorm(Output):
             self.name, self.policy.digest, self.gateway or "", self.one_of_them, self.at
         )
 
-    def data(self) -> dict[str, Any]:
-        held_until = None if self.held_until is None else to_rfc3339(self.held_until)
-        return {**self.model_dump(exclude=set(Output.model_fields)), "held_until": held_until}
 
-
-class SeatState(BaseModel):
+class SeatState(_Model):
     """One seat. If it is idle, every field but `seat`, `state` and `seq` is null."""
-
-    model_config = ConfigDict(frozen=True, use_attribute_docstrings=True)
 
     seat: SeatNumber
     """The seat number."""
@@ -414,10 +368,8 @@ class SeatState(BaseModel):
     """The unapplied `decision.made` event, with its original id. Only the table's owner gets it."""
 
 
-class Allowance(BaseModel):
+class Allowance(_Model):
     """A policy adds at most `seconds + turn_time_factor * turn_seconds` after the time bank."""
-
-    model_config = ConfigDict(frozen=True, use_attribute_docstrings=True)
 
     policy: str
     """The policy's name."""
@@ -447,10 +399,6 @@ class TableState(Output):
     def id(self) -> str:
         return digest128(self.name, self.model_dump_json(exclude={"trace"}))
 
-    def data(self) -> dict[str, Any]:
-        fields = {"table_id", "paused", "seats", "default_policy", "allowances"}
-        return self.model_dump(mode="json", include=fields)
-
 
 class EventRefused(Output):
     """The service refused an event.
@@ -459,6 +407,7 @@ class EventRefused(Output):
     """
 
     name = "event.refused"
+    unpublished = Output.unpublished | {"body_digest"}
 
     refused_source: str | None
     """The refused event's `source`, or null if it was unreadable."""
@@ -466,13 +415,13 @@ class EventRefused(Output):
     refused_id: str | None
     """The refused event's `id`, or null if it was unreadable."""
 
-    hand_id: str | None
+    hand_id: Omissible[str]
     """The hand's id, if it was readable."""
 
-    turn_id: str | None
+    turn_id: Omissible[str]
     """The turn's id, if it was readable."""
 
-    player_id: str | None
+    player_id: Omissible[str]
     """The player's id, if it was readable."""
 
     code: RefusalCode
@@ -484,18 +433,10 @@ class EventRefused(Output):
     body_digest: str
     """A hash of the refused bytes, which gives refusals of unreadable messages distinct ids."""
 
-    refused_user: str | None = None
+    refused_user: Omissible[str] = None
     """The broker user that published the refused event. Omitted if it had no `user_id`."""
 
     def id(self) -> str:
         # Include the time: an event that is sent twice is refused twice.
         event = (self.refused_source, self.refused_id, self.subject, self.hand_id, self.turn_id)
         return digest128(self.name, *event, self.player_id, self.code, self.body_digest, self.at)
-
-    def data(self) -> dict[str, Any]:
-        ids = {"table_id", "seat", "hand_id", "turn_id", "player_id"}
-        reason = {"refused_source", "refused_id", "code", "detail"}
-        return {
-            **self.model_dump(mode="json", include=reason),
-            **self.model_dump(include={*ids, "refused_user"}, exclude_none=True),
-        }

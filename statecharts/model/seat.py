@@ -150,7 +150,7 @@ def dump(seat: Seat) -> list[Any]:
 
 def dump_model(model: Policy | DecisionMade) -> object:
     """Convert a turn's policy or decision. With this `enc_hook`, msgspec can encode a seat."""
-    return model.digest if isinstance(model, Policy) else model.model_dump(mode="json")
+    return model.digest if isinstance(model, Policy) else vars(model)
 
 
 def load(values: Sequence[Any], policies: Mapping[str, Policy]) -> Seat:
