@@ -10,6 +10,7 @@ import asyncio
 import math
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 
 import pydantic_core
 from structlog.typing import FilteringBoundLogger
@@ -32,6 +33,8 @@ MAX_RETRYING = 10_000
 """While this many messages await a retry, further failures are dropped or pause the shard."""
 URGENT_WINDOW = 128
 """The most decisions and republished events in flight per shard."""
+MAX_PACING_SECONDS = 0.5
+"""How long a shard waits for room in that window. A stuck engine queue must not end its lease."""
 MAX_WINDOW = 16
 """The limit for other messages. Ticks and journal records wait behind them on the connection."""
 REFUSAL_WINDOW = 2
@@ -116,16 +119,18 @@ class Outbox:
         self._uncommitted.clear()
 
     async def wait_for_capacity(self) -> None:
-        """Wait until the outbox is below `MAX_UNCONFIRMED`."""
-        while self._backlog - min(len(self._failures), MAX_RETRYING) >= MAX_UNCONFIRMED:
-            self._progress.clear()
-            await self._progress.wait()
+        """Wait until the outbox is below `MAX_UNCONFIRMED`, and briefly for room for decisions.
+
+        Deciding further turns would take the CPU from publishing those that are decided.
+        """
+        with suppress(TimeoutError):
+            async with asyncio.timeout(MAX_PACING_SECONDS):
+                await self._wait_while(lambda: len(self._urgent) > URGENT_WINDOW)
+        await self._wait_while(lambda: self._backlog >= MAX_UNCONFIRMED)
 
     async def flush(self) -> None:
         """Wait until every committed message is confirmed or has failed at least once."""
-        while self._urgent or self._others or self._refusals:
-            self._progress.clear()
-            await self._progress.wait()
+        await self._wait_while(lambda: any((self._urgent, self._others, self._refusals)))
 
     async def run(self, connection: Connection, check_lease: Callable[[], None]) -> None:
         """Publish committed messages and retry failures, until cancelled.
@@ -147,7 +152,12 @@ class Outbox:
 
     @property
     def _backlog(self) -> int:
-        return len(self) - len(self._refusals)
+        return len(self) - len(self._refusals) - min(len(self._failures), MAX_RETRYING)
+
+    async def _wait_while(self, condition: Callable[[], bool]) -> None:
+        while condition():
+            self._progress.clear()
+            await self._progress.wait()
 
     def _shed_refusals(self, messages: Iterable[Message]) -> Iterator[Message]:
         is_full, dropped = len(self._refusals) >= MAX_REFUSALS, 0
