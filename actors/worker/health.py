@@ -188,13 +188,13 @@ def _describe_readiness(worker: Worker) -> dict[str, Any]:
 
 
 def _collect(worker: Worker) -> CollectorRegistry:
-    metrics, shards = worker.metrics, worker.supervisors
+    metrics, shards, leases = worker.metrics, worker.supervisors, worker.leases
     for state in State:
-        metrics.seats.labels(state.value).set(sum(shard.seats.get(state, 0) for shard in shards))
+        metrics.seats.labels(state.value).set(sum(lease.seats.get(state, 0) for lease in leases))
     for ownership in OwnershipState:
         metrics.shards.labels(ownership).set(sum(shard.state is ownership for shard in shards))
-    metrics.unconfirmed.set(sum(shard.unconfirmed for shard in shards))
-    unapplied = sum((Counter(shard.unapplied) for shard in shards), Counter[str]())
+    metrics.unconfirmed.set(sum(lease.unconfirmed for lease in leases))
+    unapplied = sum((Counter(lease.unapplied) for lease in leases), Counter[str]())
     metrics.unapplied.clear()
     for engine, count in unapplied.most_common(MAX_ENGINE_LABELS):
         metrics.unapplied.labels(engine).set(count)

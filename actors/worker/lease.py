@@ -26,7 +26,6 @@ from actors.shard import audit_messages
 from actors.shard.spans import Commit, Exporter, SpanCollector
 from actors.worker.heartbeats import GatewayHeartbeat, HeartbeatQueue
 from actors.worker.journal import Journal, LeaseLossReason, LeaseLostError, Owner, Record
-from actors.worker.journal.reader import garbage_collector
 from actors.worker.journal.records import policies_in_use
 from actors.worker.journal.writer import ELECTION_SECONDS
 from actors.worker.mailbox import Mailbox
@@ -125,7 +124,7 @@ class LeaseWatchdog:
 
 
 class Lease:
-    """Runs one shard on the deliveries that `consumer` puts into `mailbox`."""
+    """Runs a shard, from its `restored` state, on the deliveries that arrive in `mailbox`."""
 
     def __init__(
         self,
@@ -135,95 +134,20 @@ class Lease:
         journal: Journal,
         consumer: Consumer,
         mailbox: Mailbox,
+        restored: Record,
     ) -> None:
         self._context = context
         self._queue = queue
-        self._slots = slots
         self._journal = journal
         self._consumer = consumer
         self._mailbox = mailbox
-        self._ticks: set[asyncio.Task[None]] = set()
+        self._is_sending_tick = False
         self._reschedule_tick = asyncio.Event()
-        self._is_restored = False
         self._is_queue_checked = False
         self._retained: list[Delivery] = []
         """The processed delivery that is still unacknowledged, if any."""
         self._uncommitted: list[Delivery] = []
         """The processed deliveries that await a commit."""
-
-    async def hold(
-        self,
-        release: asyncio.Event,
-        on_live: Callable[[], None],
-        set_stalled: Callable[[bool], None],
-        *,
-        check_writable: bool,
-    ) -> None:
-        """Restore the shard, process deliveries until released, then drain the outbox.
-
-        Args:
-            release: Set to request a handover.
-            on_live: Called after each batch once a tick has completed its round trip.
-            set_stalled: Called periodically with whether a commit is overdue.
-            check_writable: Passed to `Journal.open`.
-
-        Raises:
-            LeaseLostError: If another worker may have taken over.
-            JournalError: If the journal is missing or unreadable.
-            ConnectionLostError: If the connection closes.
-        """
-        loop = asyncio.get_running_loop()
-        started = loop.time()
-        restored = await self._journal.open(
-            self._context.active.policies, check_writable=check_writable
-        )
-        with garbage_collector.paused():
-            self._restore(restored)
-        self._context.metrics.restores.observe(loop.time() - started)
-        try:
-            async with asyncio.TaskGroup() as tasks:
-                background = [
-                    tasks.create_task(self._watchdog.run(set_stalled)),
-                    tasks.create_task(self._keep_ticking(tasks)),
-                    tasks.create_task(
-                        self._outbox.run(self._context.connection, self._watchdog.check)
-                    ),
-                    tasks.create_task(self._fail_when_lost()),
-                    tasks.create_task(self._wake_on(release)),
-                ]
-                await self._loop(release, on_live)
-                await self._drain()
-                for task in (*background, *self._ticks):
-                    task.cancel()
-        except BaseExceptionGroup as errors:
-            raise unwrap_group(errors, (LeaseLostError, ConnectionLostError)) from None
-
-    @property
-    def seats(self) -> Mapping[State, int]:
-        """The number of seats in each state. Empty until the shard is restored."""
-        return self._processor.shard.state_counts if self._is_restored else {}
-
-    @property
-    def unapplied(self) -> Mapping[str, int]:
-        """The number of overdue decisions by engine. Empty until the shard is restored."""
-        if not self._is_restored:
-            return {}
-        # Use the shard's time: during a backlog, the engine's report may still be in the queue.
-        by_engine = self._processor.shard.unapplied(self._processor.last_heartbeat or 0)
-        return {engine: len(seats) for engine, seats in by_engine.items()}
-
-    @property
-    def unconfirmed(self) -> int:
-        """The number of unconfirmed outbox messages. Zero until the shard is restored."""
-        return len(self._outbox) if self._is_restored else 0
-
-    def receive(self, heartbeat: GatewayHeartbeat) -> None:
-        """Queue a gateway's heartbeat. Until the restore, no heartbeat's TTL is running."""
-        if self._is_restored:
-            self._heartbeats.put(heartbeat, self._mailbox.last_tag)
-
-    def _restore(self, restored: Record) -> None:
-        context = self._context
         options, clock = context.options, context.clock
         self._known_policies = policies_in_use(restored.changes)
         """Every policy that a turn may have, including those since replaced, by digest."""
@@ -233,7 +157,7 @@ class Lease:
             context.log,
             context.metrics,
             restored,
-            self._slots,
+            slots,
             None if context.exporter is None else SpanCollector(),
         )
         self._outbox = Outbox(context.log, context.metrics, clock)
@@ -241,19 +165,79 @@ class Lease:
         self._watchdog = LeaseWatchdog(
             context.connection,
             options.lease_seconds,
-            lambda: self._journal.is_waiting or bool(self._ticks),
+            lambda: journal.is_waiting or self._is_sending_tick,
         )
         is_new = restored.owner is None and not restored.changes.seats
         self._ticker = Ticker(
-            f"{context.name}-{self._journal.epoch}-{clock.now()}",
+            f"{context.name}-{journal.epoch}-{clock.now()}",
             clock,
             from_seconds(options.outage_threshold_seconds),
             None if is_new else restored.last_heartbeat,
             restored.changes.watermark,
         )
         self._heartbeats = HeartbeatQueue(self._ticker)
-        self._owner = Owner(context.name, clock.now(), context.options.publishers is not None)
-        self._is_restored = True
+        self._owner = Owner(context.name, clock.now(), options.publishers is not None)
+
+    async def hold(
+        self,
+        release: asyncio.Event,
+        on_live: Callable[[], None],
+        set_stalled: Callable[[bool], None],
+    ) -> None:
+        """Process deliveries until released, then drain the outbox.
+
+        Args:
+            release: Set to request a handover.
+            on_live: Called after each batch once a tick has completed its round trip.
+            set_stalled: Called periodically with whether a commit is overdue.
+
+        Raises:
+            LeaseLostError: If another worker may have taken over.
+            ConnectionLostError: If the connection closes.
+        """
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                background = [
+                    tasks.create_task(self._watchdog.run(set_stalled)),
+                    tasks.create_task(self._keep_ticking()),
+                    tasks.create_task(
+                        self._outbox.run(self._context.connection, self._watchdog.check)
+                    ),
+                    tasks.create_task(self._fail_when_lost()),
+                    tasks.create_task(self._wake_on(release)),
+                ]
+                await self._loop(release, on_live)
+                await self._drain()
+                for task in background:
+                    task.cancel()
+        except BaseExceptionGroup as errors:
+            raise unwrap_group(errors, (LeaseLostError, ConnectionLostError)) from None
+
+    @property
+    def restore_offset(self) -> int:
+        """The journal offset at which the next owner's restore will start."""
+        return self._journal.restore_offset or 0
+
+    @property
+    def seats(self) -> Mapping[State, int]:
+        """The number of seats in each state."""
+        return self._processor.shard.state_counts
+
+    @property
+    def unapplied(self) -> Mapping[str, int]:
+        """The number of overdue decisions by engine."""
+        # Use the shard's time: during a backlog, the engine's report may still be in the queue.
+        by_engine = self._processor.shard.unapplied(self._processor.last_heartbeat or 0)
+        return {engine: len(seats) for engine, seats in by_engine.items()}
+
+    @property
+    def unconfirmed(self) -> int:
+        """The number of unconfirmed outbox messages."""
+        return len(self._outbox)
+
+    def receive(self, heartbeat: GatewayHeartbeat) -> None:
+        """Queue a gateway's heartbeat."""
+        self._heartbeats.put(heartbeat, self._mailbox.last_tag)
 
     async def _loop(self, release: asyncio.Event, on_live: Callable[[], None]) -> None:
         clock, mailbox, next_batch = self._context.clock, self._mailbox, 0
@@ -439,27 +423,23 @@ class Lease:
         if self._uncommitted:
             await self._acknowledge(self._uncommitted)
 
-    async def _keep_ticking(self, tasks: asyncio.TaskGroup) -> None:
+    async def _keep_ticking(self) -> None:
         """Send ticks independently of the commit loop, so that a slow commit delays none."""
         while True:
             now, earliest = self._ticker.now(), self._processor.shard.deadlines.next()
             due = self._ticker.due(earliest[0] if earliest else None)
-            if self._ticks or due > now:
+            if due > now:
                 self._reschedule_tick.clear()
-                await self._context.clock.wait(self._reschedule_tick, None if self._ticks else due)
+                await self._context.clock.wait(self._reschedule_tick, due)
             else:
-                task = tasks.create_task(self._send_tick())
-                self._ticks.add(task)
-                task.add_done_callback(self._on_tick_published)
+                await self._send_tick()
 
     async def _send_tick(self) -> None:
+        self._is_sending_tick = True
         result = await self._context.connection.publish(self._ticker.next(self._queue))
+        self._is_sending_tick = False
         if result is PublishResult.CONFIRMED:
             self._ticker.confirm()
-
-    def _on_tick_published(self, task: asyncio.Task[None]) -> None:
-        self._ticks.discard(task)
-        self._reschedule_tick.set()
 
     async def _fail_when_lost(self) -> None:
         raise LeaseLostError(*await asyncio.shield(self._journal.lost))

@@ -7,7 +7,7 @@ first delivery signals that this worker should take the shard over.
 import asyncio
 import math
 import random
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from itertools import chain
@@ -29,12 +29,12 @@ from actors.worker.journal import (
     LeaseLostError,
     is_readable,
 )
+from actors.worker.journal.reader import garbage_collector
 from actors.worker.lease import Lease, WorkerContext
 from actors.worker.mailbox import Mailbox
 from actors.worker.roster import EXPIRY_HEARTBEATS, Roster
 from actors.worker.tasks import sleep_unless_stopped
 from actors.worker.ticks import probe_message
-from statecharts.base.states import State
 
 PROBE_INTERVAL_SECONDS = 10.0
 """The maximum seconds between a standby's probes, which recover from a missed activation."""
@@ -117,8 +117,7 @@ class ShardSupervisor:
         self._journal_unreadable = False
         self._mailbox = Mailbox(context.options)
         self.lease: Lease | None = None
-        """The lease, while this worker owns the shard."""
-        self._epoch: Journal | None = None
+        """The lease, from the restore until this worker stops owning the shard."""
 
     @property
     def is_owner(self) -> bool:
@@ -135,26 +134,6 @@ class ShardSupervisor:
             return None
         error = self.error if self.state is OwnershipState.FAILING else ""
         return UnreadyShard(self.shard, self.state, self.since, error)
-
-    @property
-    def restore_offset(self) -> int:
-        """The journal offset at which the next owner's restore will start."""
-        return (self._epoch and self._epoch.restore_offset) or 0
-
-    @property
-    def seats(self) -> Mapping[State, int]:
-        """The number of seats in each state."""
-        return self.lease.seats if self.lease else {}
-
-    @property
-    def unapplied(self) -> Mapping[str, int]:
-        """The number of overdue decisions by engine."""
-        return self.lease.unapplied if self.lease else {}
-
-    @property
-    def unconfirmed(self) -> int:
-        """The number of unconfirmed outbox messages."""
-        return self.lease.unconfirmed if self.lease else 0
 
     async def backlog(self) -> int:
         """Return the number of messages waiting in the queue and the mailbox.
@@ -220,7 +199,7 @@ class ShardSupervisor:
     async def _hold_lease(self, consumer: Consumer, mailbox: Mailbox) -> float:
         self._set_state(OwnershipState.ACQUIRING)
         context = self._context
-        journal = self._epoch = Journal(
+        journal = Journal(
             context.connection,
             self._journal,
             uuid4().hex,
@@ -228,14 +207,9 @@ class ShardSupervisor:
             self._roster.restore_offsets.get(self.shard),
         )
         leases_lost = context.metrics.leases_lost
-        self.lease = Lease(context, self._queue, self._slots, journal, consumer, mailbox)
         try:
-            await self.lease.hold(
-                self._release,
-                self._on_live,
-                self._set_stalled,
-                check_writable=self._lost_last_lease,
-            )
+            self.lease = await self._restore(journal, consumer, mailbox)
+            await self.lease.hold(self._release, self._on_live, self._set_stalled)
         except LeaseLostError as lost:
             self._lost_last_lease = True
             leases_lost.labels(lost.reason).inc()
@@ -245,10 +219,7 @@ class ShardSupervisor:
             self._journal_unreadable = True
             leases_lost.labels(LeaseLossReason.JOURNAL).inc()
             return self._fail(str(error))
-        except (
-            ConnectionLostError,
-            asyncio.CancelledError,
-        ):  # A disconnect also cancels this task.
+        except (ConnectionLostError, asyncio.CancelledError):  # A disconnect cancels this task.
             leases_lost.labels(LeaseLossReason.CONNECTION).inc()
             raise
         except TransportError as error:
@@ -259,10 +230,19 @@ class ShardSupervisor:
             leases_lost.labels(LeaseLossReason.INTERNAL_ERROR).inc()
             return self._fail("internal error; see the worker's log")
         finally:
-            self.lease = self._epoch = None
+            self.lease = None
             await journal.close()
         self._log.info("shard_released")
         return 0
+
+    async def _restore(self, journal: Journal, consumer: Consumer, mailbox: Mailbox) -> Lease:
+        context, loop = self._context, asyncio.get_running_loop()
+        started = loop.time()
+        restored = await journal.open(context.active.policies, check_writable=self._lost_last_lease)
+        with garbage_collector.paused():
+            lease = Lease(context, self._queue, self._slots, journal, consumer, mailbox, restored)
+        context.metrics.restores.observe(loop.time() - started)
+        return lease
 
     def _on_live(self) -> None:
         if self.state not in {OwnershipState.LIVE, OwnershipState.STALLED}:
@@ -300,7 +280,7 @@ class ShardSupervisor:
 def live_shards(supervisors: Sequence[ShardSupervisor]) -> dict[int, int]:
     """Return the restore offset of each shard that is live on this worker."""
     live = (each for each in supervisors if each.state is OwnershipState.LIVE)
-    return {each.shard: each.restore_offset for each in live}
+    return {each.shard: each.lease.restore_offset for each in live if each.lease}
 
 
 async def rebalance(

@@ -71,11 +71,6 @@ class Ticker:
         if last_tick is not None:
             self._hand_over(last_tick, max(watermark, last_tick), now)
 
-    @property
-    def has_in_flight(self) -> bool:
-        """Whether a tick is in flight."""
-        return bool(self._in_flight)
-
     def now(self) -> int:
         """Return the time. A step of the clock is an outage of its size, without recovery time."""
         now = self._clock.now()

@@ -26,17 +26,12 @@ from actors.shard.spans import Exporter
 from actors.worker import layout
 from actors.worker.heartbeats import decode_heartbeat
 from actors.worker.layout import LayoutError
-from actors.worker.lease import ActivePolicies, WorkerContext
+from actors.worker.lease import ActivePolicies, Lease, WorkerContext
 from actors.worker.messages import sanitize
 from actors.worker.options import Options
 from actors.worker.replies import ReplyPublisher
 from actors.worker.roster import Roster
-from actors.worker.supervisor import (
-    ShardSupervisor,
-    UnreadyShard,
-    live_shards,
-    rebalance,
-)
+from actors.worker.supervisor import ShardSupervisor, UnreadyShard, live_shards, rebalance
 from actors.worker.tasks import run_unless_stopped, sleep_unless_stopped, unwrap_group
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.policies.policy import Policies
@@ -279,8 +274,8 @@ class Worker:
             self._update_readiness()
 
     def _forward_heartbeat(self, delivery: Delivery) -> None:
-        leases = [supervisor.lease for supervisor in self.supervisors if supervisor.lease]
-        if leases and not is_probe(delivery):
+        """Pass a heartbeat to the leases. Until a shard is restored, no TTL is running in it."""
+        if (leases := self.leases) and not is_probe(delivery):
             publishers, now = self._options.publishers, self._clock.now()
             heartbeat = decode_heartbeat(sanitize(delivery, publishers), publishers, now)
             for lease in leases:
@@ -293,6 +288,11 @@ class Worker:
     def owns(self, shards: int) -> bool:
         """Return whether exactly this many shards are live on this worker."""
         return len(live_shards(self.supervisors)) == shards
+
+    @property
+    def leases(self) -> list[Lease]:
+        """The leases of the shards that this worker has restored."""
+        return [supervisor.lease for supervisor in self.supervisors if supervisor.lease]
 
     @property
     def counts(self) -> Counter[str]:

@@ -126,11 +126,11 @@ class RecordingShard(Shard):
 def record_leases() -> Iterator[Recording]:
     """Record the operations of all leases for the duration of the context."""
     recording = Recording()
-    restore, commit = Lease._restore, Lease._commit
+    init, commit = Lease.__init__, Lease._commit
     send_tick, apply_outages = Lease._send_tick, Lease._apply_outages
 
-    def recording_restore(lease: Lease, *arguments: Any) -> None:
-        restore(lease, *arguments)
+    def recording_init(lease: Lease, *arguments: Any) -> None:
+        init(lease, *arguments)
         recording.leases.setdefault(lease._journal._stream, []).append((lease, PROCESS.get()))
         shard = _shard(lease)
         shard.confirms.append(_real_time(lease))
@@ -162,7 +162,7 @@ def record_leases() -> Iterator[Recording]:
 
     with (
         mock.patch("actors.worker.processor.Shard", RecordingShard),
-        mock.patch.object(Lease, "_restore", recording_restore),
+        mock.patch.object(Lease, "__init__", recording_init),
         mock.patch.object(Lease, "_commit", recording_commit),
         mock.patch.object(Lease, "_send_tick", recording_send_tick),
         mock.patch.object(Lease, "_apply_outages", recording_apply_outages),

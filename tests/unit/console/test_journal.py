@@ -50,7 +50,7 @@ async def test_state_is_independent_of_the_starting_offset(harness: WorkerHarnes
     expected = (await load(harness, 0)).state
     assert expected is not None
     counts = {state: len(seats) for state, seats in expected.by_state.items()}
-    assert counts == dict(harness.worker.supervisors[0].seats)
+    assert counts == dict(harness.worker.leases[0].seats)
     assert len(expected.tables) == 12
     end = len(harness.broker.messages(JOURNAL))
     for offset in (1, end // 2, end - 2, end - 1, end, end + 10):

@@ -133,8 +133,8 @@ async def test_restore_offset_from_heartbeats_saves_subscriptions(
     async with running_worker() as harness:
         await harness.start_turn()
         await harness.advance(10)
-        [supervisor] = harness.worker.supervisors
-        monkeypatch.setattr(type(supervisor), "restore_offset", supervisor.restore_offset + error)
+        [lease] = harness.worker.leases
+        monkeypatch.setattr(type(lease), "restore_offset", lease.restore_offset + error)
         seen = harness.broker.depth(HEARTBEATS)
         await until(lambda: harness.broker.depth(HEARTBEATS) > seen + 1)
         faults.journal_subscriptions.clear()

@@ -50,7 +50,6 @@ def test_only_own_ticks_in_flight_count() -> None:
     assert ticker.receive(send(Ticker("another", clock, THRESHOLD, None, 0))) is None
     received = [ticker.receive(ticks[index]) for index in (1, 0, 1, 2)]
     assert received == [NOW + SECOND, None, None, NOW + 2 * SECOND]
-    assert not ticker.has_in_flight
 
 
 def test_event_cannot_pose_as_a_tick() -> None:

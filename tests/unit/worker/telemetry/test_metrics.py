@@ -149,8 +149,8 @@ async def test_seat_counts_survive_reconnect() -> None:
 
 
 def seats(harness: WorkerHarness) -> dict[State, int]:
-    [supervisor] = harness.worker.supervisors
-    return {state: count for state, count in supervisor.seats.items() if count}
+    [lease] = harness.worker.leases
+    return {state: count for state, count in lease.seats.items() if count}
 
 
 def test_seat_counts_match_snapshot() -> None:
