@@ -291,14 +291,16 @@ def forget_departed(step: Step, admission: Admission) -> None:
         is_affected = player in (None, report.player) and date <= step.date
         return is_affected and (report.source == source or not is_outdated)
 
-    seat.sessions = presence.expire_sessions(
-        seat.sessions,
-        lambda item: precedes(item, item.latest if item.source == source else item.last_change),
+    seat.sessions = tuple(
+        replace(item, status=presence.SessionStatus.GONE)
+        if precedes(item, item.latest if item.source == source else item.last_change)
+        else item
+        for item in seat.sessions
     )
     if is_outdated:
         return
     if player is not None:
-        step.set_accounts(accounts.end_session(step.table.accounts, player))
+        step.store(accounts.find(step.table.accounts, player).after_departure())
     elif admission is Admission.TABLE_CLOSED:
         step.store(accounts.Account(seat.player))
     seat.statuses = tuple(

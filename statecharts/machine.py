@@ -31,7 +31,7 @@ from statecharts.model.context import ShardContext
 from statecharts.model.entitlements import budget_left
 from statecharts.model.presence import Presence, find_presence
 from statecharts.model.seat import Seat
-from statecharts.model.step import Cause, Change, Step, TimerFired, trigger_of
+from statecharts.model.step import Cause, Change, Step, TimerFired
 from statecharts.model.turn import Turn
 from statecharts.notation import Guard, Node, Transition, transitions_of
 from statecharts.policies.policy import Policy
@@ -75,7 +75,11 @@ class Outcome(Struct, frozen=True):
     @property
     def trigger(self) -> Trigger:
         """The name of the input."""
-        return trigger_of(self.cause, self.before)
+        if isinstance(self.cause, Event):
+            return self.cause.name
+        if self.admission is Admission.AWAY_TIMER_DUE:
+            return Trigger.AWAY_TIMER
+        return Trigger.DEADLINE if isinstance(self.cause, TimerFired) else Trigger.OUTAGE
 
     @property
     def trace(self) -> TraceContext | None:
@@ -219,7 +223,7 @@ def forecast_deadline(seat: Seat, context: ShardContext) -> int | None:
         timer, policy = TimerFired(due), seat.turn.policy
         view = Step(seat, timer, due, due, policy, context, context.table)
         taken = next(item for item in _TIMEOUTS[seat.state] if _holds(item.guards, view))
-        if taken.target is State.AUTO_ACTION or seat.timer_trigger is Trigger.AWAY_TIMER:
+        if taken.target is State.AUTO_ACTION or seat.turn.away_at is not None:
             return due
         seat = step(seat, timer, due, policy, context).seat
     return None
@@ -313,7 +317,7 @@ def build_machine() -> HierarchicalMachine:
             _PATH_NAMES[transition.source.name],
             transition.target and _PATH_NAMES[transition.target],
             conditions=partial(_holds, transition.guards) if transition.guards else None,
-            after=partial(_finish, transition.id, transition),
+            after=partial(_finish, transition),
         )
     for name, path in PATHS.items():
         for signal in path[-1].ignores:
@@ -331,8 +335,8 @@ def _holds(guards: tuple[Guard, ...], draft: Step) -> bool:
     return all(guard.test(draft) for guard in guards)
 
 
-def _finish(id_: str, transition: Transition, draft: Step) -> None:
-    draft.transition = id_
+def _finish(transition: Transition, draft: Step) -> None:
+    draft.transition = transition.id
     for branch in transition.branches:
         if branch.do:
             branch.do(draft)

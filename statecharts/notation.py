@@ -90,7 +90,7 @@ class Transition:
     signal: Signal
     branches: tuple[Branch, ...]
 
-    @property
+    @cached_property
     def id(self) -> str:
         """The names of the branches, as in `buffer-over:grace-begins`."""
         return ":".join(branch.name for branch in self.branches)

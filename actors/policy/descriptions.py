@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple
 
 from actors.policy.reference import join_alternatives
+from statecharts.base.formatting import pluralize
 from statecharts.policies.fields import Advice, GraceTier
 from statecharts.policies.policy import Policy, is_assumed
 
@@ -93,7 +94,7 @@ def _format_tier(tier: GraceTier) -> str:
         return duration
     limit, is_inclusive = tier.bound
     comparison = "at most" if is_inclusive else "below"
-    return f"{duration} if the pot is {comparison} {_format_count(limit, 'big blind')}"
+    return f"{duration} if the pot is {comparison} {pluralize(limit, 'big blind')}"
 
 
 def _describe_budget(policy: Policy) -> Sentences:
@@ -113,7 +114,7 @@ def _describe_budget(policy: Policy) -> Sentences:
     if budget.refill_every_hands is None:
         yield Sentence("Playing hands does not earn refills.", ("budget.refill_every_hands",))
         return
-    hands = _format_count(budget.refill_every_hands, "hand")
+    hands = pluralize(budget.refill_every_hands, "hand")
     yield Sentence(f"Playing {hands} earns a refill.", ("budget.refill_every_hands",))
     amount = _format_seconds(budget.refill_seconds) if budget.refill_seconds else "the full budget"
     yield Sentence(f"A refill restores {amount}.", ("budget.refill_seconds",))
@@ -122,10 +123,10 @@ def _describe_budget(policy: Policy) -> Sentences:
 
 def _describe_grace_limits(policy: Policy) -> Sentences:
     if limit := policy.grace_uses_per_turn:
-        text = f"A grace period covers {_format_count(limit, 'disconnect')}; the next one ends it."
+        text = f"A grace period covers {pluralize(limit, 'disconnect')}; the next one ends it."
         yield Sentence(text, ("grace_uses_per_turn",))
     if limit := policy.grace_uses_per_hand:
-        text = f"A player gets at most {_format_count(limit, 'grace period')} per hand."
+        text = f"A player gets at most {pluralize(limit, 'grace period')} per hand."
         yield Sentence(text, ("grace_uses_per_hand",))
     if limits := ", then ".join(map(_format_seconds, policy.consecutive_grace_seconds)):
         text = f"In consecutive disconnected turns, the grace period is at most {limits}."
@@ -234,7 +235,7 @@ def _describe_all_in_protection(policy: Policy) -> Sentences:
         "as all-in for that amount. Uses are limited and can be reset."
     )
     yield Sentence(text, ("all_in_protection",))
-    text = f"Each player has {_format_count(protection.uses, 'use')} per table."
+    text = f"Each player has {pluralize(protection.uses, 'use')} per table."
     yield Sentence(text, ("all_in_protection.uses",))
     yield Sentence("The game engine can override the number of uses left.")
     if reasons := [_DISCONNECT_REASONS[reason] for reason in protection.not_for_reasons]:
@@ -301,9 +302,9 @@ def _describe_advice(policy: Policy) -> Sentences:
 
 def _format_advice(advice: Advice) -> str:
     if advice.after_decisions is not None:
-        threshold = _format_count(advice.after_decisions, "automatic action")
+        threshold = pluralize(advice.after_decisions, "automatic action")
     else:
-        threshold = f"automatic actions in {_format_count(advice.after_hands or 0, 'hand')}"
+        threshold = f"automatic actions in {pluralize(advice.after_hands or 0, 'hand')}"
     result = "sits out" if advice.advise == "sit_out" else "is removed from the table"
     if advice.at_most_seconds is not None:
         result += f" for up to {_format_seconds(advice.at_most_seconds)}"
@@ -329,12 +330,8 @@ def _describe_storm(policy: Policy) -> Sentences:
     yield Sentence(text, ("storm.hold_seconds",))
 
 
-def _format_count(count: float, noun: str) -> str:
-    return f"{count:.12g} {noun}{'' if count == 1 else 's'}"
-
-
 def _format_seconds(seconds: float) -> str:
-    return _format_count(seconds, "second")
+    return pluralize(seconds, "second")
 
 
 HEADINGS: Mapping[str, Callable[[Policy], Sentences]] = {

@@ -153,8 +153,6 @@ def _describe_error(error: Mapping[str, Any], path: KeyPath) -> str:
         case "missing":
             hint = "; use [] for no grace period" if path == ("grace",) else ""
             return f"is required and must be {allowed}{hint}"
-        case "value_error":
-            return str(error["msg"]).removeprefix("Value error, ")
         case "string_too_short":
             return "must not be empty"
     return f"must be {allowed}{_milliseconds_hint(error['input'], path)}"

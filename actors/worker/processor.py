@@ -561,7 +561,7 @@ def dedup_key(delivery: Delivery, principal: str | None = None) -> str:
 
 def _element(delivery: Delivery, batch: Batch, index: int) -> Delivery:
     """Return a delivery containing only one element of a batch."""
-    return structs.replace(delivery, body=batch.element(index))
+    return structs.replace(delivery, body=batch.elements[index])
 
 
 def _log_fields(decision: DecisionMade) -> dict[str, object]:

@@ -33,6 +33,11 @@ def format_lateness(milliseconds: int) -> str:
     return f"{format_duration(milliseconds * MILLISECOND)} late" if milliseconds else "in time"
 
 
+def pluralize(count: float, noun: str) -> str:
+    """Return a count followed by a regular noun, such as `1 hand` or `2.5 seconds`."""
+    return f"{count:.12g} {noun}{'' if count == 1 else 's'}"
+
+
 def escape_unprintable(text: object) -> str:
     r"""Escape control characters, so that untrusted text is safe to print to a terminal.
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping
 
 from statecharts import guards
+from statecharts.base.formatting import pluralize
 from statecharts.base.states import State
 from statecharts.base.time import SECOND
 from statecharts.decision_table import DecisionRow
@@ -79,10 +80,10 @@ def describe_settings(node: Node, policy: Policy) -> Iterator[str]:
         if protection := policy.all_in_protection:
             reasons = ", ".join(protection.not_for_reasons)
             exceptions = f"; excluded disconnect reasons: {reasons}" if reasons else ""
-            yield f"all-in protection: {_count(protection.uses, 'use')}{exceptions}"
+            yield f"all-in protection: {pluralize(protection.uses, 'use')}{exceptions}"
         for advice in policy.advice:
             unit = "missed hand" if advice.after_hands else "missed turn"
-            threshold = _count(advice.after_hands or advice.after_decisions or 0, unit)
+            threshold = pluralize(advice.after_hands or advice.after_decisions or 0, unit)
             when = ", at the end of the hand" if advice.when == "hand_end" else ""
             limit = f", for up to {advice.at_most_seconds:g} s" if advice.at_most_seconds else ""
             yield f"advise {advice.advise} after {threshold}{when}{limit}"
@@ -120,7 +121,7 @@ def _wording(policy: Policy) -> Mapping[Guard, str]:
             policy.can_use_up_grace and "grace time left",
         ),
         guards.too_many_disconnects: (
-            f"over the limit of {_count(policy.grace_uses_per_turn or 0, 'disconnect')}"
+            f"over the limit of {pluralize(policy.grace_uses_per_turn or 0, 'disconnect')}"
         ),
     }
 
@@ -174,15 +175,11 @@ def _describe_grace_adjustments(policy: Policy) -> Iterator[str]:
     if policy.grace_starts_at == "disconnect":
         yield "counted from the disconnect"
     if policy.grace_uses_per_hand:
-        yield f"at most {_count(policy.grace_uses_per_hand, 'turn')} per hand"
+        yield f"at most {pluralize(policy.grace_uses_per_hand, 'turn')} per hand"
     if limits := ", ".join(f"{limit:g}" for limit in policy.consecutive_grace_seconds):
         yield f"at most {limits} s in consecutive disconnected turns"
     if budget := policy.budget:
         yield f"budget: {budget.seconds:g} s per {budget.per}"
         if budget.refill_every_hands:
             refill = budget.refill_seconds or budget.seconds
-            yield f"refill: {refill:g} s per {_count(budget.refill_every_hands, 'hand')}"
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number} {noun}{'' if number == 1 else 's'}"
+            yield f"refill: {refill:g} s per {pluralize(budget.refill_every_hands, 'hand')}"

@@ -6,7 +6,6 @@ be split into elements.
 """
 
 import re
-from collections.abc import Sequence
 
 import msgspec
 
@@ -62,10 +61,11 @@ class Batch:
         Raises:
             EventRefusedError: If it is empty, too large or cannot be split into elements.
         """
-        self._elements = split(body, MAX_SCANNED_TOKENS)
+        self.elements = split(body, MAX_SCANNED_TOKENS)
+        """The original bytes of each element."""
 
     def __len__(self) -> int:
-        return len(self._elements)
+        return len(self.elements)
 
     def event(self, index: int) -> Event:
         """Decode one element.
@@ -74,20 +74,11 @@ class Batch:
             EventRefusedError: If the element is not a valid event.
         """
         try:
-            return events.decode(self._elements[index])
+            return events.decode(self.elements[index])
         except EventRefusedError as refusal:
             if refusal.identity.id is None:
                 refusal.detail = f"batch element at index {index}: {refusal.detail}"
             raise
-
-    @property
-    def elements(self) -> Sequence[bytes]:
-        """The original bytes of all elements."""
-        return self._elements
-
-    def element(self, index: int) -> bytes:
-        """Return the original bytes of one element."""
-        return self._elements[index]
 
 
 def split(body: bytes, max_tokens: int = MAX_BYTES) -> list[bytes]:
@@ -101,19 +92,15 @@ def split(body: bytes, max_tokens: int = MAX_BYTES) -> list[bytes]:
     >>> split(b'[{"id": "1"}, {"id": "[2"} ]')
     [b'{"id": "1"}', b'{"id": "[2"}']
     """
-    _check_size(body)
+    if len(body) > MAX_BYTES:
+        detail = f"the batch has {len(body)} bytes; the limit is {MAX_BYTES}"
+        raise EventRefusedError(RefusalCode.TOO_LARGE, detail)
     try:
         elements = [*map(bytes, _RAW_ELEMENTS.decode(body)[: MAX_EVENTS + 1])]
     except (msgspec.DecodeError, RecursionError):
         elements = _split(body, max_tokens)
     _check_length(len(elements))
     return elements
-
-
-def _check_size(body: bytes) -> None:
-    if len(body) > MAX_BYTES:
-        detail = f"the batch has {len(body)} bytes; the limit is {MAX_BYTES}"
-        raise EventRefusedError(RefusalCode.TOO_LARGE, detail)
 
 
 def _check_length(length: int) -> None:

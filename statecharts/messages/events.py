@@ -64,8 +64,7 @@ BLANK = (None, "")
 CONTENT_TYPE = "application/cloudevents+json"
 
 TABLE_ID_PATTERN = r"[^/\x00-\x1f\x7f-\x9f]{1,64}"
-_SUBJECT_SEAT = re.compile(rf"({TABLE_ID_PATTERN})/(10|[0-9])")
-_SUBJECT_TABLE = re.compile(rf"({TABLE_ID_PATTERN})")
+_SUBJECT = re.compile(rf"({TABLE_ID_PATTERN})(?:/(10|[0-9]))?")
 _BY_FULL_TYPE = {full_type(name): event_type for name, event_type in EVENT_TYPES.items()}
 
 
@@ -233,23 +232,24 @@ def _parse_event(raw: dict[str, Any], trace: TraceContext | None) -> Event:
 
 
 def _parse_subject(raw: dict[str, Any], event_type: EventType) -> tuple[str, int | None]:
-    subject, scope = raw.get("subject"), event_type.scope
-    text = subject if isinstance(subject, str) else ""
-    if scope is Scope.SEAT:
-        if match := _SUBJECT_SEAT.fullmatch(text):
-            return match[1], int(match[2])
-        expected = "<table_id>/<seat> with a seat from 0 to 10"
-    elif scope is Scope.TABLE:
-        if match := _SUBJECT_TABLE.fullmatch(text):
-            return match[1], None
-        expected = "<table_id>"
-    else:
+    if event_type.scope is Scope.GLOBAL:
         return "", None
+    table_id, seat = _split_subject(raw.get("subject"))
+    needs_seat = event_type.scope is Scope.SEAT
+    if table_id and (seat is not None) == needs_seat:
+        return table_id, seat
+    expected = "<table_id>/<seat> with a seat from 0 to 10" if needs_seat else "<table_id>"
     detail = (
         f"subject: {event_type.name} requires {expected}; a table_id has 1 to 64 characters,"
         " with no slash or control character"
     )
     raise EventRefusedError(RefusalCode.INVALID, detail)
+
+
+def _split_subject(subject: object) -> tuple[str | None, int | None]:
+    """Return a subject's table and seat. Both are None if it is invalid."""
+    match = _SUBJECT.fullmatch(subject) if isinstance(subject, str) else None
+    return (match[1], int(match[2]) if match[2] else None) if match else (None, None)
 
 
 def _parse_time(raw: dict[str, Any], attribute: str) -> int:
@@ -295,14 +295,12 @@ def _extract_identity(raw: Mapping[str, Any], trace: TraceContext | None) -> Eve
     """Extract whichever ids are readable in an invalid event."""
     data = raw.get("data")
     fields: Mapping[str, Any] = data if isinstance(data, dict) else {}
-    subject = raw.get("subject")
-    match = _SUBJECT_SEAT.fullmatch(subject) if isinstance(subject, str) else None
-    table = _SUBJECT_TABLE.fullmatch(subject) if isinstance(subject, str) else None
+    table_id, seat = _split_subject(raw.get("subject"))
     return EventIdentity(
         source=_valid_id(raw.get("source")),
         id=_valid_id(raw.get("id")),
-        table_id=match[1] if match else table[1] if table else None,
-        seat=int(match[2]) if match else None,
+        table_id=table_id,
+        seat=seat,
         hand_id=_valid_id(fields.get("hand_id")),
         turn_id=_valid_id(fields.get("turn_id")),
         player_id=_valid_id(fields.get("player_id")),

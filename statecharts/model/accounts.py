@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 
 from msgspec.structs import replace
 
@@ -60,6 +60,11 @@ class Account(Stored, frozen=True):
     def without_advice(self) -> Account:
         """Return the account with no decisions that count towards advice."""
         return replace(self, decisions=0, decided_hands=0, last_decided_hand=0, advised=())
+
+    def after_departure(self) -> Account:
+        """Return the account without the counters that end when the player leaves the seat."""
+        reset = self.after_reconnect().without_advice()
+        return replace(reset, spent=0, hands=0, per_session=False) if self.per_session else reset
 
     def for_hand(self, hand: int) -> Account:
         """Return the account, with its per-hand counters reset if the hand has changed."""
@@ -120,30 +125,9 @@ def count_hand(accounts: Accounts, players: Collection[int] | None, ended_at: in
 
 def reset_protection(accounts: Accounts, player: int | None, at: int) -> Accounts:
     """Clear uses of all-in protection before `at` for one player, or for all if None."""
-    return _update(
-        accounts,
-        player,
-        lambda account: replace(
-            account, protection_uses=tuple(use for use in account.protection_uses if use >= at)
-        ),
-    )
-
-
-def end_session(accounts: Accounts, player: int) -> Accounts:
-    """Reset the per-session counters of a player who has left their seat."""
-    return _update(accounts, player, _reset_session)
-
-
-def _reset_session(account: Account) -> Account:
-    cleared = account.after_reconnect().without_advice()
-    return replace(cleared, spent=0, hands=0, per_session=False) if account.per_session else cleared
-
-
-def _update(
-    accounts: Accounts, player: int | None, update: Callable[[Account], Account]
-) -> Accounts:
     updated = accounts
     for account in accounts:
         if player in (None, account.player):
-            updated = store(updated, update(account))
+            uses = tuple(use for use in account.protection_uses if use >= at)
+            updated = store(updated, replace(account, protection_uses=uses))
     return updated

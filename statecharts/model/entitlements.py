@@ -170,13 +170,13 @@ def _tier_length(turn: Turn) -> int:
 
 def _grace_limit(step: Step) -> int | None:
     """Return the most grace time that the player's earlier turns leave, or None for no limit."""
-    turn, account, policy = step.turn, step.account, step.turn.policy
-    uses = account.for_hand(digest64(turn.hand_id)).hand_uses
-    if policy.grace_uses_per_hand is not None and uses >= policy.grace_uses_per_hand:
+    turn, policy = step.turn, step.turn.policy
+    per_hand = policy.grace_uses_per_hand
+    if per_hand and step.account.for_hand(digest64(turn.hand_id)).hand_uses >= per_hand:
         return 0
     limits = [budget_left(step, turn)]
     if series := policy.consecutive_grace_seconds:
-        limits.append(from_seconds(series[min(account.disconnected_turns, len(series) - 1)]))
+        limits.append(from_seconds(series[min(step.account.disconnected_turns, len(series) - 1)]))
     return min((limit for limit in limits if limit is not None), default=None)
 
 

@@ -12,7 +12,7 @@ and times are microseconds since the Unix epoch.
 
 import math
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from enum import IntEnum, StrEnum
 from typing import Self
 
@@ -248,14 +248,6 @@ def add_session(others: Iterable[Session], session: Session, acting_player: int)
         own = (other for other in kept if other.user == user)
         kept.remove(max(own, key=lambda other: (other.player != acting_player, other.status)))
     return (*kept, session)
-
-
-def expire_sessions(sessions: Sessions, should_expire: Callable[[Session], bool]) -> Sessions:
-    """Mark a departing player's sessions as gone. Only a new event can restore one."""
-    return tuple(
-        replace(session, status=SessionStatus.GONE) if should_expire(session) else session
-        for session in sessions
-    )
 
 
 def _end(session: Session, end: SessionEnd) -> Session:

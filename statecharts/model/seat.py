@@ -14,7 +14,7 @@ from typing import Any
 from msgspec import Struct, ValidationError, convert, to_builtins
 
 from statecharts.base.digests import digest64
-from statecharts.base.states import State, Trigger
+from statecharts.base.states import State
 from statecharts.messages.outputs import DecisionMade
 from statecharts.model.presence import Presence, Sessions, find_presence
 from statecharts.model.stored import Stored
@@ -81,14 +81,11 @@ class Seat(Struct, array_like=True, gc=False):
 
     @property
     def deadline(self) -> int | None:
-        """When the seat's timer fires, or None if no timer is running."""
-        return self.turn.next_deadline if self.turn else None
-
-    @property
-    def timer_trigger(self) -> Trigger:
-        """The trigger that fires at the deadline."""
-        is_away = self.turn is not None and self.turn.away_at is not None
-        return Trigger.AWAY_TIMER if is_away else Trigger.DEADLINE
+        """When the seat's timer fires, or None without an undecided turn or during a pause."""
+        turn = self.turn
+        if turn is None or turn.deadline is None or turn.clock.paused_at is not None:
+            return None
+        return turn.clock.instant(turn.deadline if turn.away_at is None else turn.away_at)
 
     def presence(self, at: float = math.inf) -> Presence:
         """Return the presence of the latest turn's player, disregarding disconnects after `at`."""

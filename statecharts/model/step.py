@@ -6,13 +6,13 @@ from typing import ClassVar
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from statecharts.base.states import State, Trigger
+from statecharts.base.states import State
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import TurnOutput
 from statecharts.messages.payloads import PayloadT
 from statecharts.messages.traces import TraceContext
 from statecharts.model import accounts
-from statecharts.model.accounts import Account, Accounts
+from statecharts.model.accounts import Account
 from statecharts.model.context import ShardContext
 from statecharts.model.presence import Presence
 from statecharts.model.seat import Seat
@@ -134,20 +134,10 @@ class Step(Struct):
 
     def store(self, account: Account) -> None:
         """Add or replace an account at the table."""
-        self.set_accounts(accounts.store(self.table.accounts, account))
-
-    def set_accounts(self, updated: Accounts) -> None:
-        """Replace the table's accounts."""
+        updated = accounts.store(self.table.accounts, account)
         if updated != self.table.accounts:
             self.table = replace(self.table, accounts=updated)
 
     def payload(self, model: type[PayloadT]) -> PayloadT:
         """Return the event's payload, typed as `model`."""
         return self.event.payload(model)
-
-
-def trigger_of(cause: Cause, seat: Seat) -> Trigger:
-    """Return the name under which messages report an input, given the seat before it."""
-    if isinstance(cause, Event):
-        return cause.name
-    return Trigger.OUTAGE if isinstance(cause, Outage) else seat.timer_trigger

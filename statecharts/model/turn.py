@@ -138,10 +138,3 @@ class Turn(Struct, array_like=True, gc=False):
     def end(self) -> int:
         """The reading at the *end of the turn*: of the turn timer, or the time bank if it runs."""
         return self.timer_end + (self.bank if self.in_bank else 0)
-
-    @property
-    def next_deadline(self) -> int | None:
-        """The instant of the next timer, or None if the turn is decided or the table is paused."""
-        if self.deadline is None or self.clock.paused_at is not None:
-            return None
-        return self.clock.instant(self.deadline if self.away_at is None else self.away_at)

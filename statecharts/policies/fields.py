@@ -6,7 +6,7 @@ Field docstrings are user documentation: they appear in the JSON Schema and in `
 from __future__ import annotations
 
 import re
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from decimal import Decimal
 from fractions import Fraction
@@ -44,12 +44,7 @@ _BETTING_STRUCTURE = r"(?:no|pot|halfpot|mixed)?limit|fixed|spread|cap(?:ped)?|[
 _STRUCTURE_AFFIX = re.compile(rf"^(?:{_BETTING_STRUCTURE})+|(?:{_BETTING_STRUCTURE})+(?=(hilo)?$)")
 """A betting structure before or after a game's name. Elsewhere, `pl` may be part of `pineapple`."""
 
-T = TypeVar("T", bound=Hashable)
-
-
-def is_from_journal(info: ValidationInfo) -> bool:
-    """Return whether the policy comes from the journal rather than from a file."""
-    return info.context == JOURNAL_CONTEXT
+T = TypeVar("T")
 
 
 class NestedProblem(NamedTuple):
@@ -72,20 +67,22 @@ class NestedValueError(ValueError):
         super().__init__("; ".join(map(str, self.problems)))
 
 
-def check_unique(values: tuple[T, ...], info: ValidationInfo) -> tuple[T, ...]:
-    """Validate that a list has no duplicates.
+def checked_by(find_problems: Callable[[Any], Iterable[NestedProblem]]) -> AfterValidator:
+    """Return a validator that reports all of a value's problems, unless it is from the journal."""
+    return AfterValidator(lambda value, info: _check(value, find_problems(value), info))
 
-    Raises:
-        NestedValueError: With one entry for each duplicate.
-    """
-    problems = [
-        NestedProblem((index,), f"duplicate entry {value}")
-        for index, value in enumerate(values)
-        if value in values[:index]
-    ]
-    if problems and not is_from_journal(info):
-        raise NestedValueError(problems)
-    return values
+
+def _check(value: T, problems: Iterable[NestedProblem], info: ValidationInfo) -> T:
+    if info.context != JOURNAL_CONTEXT and (found := tuple(problems)):
+        raise NestedValueError(found)
+    return value
+
+
+def find_duplicates(values: Sequence[object]) -> Iterator[NestedProblem]:
+    """Yield the entries of a list that repeat an earlier one."""
+    for index, value in enumerate(values):
+        if value in values[:index]:
+            yield NestedProblem((index,), f"duplicate entry {value}")
 
 
 def normalize_variant(variant: str) -> str:
@@ -106,18 +103,16 @@ class Duration:
     allow_zero: bool = False
 
     def __get_pydantic_core_schema__(
-        self, source: object, handler: GetCoreSchemaHandler
+        self, _source: object, _handler: GetCoreSchemaHandler
     ) -> CoreSchema:
         """Return the validation schema."""
-        del source, handler
         number = core_schema.float_schema(strict=True, allow_inf_nan=False, ge=0, le=DAY)
         return core_schema.with_info_after_validator_function(self._check_range, number)
 
     def __get_pydantic_json_schema__(
-        self, schema: CoreSchema, handler: GetJsonSchemaHandler
+        self, _schema: CoreSchema, _handler: GetJsonSchemaHandler
     ) -> JsonSchemaValue:
         """Return the JSON Schema."""
-        del schema, handler
         number: dict[str, Any] = {"type": "number", "minimum": MIN_SECONDS, "maximum": self.maximum}
         if self.allow_zero:
             number["minimum"] = 0
@@ -126,7 +121,7 @@ class Duration:
 
     def _check_range(self, value: float, info: ValidationInfo) -> float:
         is_in_range = MIN_SECONDS <= value <= self.maximum or (self.allow_zero and not value)
-        if is_in_range or is_from_journal(info):
+        if is_in_range or info.context == JOURNAL_CONTEXT:
             return value
         raise PydanticCustomError("duration", "duration is out of range")
 
@@ -140,12 +135,21 @@ DisconnectReason = Literal["closed", "ping-timeout", "background", "kicked"]
 
 DISCONNECT_REASONS: tuple[str, ...] = get_args(DisconnectReason)
 UNIQUE_ITEMS = Field(json_schema_extra={"uniqueItems": True})
+Unique = Annotated[tuple[T, ...], checked_by(find_duplicates), UNIQUE_ITEMS]
 
 
 class Section(BaseModel):
     """An immutable mapping in a policy file. Unknown keys are errors."""
 
     model_config = ConfigDict(extra="forbid", frozen=True, use_attribute_docstrings=True)
+
+    def find_problems(self) -> Iterable[NestedProblem]:
+        """Return the conflicts between keys that are individually valid."""
+        return ()
+
+    @model_validator(mode="after")
+    def _check_keys(self, info: ValidationInfo) -> Self:
+        return _check(self, self.find_problems(), info)
 
 
 class GraceTier(Section):
@@ -174,16 +178,11 @@ class GraceTier(Section):
     pot_at_most_big_blinds: BigBlinds | None = None
     """The tier applies to pots up to and including this size."""
 
-    @model_validator(mode="after")
-    def _check_exclusive_keys(self) -> Self:
-        reasons = []
+    def find_problems(self) -> Iterator[NestedProblem]:
         if (self.seconds is None) == (self.turn_time_factor is None):
-            reasons.append("set exactly one of seconds and turn_time_factor")
+            yield NestedProblem((), "set exactly one of seconds and turn_time_factor")
         if None not in (self.pot_below_big_blinds, self.pot_at_most_big_blinds):
-            reasons.append(f"set {_POT_LIMITS}, not both")
-        if reasons:
-            raise NestedValueError(NestedProblem((), reason) for reason in reasons)
-        return self
+            yield NestedProblem((), f"set {_POT_LIMITS}, not both")
 
     @property
     def bound(self) -> tuple[float, bool] | None:
@@ -216,19 +215,8 @@ class GraceTier(Section):
         return from_seconds(self.seconds or 0)
 
 
-def check_tiers(tiers: tuple[GraceTier, ...], info: ValidationInfo) -> tuple[GraceTier, ...]:
-    """Validate that the grace tiers cover every pot and that each tier is reachable.
-
-    Raises:
-        NestedValueError: With one entry for each problem.
-    """
-    if not is_from_journal(info) and (problems := tuple(find_tier_problems(tiers))):
-        raise NestedValueError(problems)
-    return tiers
-
-
 def find_tier_problems(tiers: Sequence[GraceTier | None]) -> Iterator[NestedProblem]:
-    """Yield the errors in a list of grace tiers, where None is a tier that failed to parse."""
+    """Yield gaps and unreachable entries in grace tiers. None is a tier that failed to parse."""
     if not tiers:
         return
     last = len(tiers) - 1
@@ -303,9 +291,7 @@ class AllInProtection(Section):
     """Uses per player and table, restored by `protection.reset`. The `protection_left` field of
     `turn.started` overrides this count."""
 
-    not_for_reasons: Annotated[
-        tuple[DisconnectReason, ...], AfterValidator(check_unique), UNIQUE_ITEMS
-    ] = ()
+    not_for_reasons: Unique[DisconnectReason] = ()
     """Values of `reason` in `player.disconnected` that do not qualify. A missing or unknown reason
     always qualifies."""
 
@@ -354,16 +340,11 @@ class Advice(Section):
     at_most_seconds: Annotated[float, Duration(maximum=DAY)] | None = None
     """With `sit_out`, how long the engine should reserve the seat. `null` sets no limit."""
 
-    @model_validator(mode="after")
-    def _check_exclusive_keys(self) -> Self:
-        problems = []
+    def find_problems(self) -> Iterator[NestedProblem]:
         if (self.after_decisions is None) == (self.after_hands is None):
-            problems.append(NestedProblem((), "set exactly one of after_decisions and after_hands"))
+            yield NestedProblem((), "set exactly one of after_decisions and after_hands")
         if self.at_most_seconds is not None and self.advise != "sit_out":
-            problems.append(NestedProblem(("at_most_seconds",), "requires `advise: sit_out`"))
-        if problems:
-            raise NestedValueError(problems)
-        return self
+            yield NestedProblem(("at_most_seconds",), "requires `advise: sit_out`")
 
     def comes_before(self, other: Advice) -> bool:
         """Return whether this advice always takes effect no later than another."""

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import AfterValidator, Field, ValidationInfo, model_validator
+from pydantic import Field, model_validator
 
 from statecharts.base.digests import digest128
 from statecharts.base.time import from_seconds
@@ -25,14 +25,14 @@ from statecharts.policies.fields import (
     Duration,
     GraceTier,
     NestedProblem,
-    NestedValueError,
     PositiveSeconds,
     Seconds,
     Section,
     StormRule,
-    check_tiers,
-    check_unique,
-    is_from_journal,
+    Unique,
+    checked_by,
+    find_duplicates,
+    find_tier_problems,
     normalize_variant,
 )
 
@@ -49,29 +49,24 @@ SECTIONS = ("budget", "all_in_protection", "storm")
 """Sections whose keys can be listed under `assumed` with a dotted name."""
 
 
-def _check_one_line(text: str, info: ValidationInfo) -> str:
-    if not is_from_journal(info) and not text.isprintable():
-        raise ValueError("must be one line of text, without control characters")
-    return text
+def _check_one_line(text: str) -> Iterator[NestedProblem]:
+    if not text.isprintable():
+        yield NestedProblem((), "must be one line of text, without control characters")
 
 
-def _check_variants(names: tuple[str, ...], info: ValidationInfo) -> tuple[str, ...]:
-    check_unique(tuple(map(normalize_variant, names)), info)
-    return names
-
-
-Variant = Annotated[str, Field(min_length=1, max_length=256), AfterValidator(_check_one_line)]
-Variants = Annotated[tuple[Variant, ...], AfterValidator(_check_variants), UNIQUE_ITEMS]
-DEFAULT_VARIANTS = ("Crazy Pineapple", "Crazy Pineapple Hi/Lo")
-
-
-def _check_assumable(name: str, info: ValidationInfo) -> str:
-    if is_from_journal(info):
-        return name
+def _check_assumable(name: str) -> Iterator[NestedProblem]:
     key, dot, _ = name.partition(".")
     if key not in Policy.model_fields or key in METADATA_KEYS or (dot and key not in SECTIONS):
-        raise ValueError("must be a key that defines a rule, such as free_check or storm.share")
-    return name
+        reason = "must be a key that defines a rule, such as free_check or storm.share"
+        yield NestedProblem((), reason)
+
+
+Variants = Annotated[
+    tuple[Annotated[str, Field(min_length=1, max_length=256), checked_by(_check_one_line)], ...],
+    checked_by(lambda names: find_duplicates([*map(normalize_variant, names)])),
+    UNIQUE_ITEMS,
+]
+DEFAULT_VARIANTS = ("Crazy Pineapple", "Crazy Pineapple Hi/Lo")
 
 
 class Policy(Section):
@@ -85,14 +80,10 @@ class Policy(Section):
     name: Annotated[str, Field(pattern=r"^[a-z0-9][a-z0-9_-]{0,63}$")]
     """Identifies the policy in commands, `turn.started` events and decisions."""
 
-    source: Annotated[str, AfterValidator(_check_one_line), Field(max_length=1000)] = ""
+    source: Annotated[str, checked_by(_check_one_line), Field(max_length=1000)] = ""
     """The URL of the room's published rules."""
 
-    assumed: Annotated[
-        tuple[Annotated[str, AfterValidator(_check_assumable)], ...],
-        AfterValidator(check_unique),
-        UNIQUE_ITEMS,
-    ] = ()
+    assumed: Unique[Annotated[str, checked_by(_check_assumable)]] = ()
     """Keys in this file whose values the published rules do not state, such as `buffer_seconds` or
     `storm.share`. Omitted keys are always assumed. `policy explain` lists assumptions separately;
     decisions are not affected."""
@@ -100,7 +91,7 @@ class Policy(Section):
     covers_formats: Annotated[
         tuple[Literal["cash", "tournament"], ...],
         Field(min_length=1),
-        AfterValidator(check_unique),
+        checked_by(find_duplicates),
         UNIQUE_ITEMS,
     ] = ("cash",)
     """The game formats that the policy applies to. Other turns are left to the engine, which
@@ -117,7 +108,7 @@ class Policy(Section):
     punctuation and a betting structure such as `NL` or `Pot-Limit` are ignored. A discard turn
     without a `variant` is always covered."""
 
-    grace: Annotated[tuple[GraceTier, ...], AfterValidator(check_tiers)]
+    grace: Annotated[tuple[GraceTier, ...], checked_by(find_tier_problems)]
     """The grace period: extra time for a player who is disconnected at the end of the turn. The
     first tier that matches the pot size applies. `[]` means no grace period."""
 
@@ -209,11 +200,8 @@ class Policy(Section):
             return {**NO_GRACE_DEFAULTS, **keys}
         return keys
 
-    @model_validator(mode="after")
-    def _check_consistency(self, info: ValidationInfo) -> Self:
-        if not is_from_journal(info) and (conflicts := tuple(find_conflicts(self))):
-            raise NestedValueError(conflicts)
-        return self
+    def find_problems(self) -> Iterator[NestedProblem]:
+        return find_conflicts(self)
 
     @classmethod
     def from_journal(cls, keys: Mapping[str, object], digest: str | None = None) -> Self:

@@ -47,92 +47,78 @@ class Rule(StrEnum):
     AWAY_STATUS = "away-status"
 
 
-@dataclass(frozen=True, slots=True)
-class Rationale:
-    """The justification for a rule.
-
-    Attributes:
-        source: The clause of adda52's published policy, or `ASSUMPTION` if no clause applies.
-        sentence: An explanation addressed to the player.
-    """
-
-    source: str
-    sentence: str
-
-
 ASSUMPTION = "assumption"
 CITED_DIGEST = "e907eb11ad61dd63"
 """The digest of the bundled adda52. Its clauses are cited for no other policy, even a variation."""
 
+
+@dataclass(frozen=True, slots=True)
+class Rationale:
+    """The justification for a rule."""
+
+    sentence: str
+    """An explanation addressed to the player."""
+    source: str = ASSUMPTION
+    """The clause of adda52's published policy, if one applies."""
+
+
 RATIONALES: Mapping[Rule, Rationale] = {
     Rule.CHECK_AVAILABLE: Rationale(
-        "I.i",
         "We had lost contact with you when your time ran out. There was no bet to call, so you "
         "checked automatically.",
+        source="I.i",
     ),
     Rule.NOTHING_IN_POT: Rationale(
-        "I.ii.A",
         "We had lost contact with you and you were facing a bet when your time ran out. You had no "
         "money in the pot that qualified for a grace period, so your hand was folded.",
+        source="I.ii.A",
     ),
     Rule.GRACE_EXPIRED: Rationale(
-        "I.ii.B",
         "We had lost contact with you and you were facing a bet when the extra time ran out, so "
         "your hand was folded.",
+        source="I.ii.B",
     ),
     Rule.TURN_TIMEOUT: Rationale(
-        ASSUMPTION,
-        "Your time ran out. The automatic action is to check if possible and otherwise fold.",
+        "Your time ran out. The automatic action is to check if possible and otherwise fold."
     ),
     Rule.AWAY_BEFORE_TURN: Rationale(
-        ASSUMPTION,
         "We lost contact with you before your turn and did not regain it. No grace period "
-        "applies in that case, so your hand was folded.",
+        "applies in that case, so your hand was folded."
     ),
     Rule.NO_GRACE: Rationale(
-        ASSUMPTION,
         "We had lost contact with you and you were facing a bet when your time ran out. This game "
-        "has no grace period, so your hand was folded.",
+        "has no grace period, so your hand was folded."
     ),
     Rule.CHECK_AFTER_GRACE: Rationale(
-        ASSUMPTION,
         "We had lost contact with you when the extra time ran out. There was no bet to call, so "
-        "you checked automatically.",
+        "you checked automatically."
     ),
     Rule.NO_FREE_CHECK: Rationale(
-        ASSUMPTION,
         "We had lost contact with you when your time ran out, so your hand was folded. In this "
-        "game, that applies even when there is no bet to call.",
+        "game, that applies even when there is no bet to call."
     ),
     Rule.CHOSEN_CARD: Rationale(
-        "D6a",
         "Your discard time ran out, so the card that you had chosen was discarded.",
+        source="D6a",
     ),
     Rule.RIGHTMOST_CARD: Rationale(
-        "D6b",
         "Your discard time ran out with no card chosen, so your rightmost card was discarded.",
+        source="D6b",
     ),
     Rule.BRING_IN_POSTED: Rationale(
-        ASSUMPTION,
-        "Your time ran out, so your bring-in was posted automatically.",
+        "Your time ran out, so your bring-in was posted automatically."
     ),
-    Rule.STOOD_PAT: Rationale(
-        ASSUMPTION,
-        "Your time to draw ran out, so you kept your cards.",
-    ),
+    Rule.STOOD_PAT: Rationale("Your time to draw ran out, so you kept your cards."),
     Rule.GRACE_USED_UP: Rationale(
-        ASSUMPTION,
         "We had lost contact with you and you were facing a bet when your time ran out. You had no "
-        "grace time left, so your hand was folded.",
+        "grace time left, so your hand was folded."
     ),
     Rule.AWAY_STATUS: Rationale(
-        ASSUMPTION,
-        "You were marked away, so the automatic action was taken immediately.",
+        "You were marked away, so the automatic action was taken immediately."
     ),
     Rule.ALL_IN_PROTECTED: Rationale(
-        ASSUMPTION,
         "We had lost contact with you and you were facing a bet when your time ran out. All-in "
-        "protection kept you in the hand for the part of the pot that you had matched.",
+        "protection kept you in the hand for the part of the pot that you had matched."
     ),
 }
 

@@ -236,7 +236,7 @@ def test_split_preserves_element_bytes(
         body = b"[ " + separator.join(elements) + b"\n] "
         assert split(body) == elements
         batch = Batch(body)
-        assert [batch.element(index) for index in range(len(batch))] == elements
+        assert batch.elements == elements
 
 
 @given(BODIES, st.binary(max_size=4), st.binary(max_size=4))
@@ -249,7 +249,7 @@ def test_arbitrary_batch_is_refused_or_decoded_per_element(
     except EventRefusedError:
         return
     for index in range(len(batch)):
-        element = batch.element(index)
+        element = batch.elements[index]
         assert element in message
         with suppress(EventRefusedError):
             assert batch.event(index) == decode(element)

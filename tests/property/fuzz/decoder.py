@@ -40,7 +40,7 @@ def _check_batch(body: bytes) -> str:
         return f"batch {_check_refusal(error)}"
     if not 1 <= len(batch) <= MAX_EVENTS:
         raise FuzzError(f"{len(batch)} events")
-    elements = [batch.element(index) for index in range(len(batch))]
+    elements = batch.elements
     _check_elements(body, elements)
     for index, element in enumerate(elements):
         alone = _decode_or_refuse(lambda element=element: decode(element))

@@ -75,7 +75,7 @@ def test_order_is_preserved() -> None:
 def test_invalid_element_is_refused_independently(element: bytes, code: str) -> None:
     body = batch(event("before"), element, event("after"))
     assert decode_all(body) == ["before", code, "after"]
-    assert Batch(body).element(1) == element
+    assert Batch(body).elements[1] == element
     with pytest.raises(EventRefusedError) as alone:
         events.decode(element)
     error = expect_refusal(body, 1)

@@ -112,7 +112,7 @@ def test_pathological_batches_are_refused(name: str) -> None:
         for index in range(len(parsed)):
             with pytest.raises(EventRefusedError):
                 parsed.event(index)
-            assert parsed.element(index)
+            assert parsed.elements[index]
 
 
 @pytest.mark.parametrize(
