@@ -13,16 +13,18 @@ from itertools import accumulate, count, pairwise
 from typing import Any
 
 from actors.demo import script
-from actors.demo.events import EventFactory, InputEvent, Player, game_fields, seat_players
-from actors.demo.game import BettingTurn, Deal, Deals, DiscardTurn, Turn
+from actors.demo.events import InputEvent, Player, game_fields, seat_players, snapshot_table
+from actors.demo.game import BettingTurn, Deal, Deals, DiscardTurn, Game, Turn
 from actors.demo.script import MIDDLE, Action, Phase, Plan, Step, Timing, Window
 from actors.shard.shard import Shard
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339, from_seconds
 from statecharts.messages.events import decode
-from statecharts.messages.outputs import DecisionMade, Output
+from statecharts.messages.outputs import DecisionMade, Output, to_cloudevent
+from statecharts.messages.payloads import full_type
 from statecharts.policies.policy import Policy
 
+_ENGINE = "/engines/demo"
 _BEFORE_DISCARD = 2 * SECOND
 _EVENT_SPACING = 20 * MILLISECOND
 _RECONNECT_AFTER_TURN_PROBABILITY = 0.4
@@ -70,8 +72,7 @@ class Table:
         self._now = start
         self._players = seat_players(table_id, rng)
         self._ids = count(1)
-        self._events: EventFactory
-        """Replaced for each hand."""
+        self._game: Game
         self._deal: Deal
         self._hand_id = ""
         self._turn_count = 0
@@ -84,22 +85,21 @@ class Table:
             self._hand_id = f"{self.id}-{number}"
             self._turn_count = 0
             self._deal = deal
-            self._events = EventFactory(self.id, self._players, deal.start_game(), self._ids)
+            self._game = deal.start_game()
             yield from self._connect_players(self._participants(), is_first=number == 1)
-            turns_played = 0
-            while turns_played != deal.max_turns and (turns := self._events.game.next_turns()):
+            while turns := self._game.next_turns():
                 yield from self._play_turns(turns)
-                turns_played += 1
+                if deal.only_turn is not None:
+                    break
             self._pause()
-            yield self._events.create(Trigger.HAND_ENDED, self._now, {"hand_id": self._hand_id})
-        yield self._events.create(Trigger.TABLE_CLOSED, self._now, {})
+            yield self._event(Trigger.HAND_ENDED, {"hand_id": self._hand_id})
+        yield self._event(Trigger.TABLE_CLOSED, {})
 
     def _participants(self) -> list[Player]:
         """Return the players in the hand; for a partial hand, only those about to act."""
-        game = self._events.game
-        seats = game.record.seats
-        if self._deal.is_partial:
-            seats = tuple(seats[turn.player] for turn in game.next_turns())
+        seats = self._game.record.seats
+        if self._deal.only_turn is not None:
+            seats = tuple(seats[turn.player] for turn in self._game.next_turns())
         return [self._players[seat] for seat in seats]
 
     def _connect_players(
@@ -112,7 +112,7 @@ class Table:
                 is_first or self._rng.random() < _RECONNECT_BEFORE_HAND_PROBABILITY
             ):
                 self._now += _EVENT_SPACING
-                yield self._events.connect(player, self._now)
+                yield self._connect(player)
 
     # Turns
 
@@ -138,11 +138,11 @@ class Table:
                 and self._rng.random() < _RECONNECT_AFTER_TURN_PROBABILITY
             ):
                 self._pause()
-                yield self._events.connect(current.player, self._now)
+                yield self._connect(current.player)
 
     def _plan_turn(self, turn: Turn, start: int) -> _OpenTurn:
         self._turn_count += 1
-        player = self._players[self._events.game.record.seats[turn.player]]
+        player = self._players[self._game.record.seats[turn.player]]
         conditions = {"connected" if player.sessions else "disconnected"}
         seconds, bank, grace = self._timing.discard, 0.0, 0
         if isinstance(turn, BettingTurn):
@@ -161,7 +161,7 @@ class Table:
         bounds = accumulate(lengths, initial=start - _BEFORE_DISCARD)
         phases = dict(zip(Phase, pairwise(bounds), strict=True))
         plan = script.choose_plan(
-            frozenset(conditions), self._rng, exclude_uneventful=self._deal.is_partial
+            frozenset(conditions), self._rng, exclude_uneventful=self._deal.only_turn is not None
         )
         return _OpenTurn(
             turn, f"{self._hand_id}-{self._turn_count}", player, seconds, bank, phases, plan
@@ -173,14 +173,14 @@ class Table:
             "turn_id": current.turn_id,
             "player_id": current.player.id,
             "format": "cash",
-            "variant": self._events.game.record.variant,
+            "variant": self._game.record.variant,
             "policy": self._policy.name,
             "connected": bool(current.player.sessions),
             "turn_seconds": current.seconds,
             **({"time_bank_seconds": current.bank} if current.bank else {}),
             **game_fields(current.turn),
         }
-        return self._events.create(Trigger.TURN_STARTED, self._now, data, seat=current.player.seat)
+        return self._event(Trigger.TURN_STARTED, data, current.player.seat)
 
     def _wait_for_decision(self, current: _OpenTurn) -> DecisionWait:
         _, last = current.phases[Phase.GRACE]
@@ -190,17 +190,17 @@ class Table:
         """Apply the decision, or check or fold if none arrived."""
         if decision is None:
             self._now = max(self._now, self._wait_for_decision(current).arrival)
-            action = self._events.game.apply_decision(current.turn, "check")
+            action = self._game.apply_decision(current.turn, "check")
             return self._report_action(current, action, "engine")
         due = from_rfc3339(decision["deadline"]) + from_seconds(self._timing.reaction)
         self._now = max(self._now, due)
-        action = self._events.game.apply_decision(current.turn, decision["action"])
+        action = self._game.apply_decision(current.turn, decision["action"])
         return self._report_action(current, action, "decision")
 
     def _report_action(self, current: _OpenTurn, action: str, by: str) -> InputEvent:
         current.is_closed = True
         data = {"hand_id": self._hand_id, "turn_id": current.turn_id, "action": action, "by": by}
-        return self._events.create(Trigger.TURN_ACTED, self._now, data, seat=current.player.seat)
+        return self._event(Trigger.TURN_ACTED, data, current.player.seat)
 
     # Steps
 
@@ -216,23 +216,22 @@ class Table:
         return round(time / MILLISECOND) * MILLISECOND
 
     def _perform(self, step: Step, current: _OpenTurn) -> Iterator[InputEvent]:
-        player, events, now = current.player, self._events, self._now
+        player = current.player
         match step.action:
             case Action.ACT:
-                yield self._report_action(
-                    current, events.game.play_recorded_action(current.turn), "player"
-                )
+                action = self._game.play_recorded_action(current.turn)
+                yield self._report_action(current, action, "player")
             case Action.RECONNECT | Action.OPEN_TAB | Action.REPLACE:
-                yield events.connect(player, now, sole=step.action is Action.REPLACE)
+                yield self._connect(player, sole=step.action is Action.REPLACE)
             case Action.DISCONNECT:
                 timestamp = self._pick_time(current, step.phase, step.window)
                 while player.sessions:
-                    yield events.disconnect(player, now, timestamp if step.arrives_in else now)
+                    yield self._disconnect(player, timestamp if step.arrives_in else self._now)
             case Action.CLOSE:
-                yield events.disconnect(player, now, now)
+                yield self._disconnect(player, self._now)
             case Action.CHOOSE | Action.WITHDRAW:
                 choice = self._choose_card(step, current)
-                yield events.create(Trigger.CARD_CHOSEN, now, choice, player.gateway, player.seat)
+                yield self._event(Trigger.CARD_CHOSEN, choice, player.seat, player.gateway)
             case Action.RESET:
                 yield from self._restart_gateway(player)
 
@@ -251,14 +250,47 @@ class Table:
         ]
         for affected in (*others, player):
             affected.sessions.clear()
-        yield self._events.reset(player.gateway, self._now)
+        yield self._event(Trigger.GATEWAY_RESET, {"gateway": player.gateway}, source=player.gateway)
         for other in others:
             self._now += _EVENT_SPACING
-            yield self._events.connect(other, self._now)
+            yield self._connect(other)
 
     def _pause(self) -> None:
         seconds = self._rng.uniform(*self._timing.pause)
         self._now += round(seconds * SECOND / MILLISECOND) * MILLISECOND
+
+    # Events
+
+    def _connect(self, player: Player, *, sole: bool = False) -> InputEvent:
+        player.session_count += 1
+        player.sessions.append(f"{player.id}-{player.session_count}")
+        data: dict[str, Any] = {"player_id": player.id, "session_id": player.sessions[-1]}
+        if sole:
+            data["sole"] = True
+        return self._event(Trigger.PLAYER_CONNECTED, data, player.seat, player.gateway)
+
+    def _disconnect(self, player: Player, last_seen: int) -> InputEvent:
+        """Close the player's oldest session."""
+        reason = "ping-timeout" if last_seen < self._now else "closed"
+        data = {"player_id": player.id, "session_id": player.sessions.pop(0), "reason": reason}
+        trigger = Trigger.PLAYER_DISCONNECTED
+        return self._event(trigger, data, player.seat, player.gateway, last_seen)
+
+    def _event(
+        self,
+        trigger: Trigger,
+        data: dict[str, Any],
+        seat: int | None = None,
+        source: str = _ENGINE,
+        timestamp: int | None = None,
+    ) -> InputEvent:
+        """Return an event that arrives now. By default that is also its `time`."""
+        id_, time = f"{self.id}-{next(self._ids)}", timestamp or self._now
+        address = self.id if seat is None else f"{self.id}/{seat}"
+        subject = None if trigger is Trigger.GATEWAY_RESET else address
+        event = to_cloudevent(full_type(trigger), id_, time, subject, data) | {"source": source}
+        table = snapshot_table(self.id, self._game, self._players)
+        return InputEvent(trigger, self.id, time, self._now, event, table)
 
 
 class Engine:

@@ -1,8 +1,8 @@
-"""Simulated players, and the CloudEvents that the demo's engine and gateways send."""
+"""Simulated players, and the events that the demo's engine and gateways send."""
 
 import json
 import random
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -13,8 +13,6 @@ from actors.demo.game import BettingTurn, Game, Turn
 from actors.demo.hand_history import MAX_SEATS
 from statecharts.base.states import Trigger
 from statecharts.base.time import to_rfc3339
-
-ENGINE = "/engines/demo"
 
 NAMES = (
     "Ada", "Aki", "Amir", "Ana", "Ben", "Bao", "Cleo", "Chidi", "Dana", "Dov", "Edna", "Emre",
@@ -35,13 +33,6 @@ class Player:
     sessions: list[str] = field(default_factory=list)
     """Open sessions, oldest first."""
     session_count: int = 0
-
-    def connect(self) -> str:
-        """Open a session and return its id."""
-        self.session_count += 1
-        session = f"{self.id}-{self.session_count}"
-        self.sessions.append(session)
-        return session
 
 
 def seat_players(table_id: str, rng: random.Random) -> dict[int, Player]:
@@ -99,77 +90,16 @@ class InputEvent:
         return json.dumps(event).encode() + b"\n"
 
 
-@dataclass(slots=True)
-class EventFactory:
-    """Creates the events of one hand, with deterministic ids."""
-
-    table_id: str
-    players: Mapping[int, Player]
-    game: Game
-    ids: Iterator[int]
-    """The table's event counter."""
-
-    def create(
-        self,
-        trigger: Trigger,
-        at: int,
-        data: Mapping[str, Any],
-        source: str = ENGINE,
-        seat: int | None = None,
-        timestamp: int | None = None,
-    ) -> InputEvent:
-        """Create an event that arrives at `at`; its event time is `timestamp`, by default `at`."""
-        time = at if timestamp is None else timestamp
-        subject = self.table_id if seat is None else f"{self.table_id}/{seat}"
-        event = {
-            "specversion": "1.0",
-            "id": f"{self.table_id}-{next(self.ids)}",
-            "source": source,
-            "type": f"seatwarden.{trigger}.v1",
-            "time": to_rfc3339(time),
-            **({} if trigger is Trigger.GATEWAY_RESET else {"subject": subject}),
-            "data": dict(data),
-        }
-        return InputEvent(trigger, self.table_id, time, at, event, self._snapshot_table())
-
-    def connect(self, player: Player, at: int, *, sole: bool = False) -> InputEvent:
-        """Open a session and return its `player.connected` event."""
-        data: dict[str, Any] = {"player_id": player.id, "session_id": player.connect()}
-        if sole:
-            data["sole"] = True
-        return self.create(Trigger.PLAYER_CONNECTED, at, data, player.gateway, player.seat)
-
-    def disconnect(self, player: Player, at: int, timestamp: int) -> InputEvent:
-        """Close the oldest session, last seen at `timestamp`, and return the event."""
-        reason = "ping-timeout" if timestamp < at else "closed"
-        data = {"player_id": player.id, "session_id": player.sessions.pop(0), "reason": reason}
-        return self.create(
-            Trigger.PLAYER_DISCONNECTED, at, data, player.gateway, player.seat, timestamp
-        )
-
-    def reset(self, gateway: str, at: int) -> InputEvent:
-        """Return a `gateway.reset` event."""
-        return self.create(Trigger.GATEWAY_RESET, at, {"gateway": gateway}, source=gateway)
-
-    def _snapshot_table(self) -> TableSnapshot:
-        game = self.game
-        return TableSnapshot(
-            table_id=self.table_id,
-            hand=game.record.name,
-            variant=game.record.variant,
-            street=game.street,
-            board=game.board,
-            pot=f"{sum(game.pots) / game.big_blind:.1f}",
-            seats={
-                seat: (self.players[seat].name, self._status(player, seat))
-                for player, seat in enumerate(game.record.seats)
-            },
-        )
-
-    def _status(self, player: int, seat: int) -> str:
-        if not self.game.is_in_hand(player):
-            return "folded"
-        return "connected" if self.players[seat].sessions else "disconnected"
+def snapshot_table(table_id: str, game: Game, players: Mapping[int, Player]) -> TableSnapshot:
+    """Return the present state of a table, given its players by seat number."""
+    seats = {}
+    for index, seat in enumerate(game.record.seats):
+        presence = "connected" if players[seat].sessions else "disconnected"
+        seats[seat] = players[seat].name, presence if game.is_in_hand(index) else "folded"
+    pot = f"{sum(game.pots) / game.big_blind:.1f}"
+    return TableSnapshot(
+        table_id, game.record.name, game.record.variant, game.street, game.board, pot, seats
+    )
 
 
 def game_fields(turn: Turn) -> dict[str, Any]:

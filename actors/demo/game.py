@@ -235,22 +235,16 @@ def _to_pokerkit(amount: Decimal) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Deal:
-    """A hand to play. The first `skip` turns are applied without producing events."""
+    """A hand to play."""
 
     record: RecordedHand
-    skip: int = 0
-    max_turns: int | None = None
-    """Stop after this many turns; None plays the hand to its end."""
-
-    @property
-    def is_partial(self) -> bool:
-        """Whether only part of the hand is played."""
-        return self.max_turns is not None
+    only_turn: int | None = None
+    """The index of the only turn to play. By default the whole hand is played."""
 
     def start_game(self) -> Game:
-        """Start the hand and apply the skipped turns."""
+        """Start the hand, and apply the turns before `only_turn` without producing events."""
         game = Game(self.record)
-        for _ in range(self.skip):
+        for _ in range(self.only_turn or 0):
             for turn in game.next_turns():
                 game.play_recorded_action(turn)
         return game
@@ -273,11 +267,7 @@ def deal_shuffled(records: Sequence[RecordedHand], tables: int, rng: random.Rand
 
 def deal_single_turns(records: Sequence[RecordedHand]) -> Deals:
     """Give every turn its own table, so that no earlier decision can affect it."""
-    return [
-        [Deal(record, skip, max_turns=1)]
-        for record in records
-        for skip in range(_count_turns(record))
-    ]
+    return [[Deal(record, turn)] for record in records for turn in range(_count_turns(record))]
 
 
 def deal_balanced(records: Sequence[RecordedHand], tables: int) -> Deals:

@@ -1,7 +1,7 @@
 """The demo's output: a live terminal view, a plain-text alternative and the final summary."""
 
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -33,7 +33,7 @@ RULE_SUMMARIES: Mapping[Rule, str] = {
     Rule.CHOSEN_CARD: "a card was chosen",
     Rule.RIGHTMOST_CARD: "no card was chosen",
 }
-
+"""The other rules occur only if the service overrides the default policy. They get no summary."""
 
 COLOURS = {
     State.ACTING: "green",
@@ -49,13 +49,14 @@ _SEAT_SYMBOLS = {
     "disconnected": ("○", "red"),
     "folded": ("·", "bright_black"),
 }
-_COLUMNS = (
-    ("table", 5), ("game", 23), ("board", 10), ("street", 7), ("pot", 8), ("seats", 9),
-)  # fmt: skip
-_DECISION_COLUMNS = (
-    ("time", 10), ("seat", 5), ("player", 6), ("decision", 10), ("rule", 15), ("clause", 10),
-)  # fmt: skip
-_WIDE_ONLY = ("game", "board")
+_TABLE_COLUMNS = {
+    "table": 5, "game": 23, "board": 10, "street": 7, "pot": 8, "seats": 9, "current turn": None,
+}  # fmt: skip
+_DECISION_COLUMNS = {
+    "time": 10, "seat": 5, "player": 6, "decision": 10, "rule": 15, "clause": 10, "reason": None,
+}  # fmt: skip
+"""Widths by title. A column without one takes the remaining space."""
+_WIDE_ONLY = ("game", "board", "time")
 _WIDE_TERMINAL_WIDTH = 110
 _NAME_WIDTH = 8
 _BAR_WIDTH = 10
@@ -63,6 +64,10 @@ _MIN_ROWS = 6
 """Minimum height of the table list and of the decision list."""
 _OTHER_LINES = 11
 """Height of the title, headers and progress bar."""
+
+
+_Row = Mapping[str, str | Text]
+"""Cells by column title."""
 
 
 @dataclass(slots=True)
@@ -88,7 +93,7 @@ class LiveView:
     _rows: int = 0
     _snapshots: dict[str, TableSnapshot] = field(default_factory=dict)
     _seats: dict[tuple[str, int], _OpenTurn] = field(default_factory=dict)
-    _decisions: deque[tuple[str, ...]] = field(default_factory=lambda: deque(maxlen=100))
+    _decisions: deque[_Row] = field(default_factory=lambda: deque(maxlen=100))
 
     def on_input(self, event: InputEvent) -> None:
         """Update the tables from an input event."""
@@ -117,15 +122,10 @@ class LiveView:
             seat.since = from_rfc3339(event["time"])
             seat.until = data["until"] and from_rfc3339(data["until"])
         elif kind == DecisionMade.name:
-            rule, action = Rule(data["rule"]), _format_action(data)
-            name, _ = self._snapshots[data["table_id"]].seats[data["seat"]]
-            location = f"{_table_number(data['table_id'])}/{data['seat']}"
-            reason = (RATIONALES[rule].source, RULE_SUMMARIES[rule])
-            self._decisions.append(
-                (_time_of_day(event["time"]), location, name, action, rule, *reason)
-            )
+            row = _describe_decision(event, self._snapshots[data["table_id"]])
+            self._decisions.append(row)
             if seat := self._find_turn(event):
-                seat.decision = f"{action}: {rule}"
+                seat.decision = f"{row['decision']}: {row['rule']}"
 
     def _find_turn(self, event: Mapping[str, Any]) -> _OpenTurn | None:
         """Return the open turn that an event is about."""
@@ -141,30 +141,26 @@ class LiveView:
         time = _time_of_day(to_rfc3339(now))
         yield Text.assemble(("seatwarden demo", "bold"), f"  {self.title}  {time}", end="\n\n")
         if self._rows:
-            yield self._render_tables(now, is_wide=is_wide)
+            tables = sorted(self._snapshots.values(), key=lambda item: _number(item.table_id))
+            rows = [self._describe_table(table, now) for table in tables[: self._rows]]
+            yield _render_rows(_TABLE_COLUMNS, rows, self._rows, is_wide=is_wide)
             yield Text()
-        yield self._render_decisions(available - self._rows, is_wide=is_wide)
+        height = available - self._rows
+        latest = [*self._decisions][-height:]
+        yield _render_rows(_DECISION_COLUMNS, latest, height, is_wide=is_wide)
         yield Text()
         yield self._render_progress()
 
-    def _render_tables(self, now: int, *, is_wide: bool) -> Table:
-        table = _create_table()
-        for title, width in _COLUMNS:
-            if is_wide or title not in _WIDE_ONLY:
-                table.add_column(title, width=width, no_wrap=True)
-        table.add_column("current turn", no_wrap=True, ratio=1)
-        snapshots = sorted(
-            self._snapshots.values(), key=lambda item: int(_table_number(item.table_id))
-        )
-        for snapshot in snapshots[: self._rows]:
-            wide = (snapshot.variant.replace("_", " "), snapshot.board) if is_wide else ()
-            table.add_row(
-                _table_number(snapshot.table_id), *wide, snapshot.street, f"{snapshot.pot} BB",
-                self._render_seats(snapshot), self._render_current_turn(snapshot, now),
-            )  # fmt: skip
-        for _ in range(self._rows - len(self._snapshots)):
-            table.add_row()
-        return table
+    def _describe_table(self, snapshot: TableSnapshot, now: int) -> _Row:
+        return {
+            "table": str(_number(snapshot.table_id)),
+            "game": snapshot.variant.replace("_", " "),
+            "board": snapshot.board,
+            "street": snapshot.street,
+            "pot": f"{snapshot.pot} BB",
+            "seats": self._render_seats(snapshot),
+            "current turn": self._render_current_turn(snapshot, now),
+        }
 
     def _render_seats(self, snapshot: TableSnapshot) -> Text:
         """Render each seat's status, with open turns in reverse video."""
@@ -197,19 +193,6 @@ class LiveView:
             f"{seat.state:<19}{remaining / SECOND:5.1f} s {'━' * min(filled, _BAR_WIDTH)}", colour
         )
 
-    def _render_decisions(self, lines: int, *, is_wide: bool) -> Table:
-        table = _create_table()
-        first = 0 if is_wide else 1
-        for title, width in _DECISION_COLUMNS[first:]:
-            table.add_column(title, width=width, no_wrap=True)
-        table.add_column("reason", no_wrap=True, ratio=1)
-        last = list(self._decisions)[-lines:]
-        for decision in last:
-            table.add_row(*decision[first:])
-        for _ in range(lines - len(last)):
-            table.add_row()
-        return table
-
     def _render_progress(self) -> Table:
         grid = Table.grid(expand=True, padding=(0, 1))
         grid.add_column(ratio=1)
@@ -223,8 +206,33 @@ class LiveView:
         return grid
 
 
-def _create_table() -> Table:
-    return Table(box=SIMPLE_HEAD, expand=True, show_edge=False, padding=(0, 1, 0, 0))
+def _render_rows(
+    columns: Mapping[str, int | None], rows: Sequence[_Row], height: int, *, is_wide: bool
+) -> Table:
+    """Render a table that is padded to `height` rows, so that the screen does not jump."""
+    table = Table(box=SIMPLE_HEAD, expand=True, show_edge=False, padding=(0, 1, 0, 0))
+    shown = {title: width for title, width in columns.items() if is_wide or title not in _WIDE_ONLY}
+    for title, width in shown.items():
+        table.add_column(title, width=width, ratio=None if width else 1, no_wrap=True)
+    for row in rows:
+        table.add_row(*(row[title] for title in shown))
+    for _ in range(height - len(rows)):
+        table.add_row()
+    return table
+
+
+def _describe_decision(event: Mapping[str, Any], table: TableSnapshot) -> dict[str, str]:
+    data = event["data"]
+    rule, (name, _) = Rule(data["rule"]), table.seats[data["seat"]]
+    return {
+        "time": _time_of_day(event["time"]),
+        "seat": f"{_number(table.table_id)}/{data['seat']}",
+        "player": name,
+        "decision": f"{data['action']} {data.get('card', '')}".rstrip(),
+        "rule": rule,
+        "clause": RATIONALES[rule].source,
+        "reason": RULE_SUMMARIES.get(rule, ""),
+    }
 
 
 def _seat_key(event: Mapping[str, Any]) -> tuple[str, int]:
@@ -232,8 +240,8 @@ def _seat_key(event: Mapping[str, Any]) -> tuple[str, int]:
     return table_id, int(seat)
 
 
-def _table_number(table_id: str) -> str:
-    return table_id.rpartition("-")[2]
+def _number(table_id: str) -> int:
+    return int(table_id.rpartition("-")[2])
 
 
 class PlainView:
@@ -250,17 +258,11 @@ class PlainView:
 
     def on_output(self, event: Mapping[str, Any]) -> None:
         """Print a decision."""
-        if event_name(event) != DecisionMade.name:
-            return
-        data = event["data"]
-        table, seat = data["table_id"], data["seat"]
-        name, _ = self._snapshots[table].seats[seat]
-        rule = Rule(data["rule"])
-        location = f"{table}/{seat}".ljust(len(table.rpartition("-")[0]) + len("-999/10"))
-        self._console.out(
-            f"{_time_of_day(event['time'])}  {location} {name:<6}{_format_action(data):<11}"
-            f"{rule:<17}{RULE_SUMMARIES[rule]} ({RATIONALES[rule].source})"
-        )
+        if event_name(event) == DecisionMade.name:
+            table = self._snapshots[event["data"]["table_id"]]
+            row, run = _describe_decision(event, table), table.table_id.rpartition("-")[0]
+            line = "{time}  {run}-{seat:<6} {player:<6}{decision:<11}{rule:<17}{reason} ({clause})"
+            self._console.out(line.format(run=run, **row))
 
 
 def print_summary(
@@ -287,11 +289,6 @@ def print_summary(
         console.out(f"  {difference}")
     for refusal in recorder.refusals[:MAX_PROBLEMS_SHOWN]:
         console.out(f"  refused: {refusal}")
-
-
-def _format_action(decision: Mapping[str, Any]) -> str:
-    card = decision.get("card")
-    return f"{decision['action']} {card}" if card else str(decision["action"])
 
 
 def _time_of_day(timestamp: str) -> str:

@@ -26,7 +26,7 @@ from actors.policy.simulate import END_OF_TIME
 from actors.policy.validation import validate
 from actors.shard.shard import Shard, build_refusal_notice
 from statecharts.base.states import Trigger
-from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
+from statecharts.base.time import SECOND, from_rfc3339, from_seconds
 from statecharts.messages.errors import EventRefusedError, format_errors_with_paths
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import (
@@ -37,8 +37,9 @@ from statecharts.messages.outputs import (
     SeatAdvice,
     SeatChanged,
     TurnUncovered,
+    to_cloudevent,
 )
-from statecharts.messages.payloads import EVENT_TYPES, Scope
+from statecharts.messages.payloads import EVENT_TYPES, Scope, full_type
 from statecharts.policies.policy import Policies, Policy
 
 START = from_rfc3339("2026-01-01T00:00:00Z")
@@ -262,16 +263,10 @@ def encode_event(id_: str, timestamp: int, name: str, overrides: Mapping[str, An
     data = {key: value for key, value in overrides.items() if key not in ("arrives", "source")}
     table, seat = data.pop("table", "t1"), data.pop("seat", 1)
     is_table_event = name in EVENT_TYPES and EVENT_TYPES[name].scope is Scope.TABLE
-    envelope = {
-        "specversion": "1.0",
-        "id": id_,
-        "source": overrides.get("source", "/scenario"),
-        "type": f"seatwarden.{name}.v1",
-        "time": to_rfc3339(timestamp),
-        "subject": f"{table}" if is_table_event else f"{table}/{seat}",
-        "data": {**_default_payload(name, data, seat), **data},
-    }
-    return json.dumps(envelope).encode()
+    subject = f"{table}" if is_table_event else f"{table}/{seat}"
+    payload = _default_payload(name, data, seat) | data
+    event = to_cloudevent(full_type(name), id_, timestamp, subject, payload)
+    return json.dumps(event | {"source": overrides.get("source", "/scenario")}).encode()
 
 
 def _default_payload(name: str, data: Mapping[str, Any], seat: object) -> dict[str, Any]:

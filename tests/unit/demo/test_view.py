@@ -23,12 +23,14 @@ from actors.policy.diff import possible_rules
 from actors.shard.shard import Shard
 from statecharts.base.states import State
 from statecharts.base.time import SECOND
+from statecharts.policies.rules import Rule
 from tests.support.cli import app, invoke
 from tests.support.clock import VirtualClock
 
 run_demo = partial(invoke, "demo")
 
 POLICIES = policies.load_bundled()
+FIRST_HAND = hand_history.load_bundled_hands()[:1]
 
 
 def play(*listeners: LiveView | PlainView, clock: VirtualClock | None = None) -> list[str]:
@@ -116,6 +118,26 @@ def test_plain_view_prints_one_line_per_decision() -> None:
     first = text.getvalue().splitlines()[0]
     assert first.split()[:5] == ["20:00:12.6", "demo-7-1/3", "Edna", "fold", "nothing-in-pot"]
     assert first.endswith("no money in the pot (I.ii.A)")
+
+
+@pytest.mark.parametrize("rule", Rule)
+def test_views_show_any_rule(rule: Rule) -> None:
+    """With --amqp, the operator may have overridden the policy that the demo requests."""
+    deals = game.deal_balanced(FIRST_HAND, 1)
+    engine = Engine(
+        deals, run="7", seed=7, timing=script.ACCELERATED, policy=POLICIES.default, start=START
+    )
+    event = engine.advance() or engine.advance()
+    assert event
+    seat, text = min(event.table.seats), io.StringIO()
+    data = {"table_id": event.table_id, "seat": seat, "action": "fold", "rule": rule}
+    decision = {**event.cloud_event, "type": "seatwarden.decision.made.v1", "data": data}
+    live = LiveView("seed 7", VirtualClock(START), 1)
+    for view in (live, PlainView(Console(file=text))):
+        view.on_input(event)
+        view.on_output(decision)
+    assert rule in text.getvalue()
+    assert rule[:14] in render(live)  # the column may be narrower than the rule
 
 
 def test_summary_and_recording_match_simulate(tmp_path: Path) -> None:
