@@ -5,6 +5,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from statecharts.admission import choice_at_start, is_away, start_hashes, sync_pauses
+from statecharts.base import money
 from statecharts.base.digests import digest64
 from statecharts.base.time import MILLISECOND, from_seconds
 from statecharts.decision_table import find_basis, find_row
@@ -127,14 +128,14 @@ def _record_start(step: Step, start: TurnStarted) -> None:
 
 
 def _stakes(start: BettingTurn, policy: Policy) -> Stakes:
-    amounts = start.scaled_amounts()
-    contributed, voluntary = amounts.contributed, amounts.contributed_voluntarily
-    if policy.grace_eligibility == "voluntary_chip" and voluntary is not None:
-        contributed = voluntary
-    pot = amounts.pot if policy.grace_pot_basis == "total" else amounts.main_pot
-    return Stakes(
-        start.to_call, amounts.to_call, contributed, pot, amounts.big_blind, start.protection_left
+    counted = start.contributed
+    if policy.grace_eligibility == "voluntary_chip" and start.contributed_voluntarily is not None:
+        counted = start.contributed_voluntarily
+    bet, contributed, big_blind, *pots = money.to_integers(
+        (start.to_call, counted, start.big_blind, *start.pots)
     )
+    pot = sum(pots) if policy.grace_pot_basis == "total" else pots[0]
+    return Stakes(start.to_call, bet, contributed, pot, big_blind, start.protection_left)
 
 
 # -- Turn time, time bank and buffer

@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Annotated, Any, Literal, Self, TypeVar
 
-from msgspec import Struct
 from pydantic import (
     AfterValidator,
     BaseModel,
@@ -214,19 +213,6 @@ class TimeBankTurn(TurnStarted):
     """The player's remaining time bank, in seconds."""
 
 
-class Amounts(Struct, frozen=True):
-    """The amounts of a betting turn, as integers on a common scale."""
-
-    to_call: int
-    contributed: int
-    pot: int
-    """The main pot plus all side pots."""
-    main_pot: int
-    big_blind: int
-    contributed_voluntarily: int | None
-    """None if the engine did not report it."""
-
-
 class BettingTurn(TimeBankTurn):
     """The player must check, fold, call, bet or raise.
 
@@ -267,15 +253,6 @@ class BettingTurn(TimeBankTurn):
         if contributed > sum(pots):
             raise ValueError("contributed is above the sum of pots; include every bet in pots")
         return self
-
-    def scaled_amounts(self) -> Amounts:
-        """Return the amounts as integers, scaled to the amount with the most decimal places."""
-        reported = self.contributed_voluntarily
-        to_call, contributed, big_blind, scaled, *pots = money.to_integers(
-            (self.to_call, self.contributed, self.big_blind, reported or 0, *self.pots)
-        )
-        voluntary = None if reported is None else scaled
-        return Amounts(to_call, contributed, sum(pots), pots[0], big_blind, voluntary)
 
 
 def _require_kind(schema: dict[str, Any]) -> None:

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import ValidationError
 
-from statecharts.base.money import is_zero, validate_amount
+from statecharts.base.money import is_zero, to_integers, validate_amount
 from statecharts.messages.payloads import BettingTurn
 from tests.property.harness import POLICIES
 from tests.property.model import SECOND
@@ -78,9 +78,10 @@ def test_betting_turn_amounts_are_validated_and_exact(money: Any) -> None:
         assert not is_valid
         return
     assert is_valid
-    amounts = turn.scaled_amounts()
-    bet, own_chips, total = amounts.to_call, amounts.contributed, amounts.pot
-    blind = amounts.big_blind
+    bet, own_chips, blind, *pots = to_integers(
+        (turn.to_call, turn.contributed, turn.big_blind, *turn.pots)
+    )
+    total = sum(pots)
     exact = sum(map(Fraction, [pot, *side_pots]))
     assert (bet == 0, own_chips == 0) == (Fraction(to_call) == 0, Fraction(contributed) == 0)
     assert (blind == 0) == (Fraction(big_blind) == 0)
