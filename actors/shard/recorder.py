@@ -12,20 +12,20 @@ from actors.shard.late_disconnects import MAX_TIMEOUTS, RETENTION, LateDisconnec
 from actors.shard.seat_actor import SeatActor
 from actors.shard.tally import find_facts, start_tally, update_tally, used_time
 from actors.shard.timeline import (
-    AdviceEntry,
-    DecisionEntry,
     Entry,
     EventEntry,
-    OutageEntry,
+    JsonEntry,
     Payload,
     SessionSummary,
     Timeline,
     TransitionEntry,
-    UncoveredEntry,
+    lateness,
+    optional,
 )
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.states import OPEN_STATES, PRESENCE_TRIGGERS, TURN_TIME_STATES, State, Trigger
+from statecharts.base.time import to_rfc3339
 from statecharts.machine import ABANDONED, Outcome
 from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event
@@ -34,6 +34,7 @@ from statecharts.messages.payloads import CardChosen, TurnActed, TurnStarted
 from statecharts.model.presence import Presence
 from statecharts.model.seat import Seat
 from statecharts.model.step import Change, Outage, TimerFired
+from statecharts.policies.rules import ASSUMPTION, RATIONALES, Basis
 
 _ID_FIELDS = ("hand_id", "turn_id", "player_id")
 _OTHER_TURN_FIELDS = ("hand_id", "turn_id")
@@ -90,7 +91,7 @@ def record_abandoned(actor: SeatActor, before: Seat, notice: TurnUncovered) -> T
     if timeline is None:
         return None
     change = at, before.state, State.IDLE, Trigger.DEADLINE, None, ABANDONED, before.presence()
-    timeline = timeline.add(UncoveredEntry(at, notice.reason), TransitionEntry(*change, None))
+    timeline = timeline.add(_output_entry(notice), TransitionEntry(*change, None))
     if before.turn:
         facts = find_facts(timeline.tally, before, before.turn.clock.reading(at))
         timeline = replace(timeline, facts=facts)
@@ -134,7 +135,7 @@ def _append(actor: SeatActor, timeline: Timeline, outcome: Outcome) -> Iterator[
         elif isinstance(effect, Change) and effect.source is State.IDLE:
             started, outages = timeline.started_at, outcome.context.outages
             during = (outage for outage in outages if outage[1] > started)
-            entries += (OutageEntry(outcome.at, *outage, effect.until) for outage in during)
+            entries += (_outage_entry(outcome.at, *outage, effect.until) for outage in during)
     timeline = timeline.add(*entries)
     actor.timeline = None if is_closed else timeline
     if is_complete:
@@ -175,9 +176,8 @@ def _remember_timeout(actor: SeatActor, outcome: Outcome) -> None:
     actor.timeouts = (*recent, timeout)[-MAX_TIMEOUTS:]
     if actor.timeline is not None:
         sessions = _summarize_sessions(outcome.before, timeout.player_id)
-        actor.timeline = replace(
-            actor.timeline, end_sessions=sessions, timed_out_at=timeout.ended_at
-        )
+        fields = {"at": to_rfc3339(timeout.ended_at), "sessions": [s.as_json() for s in sessions]}
+        actor.timeline = replace(actor.timeline, connected_timeout=fields)
 
 
 def _find_late_disconnects(actor: SeatActor, outcome: Outcome) -> Iterator[LateDisconnect]:
@@ -253,34 +253,38 @@ def _recorded_payload(event: Event, timeline: Timeline, cards: tuple[str, ...]) 
 def _effect_entry(effect: Change | TurnOutput, outcome: Outcome) -> Entry:
     at, cause = outcome.at, outcome.cause
     fired_at = cause.fired_at if isinstance(cause, TimerFired) else None
-    match effect:
-        case Change() if isinstance(cause, Outage):
-            return OutageEntry(at, cause.start, cause.end, effect.until)
-        case Change():
-            return TransitionEntry(
-                at,
-                effect.source,
-                effect.target,
-                outcome.trigger,
-                effect.until,
-                effect.transition,
-                effect.presence,
-                fired_at,
-                effect.budget_left_ms,
-            )
-        case DecisionMade():
-            return DecisionEntry(
-                at,
-                fired_at or at,
-                effect.action,
-                effect.card,
-                effect.rule,
-                effect.basis,
-                effect.connected,
-                effect.budget_left_ms,
-                effect.protection_left,
-            )
-        case SeatAdvice():
-            return AdviceEntry(at, effect.advice, effect.when, effect.decisions, effect.hands)
-    assert isinstance(effect, TurnUncovered)  # noqa: S101 - the remaining kind of effect
-    return UncoveredEntry(at, effect.reason)
+    if not isinstance(effect, Change):
+        return _output_entry(effect, fired_at)
+    if isinstance(cause, Outage):
+        return _outage_entry(at, cause.start, cause.end, effect.until)
+    change = at, effect.source, effect.target, outcome.trigger, effect.until, effect.transition
+    return TransitionEntry(*change, effect.presence, fired_at, effect.budget_left_ms)
+
+
+def _outage_entry(at: int, start: int, end: int, until: int | None) -> JsonEntry:
+    """Describe an outage from `start` to `end` that moved the deadline to `until`."""
+    times = {"at": at, "start": start, "end": end, "until": until}
+    return JsonEntry("outage", {name: time and to_rfc3339(time) for name, time in times.items()})
+
+
+def _output_entry(output: TurnOutput, fired_at: int | None = None) -> JsonEntry:
+    at = to_rfc3339(output.at)
+    if isinstance(output, TurnUncovered):
+        return JsonEntry("uncovered", {"at": at, "reason": output.reason})
+    if isinstance(output, SeatAdvice):
+        advice = {name: getattr(output, name) for name in ("advice", "when", "decisions", "hands")}
+        return JsonEntry("advice", {"at": at, **advice})
+    assert isinstance(output, DecisionMade)  # noqa: S101 - the remaining kind of effect
+    fields = {
+        "action": output.action.value,
+        **optional("card", output.card),
+        "rule": output.rule.value,
+        "basis": output.basis.value,
+        "clause": RATIONALES[output.rule].source if output.basis is Basis.TEXT else ASSUMPTION,
+        "deadline": at,
+        **lateness(output.at, fired_at or output.at),
+        "connected": output.connected,
+        **optional("budget_left_ms", output.budget_left_ms),
+        **optional("protection_left", output.protection_left),
+    }
+    return JsonEntry("decision", fields)

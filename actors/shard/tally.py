@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from actors.shard.timeline import Facts, Tally
 from statecharts.admission import Admission
 from statecharts.base.states import PRESENCE_TRIGGERS, Trigger
-from statecharts.base.time import from_seconds
+from statecharts.base.time import MILLISECOND, from_seconds, to_rfc3339
 from statecharts.machine import Outcome
 from statecharts.messages.payloads import TurnExtended
 from statecharts.model.entitlements import is_in_doubt
@@ -67,16 +67,16 @@ def find_facts(tally: Tally, seat: Seat, used: int) -> Facts:
         counted = min(counted, excused_from)
     session = _find_loss(seat) if turn.disconnects else None
     return Facts(
-        seat.presence(),
-        turn.disconnects,
-        turn.reconnects,
-        extra_time=max(0, counted - turn_time),
-        disconnected_at=session.since if session else None,
+        presence=seat.presence().value,
+        disconnects=turn.disconnects,
+        reconnects=turn.reconnects,
+        disconnected_at=to_rfc3339(session.since) if session else None,
         lost_to_gateway=session is not None and _has_failed(session),
         gateway_failed=tally.gateway_failed,
-        is_excused=excused_from is not None,
-        turn_time=turn_time,
-        elapsed=used,
+        turn_time_ms=turn_time // MILLISECOND,
+        elapsed_ms=used // MILLISECOND,
+        extra_time_ms=max(0, counted - turn_time) // MILLISECOND,
+        excused=excused_from is not None,
     )
 
 

@@ -1,7 +1,8 @@
 """The timeline of a turn: its events, transitions and decision, in processing order.
 
 A seat actor holds the timeline of its current turn. Snapshots include it, so it survives a
-failover. Times are microseconds since the Unix epoch.
+failover. Most timelines are discarded, so what every turn has is stored compactly, with times in
+microseconds since the Unix epoch. The rest is stored as it appears in the audit record.
 
 A decided turn is written to the audit stream twice: at the decision, and again when the engine
 closes it. The second record may only add to the first, which `actors.audit.consistency` checks.
@@ -10,10 +11,10 @@ closes it. The second record may only add to the first, which `actors.audit.cons
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Literal
+from typing import Any, Literal, TypedDict
 
 from msgspec import ValidationError, convert
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 
 from statecharts.admission import Admission
 from statecharts.base.digests import digest128
@@ -25,7 +26,7 @@ from statecharts.messages.outputs import to_cloudevent
 from statecharts.model.presence import Presence, SessionStatus
 from statecharts.model.seat import Seat
 from statecharts.model.stored import Stored
-from statecharts.policies.rules import ASSUMPTION, CITED_DIGEST, RATIONALES, Basis, Rule
+from statecharts.policies.rules import CITED_DIGEST
 
 NAME = "turn.timeline"
 TYPE = f"seatwarden.{NAME}.v1"
@@ -87,14 +88,14 @@ class EventEntry(_Entry, frozen=True):
             "type": self.name,
             "id": self.id,
             "source": self.source,
-            **_optional("user", self.user),
-            "time": _optional_time(self.timestamp),
+            **optional("user", self.user),
+            "time": None if self.timestamp is None else to_rfc3339(self.timestamp),
             "arrival": to_rfc3339(self.arrival),
             "effective_time": to_rfc3339(self.effective_time),
             "verdict": self.verdict,
             "transition_id": self.transition,
             "reason": self.reason or _REASONS.get(self.transition or ""),
-            **_optional("code", self.code),
+            **optional("code", self.code),
             **_PRESENCE_FIELDS.get(self.presence, {}),
             "payload": self.payload,
         }
@@ -121,89 +122,28 @@ class TransitionEntry(_Entry, frozen=True):
             "from": str(self.source),
             "to": str(self.target),
             "trigger": str(self.trigger),
-            "until": _optional_time(self.until),
+            "until": None if self.until is None else to_rfc3339(self.until),
             "transition_id": self.transition,
             "reason": _REASONS.get(self.transition),
             "citation": _CITATIONS.get(self.transition),
             **_PRESENCE_FIELDS[self.presence],
-            **_optional("budget_left_ms", self.budget_left_ms),
-            **_lateness(self.at, self.processed_at),
+            **optional("budget_left_ms", self.budget_left_ms),
+            **lateness(self.at, self.processed_at),
         }
 
 
-class OutageEntry(_Entry, frozen=True):
-    """An outage from `start` to `end` that postponed the deadline to `until`."""
+class JsonEntry(_Entry, frozen=True):
+    """An `outage`, a `decision`, `advice`, or a notice that the turn is `uncovered`."""
 
-    at: int
-    start: int
-    end: int
-    until: int | None
+    kind: str
+    fields: dict[str, Any]
 
     def as_json(self) -> dict[str, Any]:
         """Return the entry as JSON types."""
-        times = {name: _optional_time(time) for name, time in asdict(self).items()}
-        return {"kind": "outage", **times}
+        return {"kind": self.kind, **self.fields}
 
 
-class DecisionEntry(_Entry, frozen=True):
-    """The action decided for the player. `at` is the deadline."""
-
-    at: int
-    processed_at: int
-    action: str
-    card: str | None
-    rule: str
-    basis: str
-    """`text` if the poker room published the rule, or `ours` if it is an assumption."""
-    connected: bool
-    budget_left_ms: int | None = None
-    protection_left: int | None = None
-
-    def as_json(self) -> dict[str, Any]:
-        """Return the entry as JSON types."""
-        return {
-            "kind": "decision",
-            "action": str(self.action),
-            **_optional("card", self.card),
-            "rule": str(self.rule),
-            "basis": str(self.basis),
-            "clause": RATIONALES[Rule(self.rule)].source
-            if self.basis == Basis.TEXT
-            else ASSUMPTION,
-            "deadline": to_rfc3339(self.at),
-            **_lateness(self.at, self.processed_at),
-            "connected": self.connected,
-            **_optional("budget_left_ms", self.budget_left_ms),
-            **_optional("protection_left", self.protection_left),
-        }
-
-
-class AdviceEntry(_Entry, frozen=True):
-    """Advice to sit a player out or vacate their seat after repeated automatic decisions."""
-
-    at: int
-    advice: str
-    when: str
-    decisions: int
-    hands: int
-
-    def as_json(self) -> dict[str, Any]:
-        """Return the entry as JSON types."""
-        return {"kind": "advice", **asdict(self), "at": to_rfc3339(self.at)}
-
-
-class UncoveredEntry(_Entry, frozen=True):
-    """A notice that the service will not decide this turn."""
-
-    at: int
-    reason: str
-
-    def as_json(self) -> dict[str, Any]:
-        """Return the entry as JSON types."""
-        return {"kind": "uncovered", "at": to_rfc3339(self.at), "reason": self.reason}
-
-
-Entry = EventEntry | TransitionEntry | OutageEntry | DecisionEntry | AdviceEntry | UncoveredEntry
+Entry = EventEntry | TransitionEntry | JsonEntry
 
 
 class SessionSummary(Stored, frozen=True):
@@ -221,45 +161,30 @@ class SessionSummary(Stored, frozen=True):
             "session": session_digest(self.id),
             "status": SessionStatus(self.status).name.lower(),
             "since": to_rfc3339(self.since),
-            **_optional("user", self.user),
+            **optional("user", self.user),
         }
 
 
-class Facts(Stored, frozen=True):
+class Facts(TypedDict):
     """Totals for a turn up to its decision or closing. They hold even if entries were dropped."""
 
-    presence: Presence
+    presence: str
     disconnects: int
     reconnects: int
-    extra_time: int
-    """The time used after `turn_time` through a disconnect or reconnect, unless it is excused."""
-    disconnected_at: int | None
+    disconnected_at: str | None
     """When the player's last session ended, if they were not connected throughout."""
-    lost_to_gateway: bool = False
+    lost_to_gateway: bool
     """Whether that session ended because its gateway was reset or fell silent."""
-    gateway_failed: bool = False
+    gateway_failed: bool
     """Whether such a failure left the player without a connection at any time in the turn."""
-    is_excused: bool = False
-    """Whether a gateway's failure, an outage or a storm affected the time after the turn."""
-    turn_time: int = 0
+    turn_time_ms: int
     """The turn timer, the engine's extensions, and the time bank if it started."""
-    elapsed: int = 0
+    elapsed_ms: int
     """How long the turn's clock ran."""
-
-    def as_json(self) -> dict[str, Any]:
-        """Return the facts as JSON types."""
-        return {
-            "presence": self.presence.value,
-            "disconnects": self.disconnects,
-            "reconnects": self.reconnects,
-            "disconnected_at": _optional_time(self.disconnected_at),
-            "lost_to_gateway": self.lost_to_gateway,
-            "gateway_failed": self.gateway_failed,
-            "turn_time_ms": self.turn_time // MILLISECOND,
-            "elapsed_ms": self.elapsed // MILLISECOND,
-            "extra_time_ms": self.extra_time // MILLISECOND,
-            "excused": self.is_excused,
-        }
+    extra_time_ms: int
+    """The time used after the turn time through a disconnect or reconnect, unless it is excused."""
+    excused: bool
+    """Whether a gateway's failure, an outage or a storm affected the time after the turn."""
 
 
 class Tally(Stored, frozen=True):
@@ -289,10 +214,8 @@ class Timeline(Stored, frozen=True):
     entries: tuple[Entry, ...] = ()
     omitted: int = 0
     """The number of entries dropped to stay within `MAX_ENTRIES`."""
-    end_sessions: tuple[SessionSummary, ...] = ()
-    """The player's sessions when their time ran out, if they counted as connected."""
-    timed_out_at: int | None = None
-    """When the player's time ran out, if they counted as connected."""
+    connected_timeout: dict[str, Any] | None = None
+    """If the player counted as connected when their time ran out: `at`, and their `sessions`."""
     facts: Facts | None = None
     tally: Tally = Tally()
     at: int = 0
@@ -310,7 +233,7 @@ class Timeline(Stored, frozen=True):
         while len(kept) > MAX_ENTRIES:
             # The last two may be the event that closed the turn, and the closing itself.
             middle = [*range(PROTECTED_ENTRIES, len(kept) - 2)]
-            if self.facts and (late := _find_late_change(kept, self.facts.presence)) in middle:
+            if self.facts and (late := _find_late_change(kept, self.facts["presence"])) in middle:
                 middle.remove(late)
             del kept[min(middle, key=lambda index: _importance(kept[index]))]
             omitted += 1
@@ -334,11 +257,9 @@ class Timeline(Stored, frozen=True):
             "sessions": [session.as_json() for session in self.sessions],
             "entries": entries,
             "omitted_entries": self.omitted,
-            "facts": self.facts and self.facts.as_json(),
+            "facts": self.facts,
+            **optional("connected_timeout", self.connected_timeout),
         }
-        if self.timed_out_at is not None:
-            sessions = [session.as_json() for session in self.end_sessions]
-            data["connected_timeout"] = {"at": to_rfc3339(self.timed_out_at), "sessions": sessions}
         return to_cloudevent(TYPE, self.id, self.at, f"{self.table_id}/{self.seat}", data)
 
 
@@ -359,16 +280,16 @@ def _importance(entry: Entry) -> int:
             entry.source in GRACE_STATES or entry.target not in GRACE_STATES
         ):
             return 2  # Events can cause any number of these.
-        case OutageEntry():
+        case JsonEntry(kind="outage"):
             return 3
     return 4  # Timeouts, the start of the extra time and the decision, which `explain` cites.
 
 
-def _find_late_change(entries: list[Entry], presence: Presence) -> int:
+def _find_late_change(entries: list[Entry], presence: str) -> int:
     """Return the index of the first connect or disconnect that missed the decision, or 0."""
     is_decided, unchanged = False, (None, presence, Presence.UNKNOWN)
     for index, entry in enumerate(entries):
-        is_decided |= isinstance(entry, DecisionEntry)
+        is_decided |= isinstance(entry, JsonEntry) and entry.kind == "decision"
         if is_decided and isinstance(entry, EventEntry) and entry.presence not in unchanged:
             return index
     return 0
@@ -396,16 +317,14 @@ def session_digest(id_: int) -> str:
     return f"{id_:016x}"
 
 
-def _lateness(at: int, processed_at: int | None) -> dict[str, Any]:
+def lateness(at: int, processed_at: int | None) -> dict[str, Any]:
+    """Return an entry's fields for when a timer due at `at` fired, if a timer caused it."""
     if processed_at is None:
         return {}
     late_ms = max(0, processed_at - at) // MILLISECOND
     return {"processed_at": to_rfc3339(processed_at), "late_ms": late_ms}
 
 
-def _optional(name: str, value: object) -> dict[str, Any]:
+def optional(name: str, value: object) -> dict[str, Any]:
+    """Return a field that is left out if it has no value."""
     return {} if value is None else {name: value}
-
-
-def _optional_time(time: int | None) -> str | None:
-    return None if time is None else to_rfc3339(time)
