@@ -5,17 +5,17 @@ from __future__ import annotations
 import json
 import time
 import uuid
-import zlib
 from collections import deque
 from itertools import takewhile
 
 import sqlalchemy as sa
+import zstandard
 
 from actors.audit import chain
 from actors.audit.database import Archive, ArchiveError
 from actors.audit.schema import Kind, players, records, state, unreadable
 from actors.audit.verification import Head, find_pruned, is_expired
-from actors.shard.audit_messages import MAX_BYTES
+from actors.shard.audit_messages import decompress
 from actors.shard.operations import Attribution
 
 BATCH_SIZE = 5000
@@ -167,17 +167,14 @@ def _discard_referenced(db: sa.Connection, refs: set[str], *where: sa.ColumnElem
 
 
 def _may_contain(content: bytes, player_id: str) -> bool:
-    """Search unreadable content for an id. Content that cannot be decompressed may contain any."""
-    if content.startswith(b"\x1f\x8b"):
-        gzip = zlib.decompressobj(16 + zlib.MAX_WBITS)
-        try:
-            content = gzip.decompress(content, MAX_BYTES)
-        except zlib.error:
-            return True
-        if gzip.unconsumed_tail or gzip.unused_data:
-            return True
+    """Search unreadable content for an id. Content that does not yield text may contain any."""
+    try:
+        is_compressed = content.startswith(zstandard.FRAME_HEADER)
+        text = (decompress(content) if is_compressed else content).decode()
+    except ValueError:
+        return True
     escaped = (json.dumps(player_id, ensure_ascii=flag)[1:-1] for flag in (True, False))
-    return any(text.encode() in content for text in (player_id, *escaped))
+    return any(form in text for form in (player_id, *escaped))
 
 
 def _clear_copies(db: sa.Connection, table: sa.Table) -> None:

@@ -1,4 +1,4 @@
-"""The audit stream's messages: gzip-compressed JSON arrays of CloudEvents.
+"""The audit stream's messages: JSON arrays of CloudEvents, compressed with Zstandard.
 
 A message holds the outputs, timelines and other audit records of one commit. It starts
 with the text of every policy that they name, so it stays complete when older messages expire.
@@ -6,7 +6,6 @@ with the text of every policy that they name, so it stays complete when older me
 
 from __future__ import annotations
 
-import zlib
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Any
@@ -14,6 +13,7 @@ from typing import Any
 import msgspec
 import pydantic_core
 import yaml
+import zstandard
 
 from actors.broker.topology import AUDIT, DECISIONS, MAX_MESSAGE_BYTES
 from actors.broker.transport import Message
@@ -27,9 +27,6 @@ KIND = "seatwarden.records"
 POLICY_TYPE = "seatwarden.policy.v1"
 MAX_BYTES = 4 << 20
 """The limit on a message's uncompressed size."""
-_GZIP = 16 + zlib.MAX_WBITS
-_GZIP_LEVEL = 3
-"""Much faster than the default, which matters in a storm, for up to a fifth more bytes."""
 
 
 def collect(outgoing: Iterable[Message], turns: Iterable[AuditRecord | Operation]) -> list[Any]:
@@ -52,7 +49,7 @@ def encode(records: Sequence[Mapping[str, Any]], policies: Mapping[str, Policy])
     named = {ref["digest"] for record in records if (ref := record["data"].get("policy"))}
     texts = [_policy_record(policies[digest]) for digest in sorted(named & policies.keys())]
     body = msgspec.json.encode([*texts, *records])
-    compressed = zlib.compress(body, _GZIP_LEVEL, wbits=_GZIP)
+    compressed = zstandard.ZstdCompressor(level=1, write_checksum=True).compress(body)
     is_too_large = len(body) > MAX_BYTES or len(compressed) > MAX_MESSAGE_BYTES
     if is_too_large and (half := len(records) // 2):
         return encode(records[:half], policies) + encode(records[half:], policies)
@@ -62,7 +59,7 @@ def encode(records: Sequence[Mapping[str, Any]], policies: Mapping[str, Policy])
         data = {**records[0]["data"], "entries": entries}
         data["omitted_entries"] += 1
         return encode([{**records[0], "data": data}], policies)
-    return [Message("", AUDIT, compressed, "application/gzip", KIND)]
+    return [Message("", AUDIT, compressed, "application/zstd", KIND)]
 
 
 def decode(body: bytes) -> list[Any]:
@@ -71,18 +68,19 @@ def decode(body: bytes) -> list[Any]:
     Raises:
         ValueError: If the body is not a compressed JSON array of at most `MAX_BYTES`.
     """
-    decompressor = zlib.decompressobj(_GZIP)
-    try:
-        text = decompressor.decompress(body, MAX_BYTES + 1)
-    except zlib.error as error:
-        raise ValueError(f"the message is not valid gzip: {error}") from None
-    if len(text) > MAX_BYTES:
-        raise ValueError(f"the message expands to more than {MAX_BYTES} bytes")
-    if not decompressor.eof or decompressor.unused_data:
-        raise ValueError("the message is truncated or has trailing bytes")
-    if isinstance(records := pydantic_core.from_json(text, allow_inf_nan=False), list):
+    if isinstance(records := pydantic_core.from_json(decompress(body), allow_inf_nan=False), list):
         return records
     raise ValueError("the message is not a JSON array")
+
+
+def decompress(body: bytes) -> bytes:
+    """Return a message's content, or raise `ValueError` if it is damaged or too large."""
+    try:
+        if not 0 <= zstandard.frame_content_size(body) <= MAX_BYTES:
+            raise ValueError(f"the message may expand to more than {MAX_BYTES} bytes")
+        return zstandard.ZstdDecompressor().decompress(body, allow_extra_data=False)
+    except zstandard.ZstdError as error:
+        raise ValueError(f"the message is not one valid Zstandard frame: {error}") from None
 
 
 @lru_cache

@@ -1,7 +1,6 @@
 """`archive verify`, `export`, `prune` and `erase`, on both databases."""
 
 import csv
-import gzip
 import io
 import json
 import zlib
@@ -13,6 +12,7 @@ from unittest.mock import Mock
 
 import pytest
 import sqlalchemy as sa
+import zstandard
 
 from actors.audit import chain, database, retention
 from actors.audit.database import Archive, ArchiveError, open_archive
@@ -284,7 +284,8 @@ def test_an_erased_id_is_nowhere_in_the_database(archive: Archive, tmp_path: Pat
     events = [*driver.records, *(output.cloudevent() for output in driver.outputs)]
     append(archive, *filter(None, map(to_record, events)))
     escaped = json.dumps(player).encode()
-    contents = [b"other", player.encode(), gzip.compress(escaped)[:-4], b"\x1f\x8bdamaged"]
+    others, compressed = [b"other", zstandard.compress(b"other")], zstandard.compress(escaped)
+    contents = [*others, player.encode(), compressed, compressed[:-4], b"\x1f\x8bgzip"]
     with archive.write() as db:
         db.execute(unreadable.insert(), [{"id": c.hex(), "content": c} for c in contents])
         db.exec_driver_sql("ANALYZE players")
@@ -298,7 +299,7 @@ def test_an_erased_id_is_nowhere_in_the_database(archive: Archive, tmp_path: Pat
     assert "secret" not in str(exported())
     assert not any(b"secret" in path.read_bytes() for path in tmp_path.glob("archive.db*"))
     with archive.read() as db:
-        assert db.scalars(sa.select(unreadable.c.content)).all() == [b"other"]
+        assert set(db.scalars(sa.select(unreadable.c.content))) == set(others)
         if not archive.path:
             query = "SELECT histogram_bounds::text FROM pg_stats WHERE attname = 'player_id'"
             assert db.scalar(sa.text(query)) == "{ann,bob,cy}"

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import gzip
 import json
 
 import pytest
+import zstandard
 
 from actors import policy as policies
 from actors.admin import owners, topology
@@ -290,7 +290,7 @@ async def test_loss_preview_skips_malformed_audit_messages(
     event = {"type": "seatwarden.seat.changed.v1", "data": {}}
     for body in (b"\xff seatwarden.seat.changed.v1", json.dumps(event).encode(),
                  json.dumps([event, 7]).encode()):  # fmt: skip
-        await connection.publish(Message("", AUDIT, gzip.compress(body), kind=KIND))
+        await connection.publish(Message("", AUDIT, zstandard.compress(body), kind=KIND))
     assert TURN_LINE in await preview_lines(broker, IN_GRACE_PERIOD)
 
 

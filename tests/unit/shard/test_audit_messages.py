@@ -1,10 +1,10 @@
 """Which turns reach the audit stream, and the format of its messages."""
 
-import gzip
 import random
 from unittest.mock import patch
 
 import pytest
+import zstandard
 
 from actors.broker.topology import AUDIT, MAX_MESSAGE_BYTES
 from actors.policy import parse
@@ -121,19 +121,21 @@ def test_every_part_of_a_large_commit_has_the_policy(policy: Policy) -> None:
     assert parse(first[0]["data"]["text"], "text").model_dump() == policy.model_dump()
 
 
-UNREADABLE = {
-    "gzip": b"[1, 2]",
-    "truncated": gzip.compress(b"[]")[:-1],
-    "trailing": gzip.compress(b"[]") * 2,
-    "expands": gzip.compress(b"[]" + b" " * MAX_BYTES),
-    "array": gzip.compress(b"{}"),
-}
-
-
-@pytest.mark.parametrize("reason", UNREADABLE)
-def test_unreadable_message_raises_with_the_reason(reason: str) -> None:
+@pytest.mark.parametrize(
+    ("body", "reason"),
+    [
+        (b"[1, 2]", "frame"),
+        (zstandard.compress(b"[]")[:-1], "frame"),
+        (zstandard.compress(b"[]") * 2, "frame"),
+        (zstandard.compress(b"[]" + b" " * MAX_BYTES), "expand"),
+        (zstandard.ZstdCompressor(write_content_size=False).compress(b"[]"), "expand"),
+        (zstandard.compress(b"{}"), "array"),
+    ],
+    ids=["plain", "truncated", "trailing", "too-large", "unknown-size", "object"],
+)
+def test_unreadable_message_raises_with_the_reason(body: bytes, reason: str) -> None:
     with pytest.raises(ValueError, match=reason):
-        decode(UNREADABLE[reason])
+        decode(body)
 
 
 def test_incompressible_timelines_fit_the_broker_limit() -> None:
