@@ -1,4 +1,4 @@
-"""Text rendering of timelines, decisions and postponed deadlines.
+"""Text rendering of timelines, decisions and moved deadlines.
 
 The text contains untrusted ids. Control characters are escaped here, and callers must not interpret
 the text as markup.
@@ -41,7 +41,6 @@ _LABEL_WIDTH = 9
 _RAW_INDENT = 14
 _STATE_LABELS: Mapping[str, str] = {
     State.ACTING: "Turn timer",
-    State.BUFFER: "Buffer time",
     State.DISCONNECTION_GRACE: "Grace period",
     State.RETURNED: "Time to act",
     State.AUTO_ACTION: "Waiting for engine",
@@ -321,14 +320,14 @@ def summarize_decisions(decisions: list[Decision]) -> str:
 
 
 def format_moved_deadline(change: Event) -> str:
-    """Format the `seat.changed` message for a postponed deadline on one line."""
+    """Format the `seat.changed` message for a moved deadline on one line."""
     data = change["data"]
     summary = _format_new_deadline(data["until"])
     return _format_list_item(change["time"], data, summary, f"state {data['to']}")
 
 
 def summarize_moved_deadlines(changes: list[Event]) -> str:
-    """Format the number of postponed deadlines and of affected tables."""
+    """Format the number of moved deadlines and of affected tables."""
     tables = {change["data"]["table_id"] for change in changes}
     return f"{_count(len(changes), 'deadline')} moved at {_count(len(tables), 'table')}"
 

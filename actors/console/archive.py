@@ -21,7 +21,7 @@ MINUTE = 60 * SECOND
 HOUR = 60 * MINUTE
 LATE_MS = 1000
 MAX_STORMS = 20
-MAX_POSTPONED = 20_000
+MAX_MOVED = 20_000
 MAX_TURNS = 200
 """Transitions are counted in this many of the latest turns, because each must be decoded."""
 TurnKey = tuple[str, int, str]
@@ -59,7 +59,7 @@ class Statistics:
     """A row for each `minute` and `rule`, with `total`, `late` and `max_late_ms`."""
     transitions: dict[str, Counter[str]] = field(default_factory=dict)
     storms: Sequence[Event] = ()
-    postponed: Sequence[tuple[int, TurnKey]] = ()
+    moved: Sequence[tuple[int, TurnKey]] = ()
     """The turns whose deadline an outage moved, each with the time of that step."""
 
 
@@ -89,9 +89,9 @@ def read_statistics(db: sa.Connection, now: int) -> Statistics:
         decisions=db.execute(decisions.group_by("minute", "rule")).all(),
         transitions=transitions,
         storms=load_bodies(db, db.scalars(storms.order_by(sa.desc("time")).limit(MAX_STORMS))),
-        postponed=[
+        moved=[
             (from_rfc3339(event["time"]), (data["table_id"], data["seat"], data["turn_id"]))
-            for event in queries.find_moved_deadlines(db, hour, MAX_POSTPONED)
+            for event in queries.find_moved_deadlines(db, hour, MAX_MOVED)
             if (data := event["data"])["until"]
         ],
     )

@@ -63,7 +63,7 @@ def overview(monitor: Monitor) -> Json:
             "late": sum(row.late for row in recent),
         },
         "shards": [_describe_shard(journal, now) for journal in monitor.journals],
-        "outages": describe_outages(outages, stats.postponed, now),
+        "outages": describe_outages(outages, stats.moved, now),
         "storms": [_describe_storm(monitor, storm) for storm in stats.storms],
     }
 
@@ -199,13 +199,13 @@ class _Outage:
 
 
 def describe_outages(
-    by_shard: Mapping[int, Sequence[Interval]], postponed: Sequence[tuple[int, TurnKey]], now: int
+    by_shard: Mapping[int, Sequence[Interval]], moved: Sequence[tuple[int, TurnKey]], now: int
 ) -> list[Json]:
     """Return the last hour's outages and handovers, newest first, merging those that overlap.
 
     Args:
         by_shard: Each shard's outages, oldest first.
-        postponed: The turns whose deadline an outage moved, each with the time of that step.
+        moved: The turns whose deadline an outage moved, each with the time of that step.
         now: The current time in microseconds.
     """
     intervals = sorted(
@@ -221,7 +221,7 @@ def describe_outages(
         else:
             merged.append(_Outage(start, end))
         merged[-1].shards.add(shard)
-    for time, turn in postponed:
+    for time, turn in moved:
         # A worker applies an outage when it ends, and so before the next one starts.
         if index := bisect_right(merged, time, key=lambda outage: outage.start):
             merged[index - 1].turns.add(turn)
@@ -235,7 +235,7 @@ def _describe_outage(outage: _Outage) -> Json:
         "end": to_rfc3339(outage.end),
         "seconds": round((outage.end - outage.start) / SECOND, 3),
         "shards": sorted(outage.shards),
-        "postponed_turns": len(outage.turns),
+        "moved_turns": len(outage.turns),
         "tables": tables[:MAX_OUTAGE_TABLES],
         "omitted_tables": len(tables[MAX_OUTAGE_TABLES:]),
     }

@@ -101,7 +101,7 @@ groups:
         expr: sum(increase(seatwarden_outages_total[10m])) > 0
         labels: {severity: ticket}
         annotations:
-          summary: Processing was interrupted, and any affected deadlines were postponed.
+          summary: Processing was interrupted, and any affected deadlines were moved.
           runbook: deploy/runbooks.md#outagedetected
 
       - alert: GatewayExpired

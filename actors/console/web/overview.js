@@ -49,9 +49,9 @@ const outageTable = new DataTable(byId("outages"), "Outages", [
   { label: "Duration", render: (outage) => formatDuration(1000 * outage.seconds) },
   { label: "Shards", render: (outage) => outage.shards.join(", ") },
   {
-    label: "Postponed turns",
+    label: "Moved deadlines",
     tooltip: "Open turns whose clock was stopped",
-    render: (outage) => formatNumber(outage.postponed_turns),
+    render: (outage) => formatNumber(outage.moved_turns),
   },
   { label: "Tables", render: (outage) => renderIds(outage.tables, outage.omitted_tables) },
 ]);
@@ -79,7 +79,7 @@ function showOverview(overview) {
   showDecisions(overview.decisions);
   shards.sort((a, b) => isActive(a) - isActive(b) || a.shard - b.shard);
   shardTable.update(shards, "No data");
-  const unknown = overview.decisions.since ? {} : { postponed_turns: null };
+  const unknown = overview.decisions.since ? {} : { moved_turns: null };
   const outages = overview.outages.map((outage) => ({ ...outage, ...unknown }));
   outageTable.update(outages, emptyText);
   stormTable.update(mergeStorms(overview.storms), overview.decisions.since ? emptyText : "No data");

@@ -188,16 +188,16 @@ def dead_letter_group(code: str, description: str, advice: str, count: int, deta
     return {"code": code, "count": count, **details, "examples": examples}
 
 
-def outage(seconds: float, ago: float, shards: list[int], postponed: int = 3) -> Json:
+def outage(seconds: float, ago: float, shards: list[int], moved: int = 3) -> Json:
     at = datetime.now(UTC) - timedelta(seconds=ago)
     return {
         "start": timestamp(at - timedelta(seconds=seconds)),
         "end": timestamp(at),
         "seconds": seconds,
         "shards": shards,
-        "postponed_turns": postponed,
-        "tables": [f"ring-{100 + n}" for n in range(min(postponed, 10))],
-        "omitted_tables": max(0, postponed - 10),
+        "moved_turns": moved,
+        "tables": [f"ring-{100 + n}" for n in range(min(moved, 10))],
+        "omitted_tables": max(0, moved - 10),
     }
 
 

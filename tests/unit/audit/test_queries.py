@@ -108,7 +108,7 @@ def test_refused_start_is_found(archive_url: str, known: dict[str, Any]) -> None
     assert line in call("--turn", "h77-12", "--archive", archive_url).stderr
 
 
-def postponed_turn(turn: str = "h77-12") -> ShardDriver:
+def moved_turn(turn: str = "h77-12") -> ShardDriver:
     """Simulate a turn whose deadline an outage moves from 20:15:20 to 20:15:40."""
     driver = ShardDriver().send(TimedEvent("turn.started", 0, {**FREE_CHECK, "turn_id": turn}))
     return driver.outage(15, 40, detected=37).finish()
@@ -304,7 +304,7 @@ def test_table_with_time_range() -> None:
 
 
 def test_moved_flag(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with archived(tmp_path / archive.DEFAULT_ARCHIVE, postponed_turn(), postponed_turn("u")):
+    with archived(tmp_path / archive.DEFAULT_ARCHIVE, moved_turn(), moved_turn("u")):
         monkeypatch.chdir(tmp_path)
     result = call("--moved", *SINCE)
     assert (result.exit_code, result.stdout.splitlines()[0]) == (0, MOVED)

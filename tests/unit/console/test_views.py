@@ -183,7 +183,7 @@ async def test_outage_is_listed_for_an_hour(harness: WorkerHarness, console: Cli
     [item] = data["outages"]
     assert item["seconds"] >= 38
     assert item["start"].startswith("2026-03-01T12:00:0")
-    assert (item["shards"], item["postponed_turns"], item["tables"]) == ([0], 1, ["t1"])
+    assert (item["shards"], item["moved_turns"], item["tables"]) == ([0], 1, ["t1"])
     harness.clock.advance(3_700_000_000)
     await console.wait_for(lambda view: view["outages"] == [])
 
@@ -193,14 +193,14 @@ async def test_overlapping_outages_are_merged() -> None:
         0: [(10 * SECOND, 20 * SECOND)],
         1: [(12 * SECOND, 25 * SECOND), (90 * SECOND, 95 * SECOND)],
     }
-    postponed = [
+    moved = [
         (25 * SECOND, ("t1", 1, "u1")),
         (21 * SECOND, ("t1", 2, "u2")),
         (3, ("t9", 1, "u9")),
         (95 * SECOND, ("t1", 1, "u1")),
     ]
-    data = views.describe_outages(by_shard, postponed, 100 * SECOND)
-    assert [(item["shards"], item["postponed_turns"], item["tables"]) for item in data] == [
+    data = views.describe_outages(by_shard, moved, 100 * SECOND)
+    assert [(item["shards"], item["moved_turns"], item["tables"]) for item in data] == [
         ([1], 1, ["t1"]), ([0, 1], 2, ["t1"]),
     ]  # fmt: skip
     assert [item["seconds"] for item in data] == [5, 15]
