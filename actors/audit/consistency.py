@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 import sqlalchemy as sa
 
 from actors.audit.chain import ERASED, load_bodies
-from actors.audit.facts import ACKNOWLEDGED, Event, find_decision, find_ending
+from actors.audit.facts import ACKNOWLEDGED, Event, entry_time, find_decision, find_ending
 from actors.audit.formatting import format_turn
 from actors.audit.records import MALFORMED
 from actors.audit.schema import Kind, records
@@ -30,7 +30,6 @@ KINDS = (Kind.TURN, Kind.DECISION, Kind.LATE_DISCONNECT, Kind.COMPARISON)
 """The kinds of record that state how a turn went."""
 BATCH_SIZE = 500
 _DECISION_FIELDS = ("action", "card", "rule", "deadline")
-_TIME_FIELDS = ("arrival", "at", "deadline")
 _ENTRY_FIELDS = (
     *("kind", "type", "id", "source", "user", "time", "arrival", "verdict"),
     *("at", "from", "to", "until", "presence", "start", "end", *_DECISION_FIELDS),
@@ -186,8 +185,7 @@ def _period(record: Stored) -> tuple[int, int]:
     if record.kind == Kind.DECISION:
         return (deadline := from_rfc3339(record.data["deadline"])), deadline
     # Only the entries count: they are what is shown, and `started_at` may be backdated.
-    entries = record.data["entries"]
-    times = [from_rfc3339(item[name]) for item in entries for name in _TIME_FIELDS if name in item]
+    times = [from_rfc3339(entry_time(entry)) for entry in record.data["entries"]]
     return min(times), max(times)
 
 

@@ -7,7 +7,7 @@ the text as markup.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from actors.audit.answer import (
@@ -21,9 +21,9 @@ from actors.audit.answer import (
     explain_sentences,
     session_name,
 )
-from actors.audit.facts import Decision, Event, find_decision, is_applied
+from actors.audit.facts import Decision, Event, entry_time, find_decision, is_applied
 from actors.audit.reply import write_reply
-from actors.shard.late_disconnects import ENTRY_KIND
+from actors.shard import late_disconnects
 from actors.shard.timeline import Payload
 from statecharts.base.formatting import (
     escape_unprintable,
@@ -68,11 +68,10 @@ class Line(NamedTuple):
 
 
 class _Row(NamedTuple):
-    """A row of the timeline table. `time` is an RFC 3339 timestamp."""
+    """What the timeline's table says about an entry."""
 
-    time: str
     label: str
-    details: str = ""
+    details: str
     style: str = ""
 
 
@@ -135,14 +134,13 @@ def _format_timeline(record: Event, *, verbose: bool) -> Iterator[Line]:
     for entry in entries:
         if not verbose and _is_routine(entry):
             continue
-        build_row = _ROW_BUILDERS.get(entry["kind"])
-        if build_row is None:
+        if (row := _build_row(entry, data)) is None:
             yield Line(f"Unknown entry {entry['kind']!r}. Upgrade seatwarden to read it.", "dim")
             continue
-        row = build_row(entry, data)
-        start = start or row.time
-        offset = f"{elapsed(start, row.time) / SECOND:.1f} s"
-        text = _ROW.format(format_time_of_day(row.time), offset, row.label, row.details)
+        time = entry_time(entry)
+        start = start or time
+        offset = f"{elapsed(start, time) / SECOND:.1f} s"
+        text = _ROW.format(format_time_of_day(time), offset, row.label, row.details)
         yield Line(text.rstrip(), row.style, _DETAILS_COLUMN)
         if verbose:
             yield from _format_raw_fields(entry)
@@ -168,17 +166,39 @@ def _format_raw_fields(entry: Entry) -> Iterator[Line]:
             yield Line(label + text, "dim", len(label))
 
 
+def _build_row(entry: Entry, data: TurnData) -> _Row | None:
+    row = None
+    match entry["kind"]:
+        case "event":
+            row = _event_row(entry, data)
+        case "transition":
+            label = _STATE_LABELS.get(entry["to"], _humanize(entry["to"]))
+            row = _Row(label, _add_allowances(_format_transition(entry), entry), "cyan")
+        case "decision":
+            row = _Row("Decision", _add_allowances(_format_action(entry), entry), "bold red")
+        case "outage":
+            details = f"{describe_outage(entry)}, {_format_new_deadline(entry['until'])}"
+            row = _Row("Clock adjusted", details, "magenta")
+        case "advice":
+            row = _Row("Advice to engine", _format_advice(entry))
+        case "uncovered":
+            row = _Row("Left to engine", UNCOVERED_REASONS.get(entry["reason"], entry["reason"]))
+        case late_disconnects.ENTRY_KIND:
+            row = _Row("Late disconnect", describe_late_disconnect(entry), "yellow")
+    return row
+
+
 def _event_row(entry: Entry, data: TurnData) -> _Row:
     name = entry["type"] or "message"
     label = "Action applied" if name == "turn.acted" else _humanize(name)
     if entry["verdict"] == "refused":
         sender = f" from user {entry['user']}" if "user" in entry else ""
         details = f"{name}{sender} ({entry['code']}): {entry['reason']}"
-        return _Row(entry["arrival"], "Refused", details, "yellow")
+        return _Row("Refused", details, "yellow")
     if entry["verdict"] == "ignored":
-        return _Row(entry["arrival"], "Ignored", name, "dim")
+        return _Row("Ignored", name, "dim")
     if name in _GATEWAY_LABELS:
-        return _Row(entry["arrival"], _GATEWAY_LABELS[name], entry["source"])
+        return _Row(_GATEWAY_LABELS[name], entry["source"])
     # Ids are shown only if they belong to another turn, hand or player.
     payload = entry["payload"]
     ids = {key: payload[key] for key in ("turn_id", "hand_id", "player_id") if key in payload}
@@ -186,7 +206,7 @@ def _event_row(entry: Entry, data: TurnData) -> _Row:
         f"{key.removesuffix('_id')} {value}" for key, value in ids.items() if value != data[key]
     ]
     fields = {key: value for key, value in payload.items() if key not in ids}
-    return _Row(entry["arrival"], label, ", ".join([*other_ids, *_describe_payload(name, fields)]))
+    return _Row(label, ", ".join([*other_ids, *_describe_payload(name, fields)]))
 
 
 def _describe_payload(event_type: str, payload: Payload) -> Iterator[str]:
@@ -227,64 +247,30 @@ def _describe_start(payload: Payload) -> Iterator[str]:
         yield f"{payload['chosen']} selected"
 
 
-def _transition_row(entry: Entry, _data: TurnData) -> _Row:
-    state, until = entry["to"], entry["until"]
-    if state in {State.IDLE, State.AUTO_ACTION}:
-        details = entry["reason"] or ""
-    elif until is None:
-        details = "paused"
-    else:
-        remaining = format_duration(elapsed(entry["at"], until))
-        details = f"until {format_time_of_day(until)} ({remaining} left)"
-    label = _STATE_LABELS.get(state, _humanize(state))
-    return _Row(entry["at"], label, ", ".join([details, *_describe_allowances(entry)]), "cyan")
+def _format_transition(entry: Entry) -> str:
+    if entry["to"] in {State.IDLE, State.AUTO_ACTION}:
+        return entry["reason"] or ""
+    if (until := entry["until"]) is None:
+        return "paused"
+    remaining = format_duration(elapsed(entry["at"], until))
+    return f"until {format_time_of_day(until)} ({remaining} left)"
 
 
-def _decision_row(entry: Entry, _data: TurnData) -> _Row:
-    details = ", ".join([_format_action(entry), *_describe_allowances(entry)])
-    return _Row(entry["deadline"], "Decision", details, "bold red")
-
-
-def _describe_allowances(entry: Entry) -> Iterator[str]:
+def _add_allowances(details: str, entry: Entry) -> str:
     if "budget_left_ms" in entry:
-        yield f"grace budget {format_duration(entry['budget_left_ms'] * MILLISECOND)}"
+        details += f", grace budget {format_duration(entry['budget_left_ms'] * MILLISECOND)}"
     if "protection_left" in entry:
-        yield f"{_count(entry['protection_left'], 'all-in protection')} left"
+        details += f", {_count(entry['protection_left'], 'all-in protection')} left"
+    return details
 
 
-def _outage_row(entry: Entry, _data: TurnData) -> _Row:
-    details = f"{describe_outage(entry)}, {_format_new_deadline(entry['until'])}"
-    return _Row(entry["at"], "Clock adjusted", details, "magenta")
-
-
-def _advice_row(entry: Entry, _data: TurnData) -> _Row:
+def _format_advice(entry: Entry) -> str:
     advice = {"sit_out": "sit the player out", "vacate": "vacate the seat"}
     when = " after this hand" if entry["when"] == "hand_end" else ""
-    details = (
+    return (
         f"{advice.get(entry['advice'], entry['advice'])}{when}"
         f" ({_count(entry['decisions'], 'automatic decision')} in {_count(entry['hands'], 'hand')})"
     )
-    return _Row(entry["at"], "Advice to engine", details)
-
-
-def _uncovered_row(entry: Entry, _data: TurnData) -> _Row:
-    reason = entry["reason"]
-    return _Row(entry["at"], "Left to engine", UNCOVERED_REASONS.get(reason, reason))
-
-
-def _late_disconnect_row(entry: Entry, _data: TurnData) -> _Row:
-    return _Row(entry["at"], "Late disconnect", describe_late_disconnect(entry), "yellow")
-
-
-_ROW_BUILDERS: Mapping[str, Callable[[Entry, TurnData], _Row]] = {
-    "event": _event_row,
-    "transition": _transition_row,
-    "decision": _decision_row,
-    "outage": _outage_row,
-    "advice": _advice_row,
-    "uncovered": _uncovered_row,
-    ENTRY_KIND: _late_disconnect_row,
-}
 
 
 def format_decision(decision: Decision) -> str:
