@@ -7,7 +7,7 @@ import json
 import re
 import secrets
 import zlib
-from collections.abc import Generator, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from itertools import islice
 from typing import Any
@@ -27,7 +27,7 @@ ERASED = "[erased]"
 """Shown in place of an erased player id."""
 SUPPORTING_KINDS = (Kind.POLICY, Kind.PRUNE, Kind.ERASURE)
 """Other records depend on these, so a tombstone cannot replace them."""
-_BATCH_SIZE = 500
+BATCH_SIZE = 500
 _EMPTY_ROW = dict.fromkeys(records.c.keys())
 _SCALARS = sorted(_EMPTY_ROW.keys() - {"body", "prev_hash", "hash"})
 # Quotes inside JSON strings are escaped, so this matches only keys.
@@ -61,13 +61,19 @@ def tombstone(row: Mapping[Any, Any]) -> dict[str, Any]:
     }
 
 
-def scan(
-    connection: sa.Connection, *conditions: sa.ColumnElement[bool]
-) -> Generator[Sequence[sa.RowMapping], None, None]:
-    """Yield batches of the matching records in chain order, without loading them all."""
+def scan(connection: sa.Connection, *conditions: sa.ColumnElement[bool]) -> sa.MappingResult:
+    """Stream the matching records in chain order. Use the result as a context manager."""
     query = records.select().where(*conditions).order_by(records.c.seq)
-    with connection.execute(query.execution_options(stream_results=True)) as result:
-        yield from result.mappings().partitions(_BATCH_SIZE)
+    return connection.execute(query.execution_options(yield_per=BATCH_SIZE)).mappings()
+
+
+def look_up(
+    connection: sa.Connection, keys: Iterable[str], *columns: sa.ColumnElement[Any]
+) -> Iterator[sa.Row[*tuple[Any, ...]]]:
+    """Yield the rows whose first column has one of any number of keys."""
+    remaining = iter(keys)
+    while batch := list(islice(remaining, BATCH_SIZE)):
+        yield from connection.execute(sa.select(*columns).where(columns[0].in_(batch))).all()
 
 
 def referenced_players(row: Mapping[Any, Any]) -> set[str]:
@@ -96,7 +102,7 @@ def append(connection: sa.Connection, new: Iterable[Record]) -> int:
     start, head = connection.execute(sa.select(state.c.head_seq, state.c.head_hash)).one()
     seq = start
     encoded = ({**record, "body": pydantic_core.to_json(record["body"])} for record in new)
-    while batch := list(islice(encoded, _BATCH_SIZE)):
+    while batch := list(islice(encoded, BATCH_SIZE)):
         unique: dict[str, Record] = {}
         for record in batch:
             unique.setdefault(record["id"], record)
@@ -127,7 +133,7 @@ def load_bodies(connection: sa.Connection, bodies: Iterable[bytes]) -> list[Any]
     try:
         texts = [zlib.decompress(body) for body in bodies]
         refs = {ref for text in texts for ref in find_players(text)}
-        ids = _look_up(connection, players.c.ref, players.c.player_id, refs)
+        ids = dict[str, str](look_up(connection, refs, players.c.ref, players.c.player_id))
         return [pydantic_core.from_json(_replace_players(text, ids)) for text in texts]
     except (zlib.error, TypeError, ValueError) as error:
         raise ArchiveError(
@@ -143,7 +149,7 @@ def _register_players(connection: sa.Connection, batch: Iterable[Record]) -> dic
         for id_ in (record.get("player_id"), *find_players(record["body"]))
         if id_ is not None
     }
-    refs = _look_up(connection, players.c.player_id, players.c.ref, ids)
+    refs = dict[str, str](look_up(connection, ids, players.c.player_id, players.c.ref))
     rows = []
     for id_ in ids - refs.keys():
         salt = secrets.token_bytes(16)
@@ -152,19 +158,6 @@ def _register_players(connection: sa.Connection, batch: Iterable[Record]) -> dic
     if rows:
         connection.execute(players.insert(), rows)
     return refs
-
-
-def _look_up(
-    connection: sa.Connection,
-    key: sa.ColumnElement[str],
-    value: sa.ColumnElement[str],
-    keys: set[str],
-) -> dict[str, str]:
-    found: dict[str, str] = {}
-    remaining = iter(keys)
-    while batch := list(islice(remaining, _BATCH_SIZE)):
-        found.update(connection.execute(sa.select(key, value).where(key.in_(batch))).all())
-    return found
 
 
 def find_players(body: bytes) -> list[str]:

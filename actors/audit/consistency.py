@@ -11,12 +11,11 @@ import json
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator
 from functools import reduce
-from itertools import islice
 from typing import Any, NamedTuple
 
 import sqlalchemy as sa
 
-from actors.audit.chain import ERASED, load_bodies
+from actors.audit.chain import BATCH_SIZE, ERASED, load_bodies, look_up
 from actors.audit.facts import ACKNOWLEDGED, Event, entry_time, find_decision, find_ending
 from actors.audit.formatting import format_turn
 from actors.audit.records import MALFORMED
@@ -28,7 +27,6 @@ from statecharts.base.time import from_rfc3339
 
 KINDS = (Kind.TURN, Kind.DECISION, Kind.LATE_DISCONNECT, Kind.COMPARISON)
 """The kinds of record that state how a turn went."""
-BATCH_SIZE = 500
 _DECISION_FIELDS = ("action", "card", "rule", "deadline")
 _ENTRY_FIELDS = (
     *("kind", "type", "id", "source", "user", "time", "arrival", "verdict"),
@@ -129,14 +127,11 @@ def load_turns(db: sa.Connection, keys: Collection[str]) -> dict[str, TurnRecord
     Raises:
         ArchiveError: If a body is damaged.
     """
-    query = sa.select(records.c.turn_key, records.c.seq, records.c.kind, records.c.body)
-    groups, remaining = defaultdict[str, list[Stored]](list), iter(keys)
-    while batch := list(islice(remaining, BATCH_SIZE)):
-        # A condition on the kind would make SQLite choose the wrong index.
-        found = db.execute(query.where(records.c.turn_key.in_(batch)))
-        rows = [row for row in found if row.kind in KINDS]
-        for row, body in zip(rows, load_bodies(db, (row.body for row in rows)), strict=True):
-            groups[row.turn_key].append(Stored(row.seq, row.kind, body))
+    found = look_up(db, keys, records.c.turn_key, records.c.seq, records.c.kind, records.c.body)
+    # A condition on the kind would make SQLite choose the wrong index.
+    rows, groups = [row for row in found if row.kind in KINDS], defaultdict[str, list[Stored]](list)
+    for row, body in zip(rows, load_bodies(db, (row.body for row in rows)), strict=True):
+        groups[row.turn_key].append(Stored(row.seq, row.kind, body))
     return {key: TurnRecords(stored) for key, stored in groups.items()}
 
 

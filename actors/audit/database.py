@@ -62,10 +62,6 @@ class Archive:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.close()
-
-    def close(self) -> None:
-        """Close the idle connections."""
         self.engine.dispose()
 
     @contextmanager
@@ -140,28 +136,6 @@ class Archive:
             raise ArchiveError(
                 "archive_unavailable", f"cannot use the archive {self.name}: {cause}"
             ) from error
-
-
-def open_archive(url: str | Path, *, writable: bool = False, create: bool = False) -> Archive:
-    """Open an archive and check its schema.
-
-    Args:
-        url: As for `Archive`.
-        writable: Whether to allow writes.
-        create: Whether to create or upgrade the tables. Implies `writable`.
-
-    Raises:
-        ArchiveError: If the archive is missing, unreachable or of another version.
-    """
-    archive = Archive(url, writable=writable or create)
-    try:
-        if create:
-            archive.migrate()
-        archive.check()
-    except ArchiveError:
-        archive.close()
-        raise
-    return archive
 
 
 def _parse_url(text: str) -> sa.URL:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import codecs
 import csv
 import json
-from contextlib import closing
 from enum import StrEnum
 from typing import Any, BinaryIO
 
@@ -42,8 +41,8 @@ def export(
     if format_ is Format.CSV:
         writer.writerow(_FIELDS)
     count = 0
-    with closing(chain.scan(db, records.c.kind != Kind.TOMBSTONE, *where)) as batches:
-        for batch in batches:
+    with chain.scan(db, records.c.kind != Kind.TOMBSTONE, *where) as rows:
+        for batch in rows.partitions():
             bodies = chain.load_bodies(db, (row["body"] for row in batch))
             for row, body in zip(batch, bodies, strict=True):
                 fields = _to_fields(db, row, body)

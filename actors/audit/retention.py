@@ -162,8 +162,8 @@ def _record(
 
 def _discard_referenced(db: sa.Connection, refs: set[str], *where: sa.ColumnElement[bool]) -> None:
     if refs:
-        for batch in chain.scan(db, *where):
-            refs.difference_update(*map(chain.referenced_players, batch))
+        for row in chain.scan(db, *where):
+            refs -= chain.referenced_players(row)
 
 
 def _may_contain(content: bytes, player_id: str) -> bool:

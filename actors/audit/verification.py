@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Iterator
-from contextlib import closing
 from functools import lru_cache, partial
 from typing import NamedTuple
 
@@ -56,8 +55,8 @@ def verify(db: sa.Connection, saved: Head | None = None) -> Head:
     head = through = find_pruned(db)
     prunes = _find_cutoffs(db)
     check_player = lru_cache(_CACHED_PLAYERS)(partial(_is_player_intact, db))
-    with closing(chain.scan(db)) as batches:
-        for row in (row for batch in batches for row in batch):
+    with chain.scan(db) as rows:
+        for row in rows:
             head = _follow(head, row)
             _check_removal(row, through, prunes)
             if not all(map(check_player, chain.referenced_players(row))):
@@ -85,8 +84,8 @@ def verify(db: sa.Connection, saved: Head | None = None) -> Head:
 
 def find_forgeries(db: sa.Connection) -> list[VerificationError]:
     """Return an error for each record of an intact chain that is false or contradicts another."""
-    with closing(chain.scan(db, records.c.kind.in_([*KINDS, Kind.POLICY]))) as batches:
-        errors = [error for batch in batches for row in batch for error in _check_content(row)]
+    with chain.scan(db, records.c.kind.in_([*KINDS, Kind.POLICY])) as rows:
+        errors = [error for row in rows for error in _check_content(row)]
     for refused, accepted, subject in find_contradictions(db):
         problem = f"contradicts record {accepted.seq} about {subject}"
         ids = f"table {accepted.data.get('table_id')!r}, turn {accepted.data.get('turn_id')!r}"

@@ -6,7 +6,7 @@ import os
 import re
 import sys
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, AsyncExitStack, contextmanager
+from contextlib import AsyncExitStack, contextmanager
 from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated
@@ -22,7 +22,7 @@ from yarl import URL
 from actors.admin.connection import with_connection
 from actors.audit import retention, verification
 from actors.audit.archiver import Archiver
-from actors.audit.database import Archive, ArchiveError, open_archive
+from actors.audit.database import Archive, ArchiveError
 from actors.audit.export import Format, export
 from actors.audit.queries import TurnFilter, coverage
 from actors.audit.report import Report, Rows, build_report
@@ -43,11 +43,7 @@ from actors.cli.common import (
     require_attribution,
     stop_on_signal,
 )
-from actors.cli.connection import (
-    AmqpOption,
-    JsonOption,
-    create_transport,
-)
+from actors.cli.connection import AmqpOption, JsonOption, create_transport
 from actors.cli.run import ReadyFile, require_service_settings
 from actors.cli.settings import Settings, load_settings
 from actors.worker.tasks import run_unless_stopped
@@ -87,10 +83,13 @@ UntilOption = Annotated[
 archive_app = typer.Typer(help="Keep audit records in a database.", no_args_is_help=True)
 
 
-def require_archive(url: str | None, *, writable: bool = False) -> AbstractContextManager[Archive]:
-    """Open the archive at `url`, or else the configured one."""
+@contextmanager
+def require_archive(url: str | None, *, writable: bool = False) -> Iterator[Archive]:
+    """Open the archive at `url`, or else the configured one, and check its version."""
     url = load_settings(archive_url=url).archive_url or DEFAULT_ARCHIVE
-    return open_archive(url, writable=writable)
+    with Archive(url, writable=writable) as archive:
+        archive.check()
+        yield archive
 
 
 @contextmanager

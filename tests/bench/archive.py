@@ -4,11 +4,11 @@ import tempfile
 from collections.abc import Iterator
 
 from actors.audit.chain import append
-from actors.audit.database import Archive, open_archive
+from actors.audit.database import Archive
 from actors.audit.records import to_record
 from statecharts.base.time import SECOND
 from tests.bench.report import BenchmarkError, Result
-from tests.support.archiver import simulated_records
+from tests.support.archiver import new_archive, simulated_records
 from tests.support.postgres import Postgres, find_postgres
 from tests.support.workload import MixedWorkload
 
@@ -25,7 +25,7 @@ def sizes(turns: int) -> Iterator[Result]:
             records = list(filter(None, map(to_record, simulated_records(mix.events(START)))))
             urls = {"SQLite": f"{directory}/{share}.db", "PostgreSQL": server.create_database()}
             for database, url in urls.items():
-                with open_archive(url, create=True) as archive:
+                with new_archive(url) as archive:
                     empty = _size(archive)
                     with archive.write() as db:
                         append(db, records)

@@ -15,12 +15,13 @@ import sqlalchemy as sa
 import zstandard
 
 from actors.audit import chain, database, retention
-from actors.audit.database import Archive, ArchiveError, open_archive
+from actors.audit.database import Archive, ArchiveError
 from actors.audit.records import to_record, turn_key
 from actors.audit.schema import Kind, players, records, state, unreadable
 from actors.audit.verification import Head, VerificationError, verify
 from actors.shard import audit_messages
 from statecharts.base.time import SECOND, to_rfc3339
+from tests.support.archiver import new_archive
 from tests.support.cli import invoke
 from tests.support.dead_letters import BY
 from tests.support.timelines import FOLDED, POLICIES, START, play
@@ -47,7 +48,7 @@ def append(archive: Archive, *new: chain.Record) -> None:
 def archive(archive_url: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[Archive]:
     """Provide a policy and five turns, of which record 5 is out of time order."""
     monkeypatch.setenv("SEATWARDEN_ARCHIVE_URL", archive_url)
-    with open_archive(archive_url, create=True) as opened:
+    with new_archive(archive_url) as opened:
         append(opened, POLICY, turn(10, "ann"), turn(20), turn(50), turn(30), turn(60, "cy"))
         yield opened
 
@@ -78,7 +79,7 @@ def delete(*numbers: int) -> sa.Executable:
 
 def rows(archive: Archive) -> dict[int, dict[str, Any]]:
     with archive.read() as db:
-        return {row["seq"]: dict(row) for batch in chain.scan(db) for row in batch}
+        return {row["seq"]: dict(row) for row in chain.scan(db)}
 
 
 def exported(*options: str) -> list[Any]:
@@ -309,7 +310,7 @@ def test_erase_reports_a_reader_that_holds_the_log(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(database, "TIMEOUT_SECONDS", 0)
-    with open_archive(tmp_path / "archive.db", create=True) as archive:
+    with new_archive(tmp_path / "archive.db") as archive:
         append(archive, turn(1, "secret"))
         with archive.read() as db:
             verify(db)

@@ -10,7 +10,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from actors.audit.database import open_archive
+from actors.audit.database import Archive
 from actors.broker.node import Installation, wait_until
 from tests.conftest import Broker
 from tests.support.rabbitmq.nodes import is_in_use
@@ -74,7 +74,8 @@ def test_existing_broker_without_the_http_extra(broker: Broker) -> None:
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout
         ready = json.loads(process.stdout.readline())
-        open_archive(ready["archive_url"]).close()
+        with Archive(ready["archive_url"]) as archive:
+            archive.check()
     assert not Path(ready["archive_url"].removeprefix("sqlite:///")).parent.exists()
     assert (process.returncode, ready["console_url"]) == (0, None)
     assert ready["amqp_url"] == broker.url.replace(":guest", ":***")

@@ -1,7 +1,9 @@
 """The archiver as a process, and records for it to store."""
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 import sqlalchemy as sa
@@ -15,6 +17,14 @@ from actors.shard.timeline import Timeline
 from actors.worker.messages import output_message
 from tests.support.service import TIMEOUT_SECONDS, Service
 from tests.support.workload import TimedEvent
+
+
+@contextmanager
+def new_archive(url: str | Path) -> Iterator[Archive]:
+    """Provide a writable archive, creating its tables if necessary."""
+    with Archive(url, writable=True) as archive:
+        archive.migrate()
+        yield archive
 
 
 def archiver_process(amqp_url: str, archive_url: str, **settings: str) -> Service:

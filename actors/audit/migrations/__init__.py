@@ -1,1 +1,1 @@
-"""Alembic migrations, which `open_archive` applies."""
+"""Alembic migrations, which `Archive.migrate` applies."""

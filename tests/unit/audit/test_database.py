@@ -8,13 +8,14 @@ from alembic.autogenerate import compare_metadata
 from alembic.migration import MigrationContext
 
 from actors.audit.chain import GENESIS, append, load_bodies, record_hash
-from actors.audit.database import ArchiveError, open_archive
+from actors.audit.database import Archive, ArchiveError
 from actors.audit.schema import metadata, records
 from actors.cli.settings import load_settings
+from tests.support.archiver import new_archive
 
 
 def test_migrations_produce_the_schema(archive_url: str) -> None:
-    with open_archive(archive_url, create=True) as archive, archive.read() as db:
+    with new_archive(archive_url) as archive, archive.read() as db:
         assert compare_metadata(MigrationContext.configure(db), metadata) == []
 
 
@@ -22,7 +23,7 @@ def test_concurrent_writers_build_one_chain(archive_url: str) -> None:
     ids = ["plain", "nul\0", "nul\1\2", 'quote"\\', "\U0001f0a1" * 256]
 
     def write(_: int) -> None:
-        with open_archive(archive_url, create=True) as archive:
+        with new_archive(archive_url) as archive:
             for id_ in ids:
                 record = {"id": id_, "kind": "turn", "time": 1, "body": {"player_id": id_}}
                 with archive.write() as db:
@@ -30,7 +31,7 @@ def test_concurrent_writers_build_one_chain(archive_url: str) -> None:
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(write, range(4)))
-    with open_archive(archive_url) as archive, archive.read() as db:
+    with Archive(archive_url) as archive, archive.read() as db:
         rows = db.execute(records.select().order_by("seq")).mappings().all()
         bodies = load_bodies(db, [row["body"] for row in rows])
     assert bodies == [{"player_id": id_} for id_ in ids]
@@ -38,19 +39,20 @@ def test_concurrent_writers_build_one_chain(archive_url: str) -> None:
 
 
 def test_a_reader_neither_creates_nor_writes(archive_url: str, tmp_path: Path) -> None:
-    with pytest.raises(ArchiveError, match="archive_missing"):
-        open_archive(archive_url)
+    with Archive(archive_url) as archive, pytest.raises(ArchiveError, match="archive_missing"):
+        archive.check()
     assert not list(tmp_path.iterdir())
-    open_archive(archive_url, create=True).close()
-    with open_archive(archive_url) as archive, pytest.raises(ArchiveError), archive.write() as db:
-        db.execute(records.delete())
+    with new_archive(archive_url), Archive(archive_url) as reader:
+        reader.check()
+        with pytest.raises(ArchiveError), reader.write() as db:
+            db.execute(records.delete())
 
 
 def test_a_newer_schema_is_refused(archive_url: str) -> None:
-    with open_archive(archive_url, create=True) as archive, archive.write() as db:
+    with new_archive(archive_url) as archive, archive.write() as db:
         db.exec_driver_sql("UPDATE alembic_version SET version_num = '9999'")
-    with pytest.raises(ArchiveError, match="archive_version"):
-        open_archive(archive_url, create=True)
+    with pytest.raises(ArchiveError, match="archive_version"), new_archive(archive_url):
+        pass
 
 
 @pytest.mark.parametrize(
@@ -67,6 +69,9 @@ def test_a_newer_schema_is_refused(archive_url: str) -> None:
 def test_passwords_are_never_shown(url: str, code: str, tmp_path: Path) -> None:
     (tmp_path / "url").write_text(url)
     settings = load_settings(archive_url_file=tmp_path / "url")
-    with pytest.raises(ArchiveError, match=code) as caught:
-        open_archive(str(settings.archive_url))
+    with (
+        pytest.raises(ArchiveError, match=code) as caught,
+        Archive(str(settings.archive_url)) as db,
+    ):
+        db.check()
     assert "s3cret" not in f"{caught.value} {settings} {settings.without_secrets()}"

@@ -5,10 +5,11 @@ from __future__ import annotations
 import pytest
 
 from actors.audit.chain import append
-from actors.audit.database import Archive, open_archive
+from actors.audit.database import Archive
 from actors.audit.schema import Kind, state
 from actors.console.archive import HOUR, MINUTE, read_statistics, transitions_taken
 from statecharts.base.time import to_rfc3339
+from tests.support.archiver import new_archive
 from tests.support.console.client import Client, in_state, running_console
 from tests.support.workers import WorkerHarness
 
@@ -21,7 +22,7 @@ def test_statistics_cover_the_last_hour(archive_url: str) -> None:
         for age, late_ms in ((HOUR, 9_000), (2, 1_000), (1, 1_001))
     ]
     gap = {"since": None, "until": to_rfc3339(now), "reason": "retention"}
-    with open_archive(archive_url, create=True) as archive, archive.write() as db:
+    with new_archive(archive_url) as archive, archive.write() as db:
         append(db, rows)
         db.execute(state.update().values(covered_since=1, covered_until=now))
         stats, stale = read_statistics(db, now), read_statistics(db, now + 3 * MINUTE)
