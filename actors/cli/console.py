@@ -11,12 +11,7 @@ from tempfile import TemporaryDirectory
 from typing import Annotated, Self
 
 import typer
-from pydantic import (
-    AfterValidator,
-    Field,
-    ValidationError,
-    model_validator,
-)
+from pydantic import AfterValidator, Field, ValidationError, model_validator
 from pydantic_settings import BaseSettings, SettingsConfigDict
 from structlog.typing import FilteringBoundLogger
 
@@ -31,6 +26,7 @@ from actors.cli.common import exit_with_error, stop_on_signal
 from actors.cli.connection import AmqpOption, create_transport, require_policies
 from actors.cli.settings import PREFIX, Settings, checked_by, describe_errors, load_settings
 from actors.console.access import Access, Proxy, is_loopback
+from actors.console.projections.monitor import Monitor
 from actors.worker.telemetry.endpoint import ListenError, can_serve_http, listen, parse_address
 from actors.worker.telemetry.logs import StructlogHandler, create_logger
 from statecharts.policies.policy import Policies
@@ -204,9 +200,8 @@ async def temporary_console(
             from actors.console.app import serve_console  # noqa: PLC0415 - needs the http extra
 
             access = Access(DEFAULT_HOST, token=None)
-            await stack.enter_async_context(
-                serve_console(listener, access, transport, archive, policies, clock, log)
-            )
+            monitor = Monitor(transport, archive, policies, clock, log)
+            await stack.enter_async_context(serve_console(listener, access, monitor))
         yield archive
 
 
@@ -219,7 +214,7 @@ async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive 
     stopping = stop_on_signal()
     has_broker = archive is None or "amqp_url" in settings.model_fields_set
     transport = create_transport(settings, "console", check_subscribes) if has_broker else None
-    policies = require_policies(settings)
+    monitor = Monitor(transport, archive, require_policies(settings), SystemClock(), log)
     listener, access = listen(*parse_address(options.console), f"{PREFIX}CONSOLE"), options.access
-    async with serve_console(listener, access, transport, archive, policies, SystemClock(), log):
+    async with serve_console(listener, access, monitor):
         await stopping.wait()

@@ -19,9 +19,9 @@ from actors.console import diagrams, scenarios, turns, views
 from actors.console.access import Access
 from actors.console.archive import query
 from actors.console.dead_letters import DeadLetters
-from actors.console.errors import ApiError, read_body
+from actors.console.errors import ApiError
 from actors.console.projections.monitor import Monitor
-from actors.console.security import COOKIE, client_address, require_action_header
+from actors.console.security import COOKIE, client_address, read_body, require_action_header
 from actors.console.views import Json
 from statecharts.base.states import State
 from statecharts.base.time import from_rfc3339

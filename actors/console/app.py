@@ -13,45 +13,30 @@ from starlette.responses import FileResponse, RedirectResponse, Response
 from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 from starlette.types import ASGIApp
-from structlog.typing import FilteringBoundLogger
 
-from actors.audit.database import Archive
-from actors.broker.clock import Clock
-from actors.broker.transport import Transport
 from actors.console.access import Access
 from actors.console.api import STREAM_SECONDS, Api
 from actors.console.errors import ApiError
 from actors.console.projections.monitor import Monitor
-from actors.console.security import HOME, PAGES, SIGN_IN, Authenticator, SecurityMiddleware
+from actors.console.security import (
+    HOME,
+    PAGES,
+    SIGN_IN,
+    Authenticator,
+    SecurityMiddleware,
+    error_response,
+)
 from actors.worker.health import serve_app
-from statecharts.policies.policy import Policies
 
 WEB = Path(__file__).parent / "web"
 
 
 @asynccontextmanager
 async def serve_console(
-    listener: socket.socket,
-    access: Access,
-    transport: Transport | None,
-    archive: Archive | None,
-    policies: Policies,
-    clock: Clock,
-    log: FilteringBoundLogger,
+    listener: socket.socket, access: Access, monitor: Monitor
 ) -> AsyncIterator[None]:
-    """Serve the console for the duration of the context.
-
-    Args:
-        listener: A listening socket, which is closed on exit.
-        access: Who may use the console.
-        transport: The broker, if any. The console connects only while it has viewers.
-        archive: The archive, if any. It need not be available yet.
-        policies: The policies offered on the Simulator page.
-        clock: The clock that countdowns follow.
-        log: Receives sign-ins, redrives and errors.
-    """
-    monitor = Monitor(transport, archive, policies, clock, log)
-    api = Api(monitor, access)
+    """Run the monitor and serve the console until the context ends and closes the socket."""
+    api, log = Api(monitor, access), monitor.log
     app = create_app(api.routes(), Authenticator(access, log))
     host, port = listener.getsockname()[:2]
     log.info("console_listening", host=host, port=port)
@@ -77,7 +62,7 @@ def create_app(api_routes: Sequence[Route], authenticator: Authenticator) -> ASG
             *(_file_route(page, WEB / f"{page[1:]}.html") for page in PAGES),
             Mount("/static", StaticFiles(directory=WEB)),
         ],
-        exception_handlers=dict.fromkeys((ApiError, HTTPException, Exception), _error_response),
+        exception_handlers=dict.fromkeys((ApiError, HTTPException, Exception), _handle_error),
     )
     # Wrapped from outside, so that responses to unhandled exceptions get the headers too.
     return SecurityMiddleware(app, authenticator)
@@ -94,14 +79,13 @@ async def _home(_: Request) -> Response:
     return RedirectResponse(HOME, HTTPStatus.SEE_OTHER)
 
 
-async def _error_response(_: Request, error: Exception) -> Response:
-    if isinstance(error, ApiError):
-        return error.response()
+async def _handle_error(_: Request, error: Exception) -> Response:
     if isinstance(error, HTTPException):
         status = HTTPStatus(error.status_code)
         code = status.phrase.lower().replace(" ", "-")
-        advice = f"Start at {HOME}."
-        return ApiError(status, code, status.phrase, advice, headers=error.headers).response()
-    # The message may contain secrets. Starlette re-raises the exception, and the server logs it.
-    detail = f"internal error ({type(error).__name__})"
-    return ApiError(500, "internal-error", detail, "See the console's log.").response()
+        error = ApiError(status, code, status.phrase, f"Start at {HOME}.", headers=error.headers)
+    elif not isinstance(error, ApiError):
+        # The message may contain secrets. Starlette re-raises the exception, and it is logged.
+        detail = f"internal error ({type(error).__name__})"
+        error = ApiError(500, "internal-error", detail, "See the console's log.")
+    return error_response(error)

@@ -1,11 +1,12 @@
 """HTTP enforcement of the access rules: security headers, CSRF checks, sign-in and sign-out."""
 
+import asyncio
 import math
 from http import HTTPStatus
 from urllib.parse import parse_qs, urlencode
 
 from starlette.datastructures import MutableHeaders
-from starlette.requests import Request
+from starlette.requests import ClientDisconnect, Request
 from starlette.responses import JSONResponse, RedirectResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from structlog.typing import FilteringBoundLogger
@@ -19,13 +20,14 @@ from actors.console.access import (
     RateLimiter,
     User,
 )
-from actors.console.errors import ApiError, read_body
+from actors.console.errors import ApiError
 from actors.shard.operations import MAX_TEXT_LENGTH
 
 HOME = "/overview"
 PAGES = (HOME, "/chart", "/turn", "/report", "/simulator", "/dead-letters")
 SIGN_IN = "/sign-in"
 COOKIE = "seatwarden-console"
+BODY_SECONDS = 30.0
 MAX_FORM_BYTES = 4_096
 MAX_QUERY_LENGTH = 2_000
 SECURITY_HEADERS = {
@@ -151,7 +153,7 @@ class SecurityMiddleware:
         try:
             handler = self._authorize(Request(scope))
         except ApiError as error:
-            handler = error.response()
+            handler = error_response(error)
         await handler(scope, receive, send_with_headers)
 
     def _authorize(self, request: Request) -> ASGIApp:
@@ -172,6 +174,33 @@ class SecurityMiddleware:
             )
         query = request["query_string"].decode("latin-1")
         return _redirect_to_sign_in(_safe_target(f"{path}?{query}"))
+
+
+def error_response(error: ApiError) -> Response:
+    """Return the JSON response for an error."""
+    fields = {"code": error.code, "detail": error.detail, "advice": error.advice}
+    return JSONResponse({"error": fields, **(error.extra or {})}, error.status, error.headers)
+
+
+async def read_body(request: Request, max_bytes: int) -> bytes:
+    """Return the request body.
+
+    Raises:
+        ApiError: If the body exceeds `max_bytes` or the client does not finish sending it.
+    """
+    body = bytearray()
+    try:
+        async with asyncio.timeout(BODY_SECONDS):
+            async for chunk in request.stream():
+                body += chunk
+                if len(body) > max_bytes:
+                    detail = f"the body exceeds {max_bytes} bytes"
+                    raise ApiError(413, "too-large", detail, "Send less at a time.")
+    except (ClientDisconnect, TimeoutError):  # The server would log these as internal errors.
+        raise ApiError(
+            400, "incomplete-request", "the request is incomplete", "Send it again."
+        ) from None
+    return bytes(body)
 
 
 def require_action_header(request: Request, action: str) -> None:

@@ -10,6 +10,7 @@ from actors.audit import queries
 from actors.audit.answer import explain_sentences, session_ids
 from actors.audit.facts import Event, find_decision
 from actors.audit.queries import Cursor, TurnFilter
+from actors.audit.records import MALFORMED
 from actors.audit.reply import write_reply
 from actors.console.archive import query, transitions_taken
 from actors.console.errors import ApiError
@@ -22,15 +23,13 @@ NO_RECORD: Json = {
     "record": None,
     "explanation": [],
     "reply": None,
-    "rule": None,
     "path": [],
     "rule_source": None,
-    "sessions": [],
+    "session_ids": {},
 }
 UNSUPPORTED_RECORD = "This record cannot be explained. A newer version may have written it."
 ID_FIELDS = ("turn_id", "hand_id", "table_id", "player_id")
 _SUMMARY_FIELDS = ("action", "rule", "late_ms")
-_RULE_FIELDS = (*_SUMMARY_FIELDS, "card", "basis", "clause", "deadline")
 
 
 async def find_turns(
@@ -91,20 +90,16 @@ def summarize_record(record: Event) -> Json:
 def describe_record(data: Event) -> Json:
     """Return an audit record's data with its explanation and its path through the statechart."""
     decision = find_decision(data["entries"])
-    description = {
-        **NO_RECORD,
-        "record": data,
-        "rule": decision and {name: decision[name] for name in _RULE_FIELDS if name in decision},
-        "path": [transition for transition, _ in transitions_taken(data)],
-    }
+    path = [transition for transition, _ in transitions_taken(data)]
+    description = {**NO_RECORD, "record": data, "path": path}
     try:
         return description | {
             "explanation": explain_sentences(data),
             "reply": write_reply(data),
             "rule_source": decision and describe_rule_source(decision["basis"], decision["clause"]),
-            "sessions": _describe_sessions(data),
+            "session_ids": session_ids(data),
         }
-    except (LookupError, ValueError, TypeError):
+    except MALFORMED:
         return description | {"explanation": [UNSUPPORTED_RECORD]}
 
 
@@ -130,17 +125,3 @@ def _open_turns(monitor: Monitor, match: TurnFilter) -> Iterator[Json]:
             if has_ids and set(match.any_ids) <= set(ids):
                 summary = {**dict.fromkeys(_SUMMARY_FIELDS), "at": to_rfc3339(turn.clock.started)}
                 yield {**describe_seat(shard, seat), **summary, "open": True}
-
-
-def _describe_sessions(data: Event) -> list[Json]:
-    """Return the player's sessions at the start of the turn."""
-    by_digest = session_ids(data)
-    return [
-        {
-            "id": by_digest.get(session["session"]),
-            "digest": session["session"][:8],
-            "status": session["status"],
-            "since": session["since"],
-        }
-        for session in data["sessions"]
-    ]

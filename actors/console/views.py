@@ -98,31 +98,24 @@ def _describe_decisions(stats: Statistics, now: int) -> Json:
 
 def describe_seat(shard: ShardState, seat: Seat) -> Json:
     """Return a seat, with the decision that follows if no further events arrive."""
-    common = {
+    turn, to_call = seat.turn, seat.turn and seat.turn.stakes.to_call
+    decision = turn and forecast_decision(seat, shard.context(seat.table_id))
+    return {
         "table_id": seat.table_id,
         "seat": seat.number,
         "shard": shard.number,
         "state": seat.state.value,
-        "presence": seat.presence().value if seat.turn else None,
+        "presence": turn and seat.presence().value,
         "until": seat.deadline and to_rfc3339(seat.deadline),
-    }
-    turn = seat.turn
-    if turn is None:
-        ids = dict.fromkeys(("player_id", "hand_id", "turn_id"))
-        details = dict.fromkeys(("policy", "since", "pot_big_blinds", "to_call", "pending"))
-        return {**common, **ids, **details, "paused": False}
-    decision = forecast_decision(seat, shard.context(seat.table_id))
-    return {
-        **common,
-        "player_id": turn.player_id,
-        "hand_id": turn.hand_id,
-        "turn_id": turn.turn_id,
-        "policy": turn.policy.name,
-        "since": to_rfc3339(turn.clock.started),
-        "pot_big_blinds": _in_big_blinds(turn.stakes.pot, turn.stakes.big_blind),
-        "to_call": None if turn.stakes.to_call is None else str(turn.stakes.to_call),
-        "pending": None if decision is None else _describe_forecast(decision),
-        "paused": turn.clock.paused_at is not None,
+        "player_id": turn and turn.player_id,
+        "hand_id": turn and turn.hand_id,
+        "turn_id": turn and turn.turn_id,
+        "policy": turn and turn.policy.name,
+        "since": turn and to_rfc3339(turn.clock.started),
+        "pot_big_blinds": turn and _in_big_blinds(turn.stakes.pot, turn.stakes.big_blind),
+        "to_call": None if to_call is None else str(to_call),
+        "pending": decision and _describe_forecast(decision),
+        "paused": turn is not None and turn.clock.paused_at is not None,
     }
 
 

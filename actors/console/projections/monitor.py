@@ -5,6 +5,7 @@ import json
 import math
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import dataclass, field
 from functools import partial
 
 from structlog.typing import FilteringBoundLogger
@@ -34,38 +35,31 @@ MIN_RETRY_SECONDS = 0.5
 MAX_RETRY_SECONDS = 2.0
 
 
+@dataclass
 class Monitor:
-    """The console's view of the whole service.
+    """The console's view of the service. While `run` is active, `keep_alive` connects it."""
 
-    Attributes:
-        journals: One follower for each shard of the active layout.
-        statistics: The last hour according to the archive.
-        workers: The number of connected workers, if known.
-        dead_letters: The length of the dead-letter queue, if known.
-    """
+    transport: Transport | None
+    archive: Archive | None
+    """The archive need not be available yet."""
+    policies: Policies
+    clock: Clock
+    log: FilteringBoundLogger
+    journals: list[JournalFollower] = field(default_factory=list)
+    """One follower for each shard of the active layout."""
+    statistics: Statistics = field(default_factory=Statistics)
+    workers: int | None = None
+    """The number of connected workers, if known."""
+    dead_letters: int | None = None
+    """The length of the dead-letter queue, if known."""
+    _error: str | None = None
+    _disconnected_at: int | None = None
+    _requested: asyncio.Event = field(default_factory=asyncio.Event)
+    _active_until: float = -math.inf
 
-    def __init__(
-        self,
-        transport: Transport | None,
-        archive: Archive | None,
-        policies: Policies,
-        clock: Clock,
-        log: FilteringBoundLogger,
-    ) -> None:
-        """Create a monitor. It connects once `run` is active and `keep_alive` is called."""
-        self.transport = transport
-        self.archive = archive
-        self.policies = policies
-        self.clock = clock
-        self.log = log
-        self.journals: list[JournalFollower] = []
-        self.statistics = Statistics()
-        self.workers: int | None = None
-        self.dead_letters: int | None = None
-        self._error = None if transport else "no broker is configured"
-        self._disconnected_at: int | None = None
-        self._requested = asyncio.Event()
-        self._active_until = -math.inf
+    def __post_init__(self) -> None:
+        if self.transport is None:
+            self._error = "no broker is configured"
 
     @property
     def shard_states(self) -> list[ShardState]:

@@ -31,7 +31,7 @@ const SESSION_STATUSES = {
 const SESSION_COLUMNS = [
   {
     label: "Session",
-    render: ({ id, digest }) => (id === null ? [renderId(digest), " (hash)"] : renderId(id)),
+    render: ({ id, session }) => (id ? renderId(id) : [renderId(session.slice(0, 8)), " (hash)"]),
   },
   { label: "Status", render: (session) => SESSION_STATUSES[session.status] ?? "closed" },
   { label: "Since", render: (session) => formatDateTime(session.since) },
@@ -40,7 +40,11 @@ const SESSION_COLUMNS = [
 /** Render a response of `/api/turn`, using `headingTag` for its sections.
     Add the returned `content` to the page before calling `drawDiagram`, which measures it. */
 export function renderTurn(turn, headingTag = "h2") {
-  const { record, path, sessions } = turn;
+  const { record, path } = turn;
+  const sessions = (record.sessions ?? []).map((item) => ({
+    ...item,
+    id: turn.session_ids[item.session],
+  }));
   const entries = record.entries.map((entry, index) => ({ ...entry, number: index + 1 }));
   const decision = entries.find((entry) => entry.kind === "decision");
   const [headline, ...reasons] = turn.explanation;

@@ -13,6 +13,7 @@ from actors.broker.clock import SystemClock
 from actors.broker.node import LOCALHOST
 from actors.console.access import Access
 from actors.console.app import serve_console
+from actors.console.projections.monitor import Monitor
 from actors.worker.telemetry.endpoint import listen
 from tests.support.console.client import TOKEN
 
@@ -28,8 +29,8 @@ async def connect(
     monkeypatch.setattr("actors.worker.health.REQUEST_SECONDS", 2)
     listener, log = listen(LOCALHOST, 0), structlog.wrap_logger(structlog.ReturnLogger())
     port, access = listener.getsockname()[1], Access(LOCALHOST, TOKEN)
-    loaded = policies.load_bundled()
-    async with serve_console(listener, access, None, None, loaded, SystemClock(), log):
+    monitor = Monitor(None, None, policies.load_bundled(), SystemClock(), log)
+    async with serve_console(listener, access, monitor):
         reader, writer = await asyncio.open_connection(LOCALHOST, port)
         with closing(writer):
             yield reader, writer, f"{LOCALHOST}:{port}"
@@ -51,7 +52,7 @@ async def test_incomplete_request_times_out(
     monkeypatch: pytest.MonkeyPatch,
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    monkeypatch.setattr("actors.console.errors.BODY_SECONDS", 0.2)
+    monkeypatch.setattr("actors.console.security.BODY_SECONDS", 0.2)
     async with connect(monkeypatch) as (reader, writer, host):
         writer.write(request_start.format(host=host).encode())
         assert expected in await asyncio.wait_for(reader.read(), 30)

@@ -91,7 +91,8 @@ async def test_closed_turn_has_an_explanation(harness: WorkerHarness, console: C
     data = (await console.get("/api/turn?table=t1&turn=u1")).json
     assert data["record"]["turn_id"] == "u1"
     assert data["explanation"] == explain_sentences(data["record"])
-    assert (data["rule"]["action"], data["rule"]["rule"]) == ("check", "check-available")
+    [decision] = timelines.entries_of(data["record"]["entries"], "decision")
+    assert (decision["action"], decision["rule"]) == ("check", "check-available")
     assert (data["path"][0], data["path"][-1]) == ("turn-begins", "decision-closed")
     assert set(data["path"]) <= {item.id for item in TRANSITIONS}
 
@@ -118,8 +119,8 @@ async def test_unknown_turn_reports_the_period_covered(
 def test_record_description() -> None:
     description = describe_record(record_turn(*timelines.FOLDED))
     assert "I.ii.B" in description["rule_source"]
-    [session] = description["sessions"]
-    assert (session["id"], session["status"]) == ("s-31", "live")
+    [session] = description["record"]["sessions"]
+    assert (description["session_ids"][session["session"]], session["status"]) == ("s-31", "live")
 
 
 def test_unsupported_record_is_returned_without_an_explanation() -> None:
