@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 import sqlalchemy as sa
 
 from actors.audit.chain import BATCH_SIZE, ERASED, load_bodies, look_up
-from actors.audit.facts import ACKNOWLEDGED, Event, entry_time, find_decision, find_ending
+from actors.audit.facts import ACKNOWLEDGED, Event, find_decision, find_ending
 from actors.audit.formatting import format_turn
 from actors.audit.records import MALFORMED
 from actors.audit.schema import Kind, records
@@ -28,6 +28,7 @@ from statecharts.base.time import from_rfc3339
 KINDS = (Kind.TURN, Kind.DECISION, Kind.LATE_DISCONNECT, Kind.COMPARISON)
 """The kinds of record that state how a turn went."""
 _DECISION_FIELDS = ("action", "card", "rule", "deadline")
+_TIME_FIELDS = ("arrival", "at", "deadline")
 _ENTRY_FIELDS = (
     *("kind", "type", "id", "source", "user", "time", "arrival", "verdict"),
     *("at", "from", "to", "until", "presence", "start", "end", *_DECISION_FIELDS),
@@ -180,7 +181,8 @@ def _period(record: Stored) -> tuple[int, int]:
     if record.kind == Kind.DECISION:
         return (deadline := from_rfc3339(record.data["deadline"])), deadline
     # Only the entries count: they are what is shown, and `started_at` may be backdated.
-    times = [from_rfc3339(entry_time(entry)) for entry in record.data["entries"]]
+    entries = record.data["entries"]
+    times = [from_rfc3339(item[name]) for item in entries for name in _TIME_FIELDS if name in item]
     return min(times), max(times)
 
 

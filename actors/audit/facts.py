@@ -58,11 +58,6 @@ class Decision(NamedTuple):
         return self.ending is not None and self.ending.is_action
 
 
-def entry_time(entry: Event) -> str:
-    """Return when an entry of a turn's record occurred, by the worker's clock (RFC 3339)."""
-    return str(entry.get("arrival") or entry.get("at") or entry["deadline"])
-
-
 def find_decision(entries: list[Event]) -> Event | None:
     """Return the decision entry of a turn's record, if it has one."""
     return next((entry for entry in entries if entry["kind"] == "decision"), None)

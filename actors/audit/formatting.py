@@ -21,7 +21,7 @@ from actors.audit.answer import (
     explain_sentences,
     session_name,
 )
-from actors.audit.facts import Decision, Event, entry_time, find_decision, is_applied
+from actors.audit.facts import Decision, Event, find_decision, is_applied
 from actors.audit.reply import write_reply
 from actors.shard import late_disconnects
 from actors.shard.timeline import Payload
@@ -137,7 +137,7 @@ def _format_timeline(record: Event, *, verbose: bool) -> Iterator[Line]:
         if (row := _build_row(entry, data)) is None:
             yield Line(f"Unknown entry {entry['kind']!r}. Upgrade seatwarden to read it.", "dim")
             continue
-        time = entry_time(entry)
+        time = entry.get("arrival") or entry.get("at") or entry["deadline"]
         start = start or time
         offset = f"{elapsed(start, time) / SECOND:.1f} s"
         text = _ROW.format(format_time_of_day(time), offset, row.label, row.details)
