@@ -63,7 +63,7 @@ def overview(monitor: Monitor) -> Json:
             "late": sum(row.late for row in recent),
         },
         "shards": [_describe_shard(journal, now) for journal in monitor.journals],
-        "outages": describe_outages(outages, stats.postponed, now),
+        "outages": describe_outages(outages, stats.moved, now),
         "storms": [_describe_storm(monitor, storm) for storm in stats.storms],
     }
 
@@ -98,31 +98,24 @@ def _describe_decisions(stats: Statistics, now: int) -> Json:
 
 def describe_seat(shard: ShardState, seat: Seat) -> Json:
     """Return a seat, with the decision that follows if no further events arrive."""
-    common = {
+    turn, to_call = seat.turn, seat.turn and seat.turn.stakes.to_call
+    decision = turn and forecast_decision(seat, shard.context(seat.table_id))
+    return {
         "table_id": seat.table_id,
         "seat": seat.number,
         "shard": shard.number,
         "state": seat.state.value,
-        "presence": seat.presence().value if seat.turn else None,
+        "presence": turn and seat.presence().value,
         "until": seat.deadline and to_rfc3339(seat.deadline),
-    }
-    turn = seat.turn
-    if turn is None:
-        ids = dict.fromkeys(("player_id", "hand_id", "turn_id"))
-        details = dict.fromkeys(("policy", "since", "pot_big_blinds", "to_call", "pending"))
-        return {**common, **ids, **details, "paused": False}
-    decision = forecast_decision(seat, shard.context(seat.table_id))
-    return {
-        **common,
-        "player_id": turn.player_id,
-        "hand_id": turn.hand_id,
-        "turn_id": turn.turn_id,
-        "policy": turn.policy.name,
-        "since": to_rfc3339(turn.clock.started),
-        "pot_big_blinds": _in_big_blinds(turn.stakes.pot, turn.stakes.big_blind),
-        "to_call": None if turn.stakes.to_call is None else str(turn.stakes.to_call),
-        "pending": None if decision is None else _describe_forecast(decision),
-        "paused": turn.clock.paused_at is not None,
+        "player_id": turn and turn.player_id,
+        "hand_id": turn and turn.hand_id,
+        "turn_id": turn and turn.turn_id,
+        "policy": turn and turn.policy.name,
+        "since": turn and to_rfc3339(turn.clock.started),
+        "pot_big_blinds": turn and _in_big_blinds(turn.stakes.pot, turn.stakes.big_blind),
+        "to_call": None if to_call is None else str(to_call),
+        "pending": decision and _describe_forecast(decision),
+        "paused": turn is not None and turn.clock.paused_at is not None,
     }
 
 
@@ -199,13 +192,13 @@ class _Outage:
 
 
 def describe_outages(
-    by_shard: Mapping[int, Sequence[Interval]], postponed: Sequence[tuple[int, TurnKey]], now: int
+    by_shard: Mapping[int, Sequence[Interval]], moved: Sequence[tuple[int, TurnKey]], now: int
 ) -> list[Json]:
     """Return the last hour's outages and handovers, newest first, merging those that overlap.
 
     Args:
         by_shard: Each shard's outages, oldest first.
-        postponed: The turns whose deadline an outage moved, each with the time of that step.
+        moved: The turns whose deadline an outage moved, each with the time of that step.
         now: The current time in microseconds.
     """
     intervals = sorted(
@@ -221,7 +214,7 @@ def describe_outages(
         else:
             merged.append(_Outage(start, end))
         merged[-1].shards.add(shard)
-    for time, turn in postponed:
+    for time, turn in moved:
         # A worker applies an outage when it ends, and so before the next one starts.
         if index := bisect_right(merged, time, key=lambda outage: outage.start):
             merged[index - 1].turns.add(turn)
@@ -235,7 +228,7 @@ def _describe_outage(outage: _Outage) -> Json:
         "end": to_rfc3339(outage.end),
         "seconds": round((outage.end - outage.start) / SECOND, 3),
         "shards": sorted(outage.shards),
-        "postponed_turns": len(outage.turns),
+        "moved_turns": len(outage.turns),
         "tables": tables[:MAX_OUTAGE_TABLES],
         "omitted_tables": len(tables[MAX_OUTAGE_TABLES:]),
     }
