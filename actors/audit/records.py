@@ -83,7 +83,7 @@ MALFORMED = (AttributeError, LookupError, TypeError, ValueError)
 def to_record(event: Event, now: int = 0) -> Record | None:
     """Return the record for a CloudEvent, or None if the archive does not keep such events.
 
-    A malformed event, or one that a database would refuse, raises one of `MALFORMED`.
+    A malformed event, or one that a database would reject, raises one of `MALFORMED`.
 
     Args:
         event: The CloudEvent.
@@ -145,7 +145,7 @@ def _own_columns(kind: Kind, data: Event) -> dict[str, Any]:
 
 
 def _check_value(name: str, value: object) -> None:
-    """Refuse a value that a database would refuse, or would convert and so break the hash."""
+    """Reject a value that a database would reject, or would convert and so break the hash."""
     if name in _INTEGERS:
         if type(value) is not int or abs(value) >= 1 << 63:
             raise ValueError(f"{name} must be a 64-bit integer")

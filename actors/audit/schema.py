@@ -35,7 +35,7 @@ class Kind(StrEnum):
 
 
 class EscapedText(sa.TypeDecorator[str]):
-    """Text in which NUL is escaped, because ids may contain it and PostgreSQL refuses it."""
+    """Text in which NUL is escaped, because ids may contain it and PostgreSQL rejects it."""
 
     impl = sa.Text
     cache_ok = True

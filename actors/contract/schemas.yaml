@@ -73,7 +73,7 @@ dead_letter:
   properties:
     code: {description: The machine-readable reason., enum: $CODES, type: string}
     detail: {type: string, description: A description of the problem.}
-    received: {<<: *output_time, description: When the message was rejected.}
+    received: {<<: *output_time, description: When the message was refused.}
     seatwarden-redriven:
       type: integer
       minimum: 1

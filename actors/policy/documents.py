@@ -23,7 +23,7 @@ _STRING_TAG = "tag:yaml.org,2002:str"
 _NUMBER_TAGS = ("tag:yaml.org,2002:int", "tag:yaml.org,2002:float")
 
 _DECIMAL = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?|[-+]?\.(inf|nan)", re.IGNORECASE)
-"""Infinity and NaN match because the policy model refuses them with a better message."""
+"""Infinity and NaN match because the policy model rejects them with a better message."""
 
 
 class Problem(NamedTuple):

@@ -73,7 +73,7 @@ def find(
 
 
 def load_for_service(name_or_path: str, folder: Path | None = None) -> Policies:
-    """Load policies as `find` does, but refuse a file whose policy name is used in `folder`."""
+    """Load policies as `find` does, but reject a file whose policy name is used in `folder`."""
     custom = load_custom(folder)
     policies, file = _resolve(name_or_path, custom, None)
     other = custom.get(policies.default.name)

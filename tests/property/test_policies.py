@@ -1,4 +1,4 @@
-"""A generated policy is either refused with an error that names the key, or runs correctly.
+"""A generated policy is either rejected with an error that names the key, or runs correctly.
 
 The policies cover every pair of values of any two keys, plus 1,000 random combinations.
 
@@ -203,7 +203,7 @@ SCENARIOS = [
 
 
 @pytest.mark.parametrize("part", range(PARTS))
-def test_policy_is_refused_or_runs(part: int) -> None:
+def test_policy_is_rejected_or_runs(part: int) -> None:
     valid_count = 0
     for number, keys in enumerate(GENERATED[part::STRIDE]):
         file = _file(keys)

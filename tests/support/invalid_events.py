@@ -1,4 +1,4 @@
-"""Events that the decoder and the JSON Schemas must both refuse, each with a test id.
+"""Events that the decoder and the JSON Schemas must both reject, each with a test id.
 
 A `sole` session replaces the player's other sessions.
 """

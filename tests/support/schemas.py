@@ -50,7 +50,7 @@ def message_validator(name: str) -> Any:
 
 @cache
 def strict_validator(name: str) -> Any:
-    """Return a validator that also refuses fields that the schema does not list."""
+    """Return a validator that also rejects fields that the schema does not list."""
     return validator(_forbid_extras(load_schema(name)))
 
 

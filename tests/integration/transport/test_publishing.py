@@ -250,7 +250,7 @@ async def test_cancelled_publishes_leave_no_gap_and_do_not_affect_others(harness
     assert await inbox.bodies(30) == [message.body for message in messages[::2]]
 
 
-async def test_refused_requests_during_a_publish_burst_keep_the_connection(
+async def test_rejected_requests_during_a_publish_burst_keep_the_connection(
     harness: Harness,
 ) -> None:
     connection = await harness.connect()

@@ -43,7 +43,7 @@ def call(project: Path, operation: str, request: object) -> Any:
     return json.loads(subprocess.check_output(command, cwd=project, input=stdin, timeout=120))
 
 
-def test_ajv_accepts_the_examples_and_refuses_invalid_events(project: Path) -> None:
+def test_ajv_accepts_the_examples_and_rejects_invalid_events(project: Path) -> None:
     # A JavaScript number cannot distinguish 10**38 from the largest valid amount.
     invalid = [event for _, event in INVALID_EVENTS if str(10**38) not in json.dumps(event)]
     request, expected = {}, {}

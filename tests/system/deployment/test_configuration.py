@@ -87,7 +87,7 @@ async def test_password_rotation(deployed: DeployedBroker) -> None:
     await (await aio_pika.connect(deployed.url("reader"))).close()
 
 
-def test_placeholder_hashes_are_refused(deployed: DeployedBroker) -> None:
+def test_placeholder_hashes_are_rejected(deployed: DeployedBroker) -> None:
     (deployed.folder / "unfilled.json").write_text((RABBITMQ / DEFINITIONS).read_text())
     assert deployed.import_definitions("unfilled.json").startswith("{error, ")
 

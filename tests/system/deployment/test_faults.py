@@ -141,7 +141,7 @@ async def test_broker_crash_is_not_data_loss(deployed: DeployedBroker, service: 
     assert not service.logged("shard_queue_lost")
 
 
-async def test_broker_refuses_only_oversized_messages(
+async def test_broker_rejects_only_oversized_messages(
     service: Service, channel: AbstractChannel
 ) -> None:
     body = b"[" + random.Random(0).randbytes(MAX_BYTES - 1)

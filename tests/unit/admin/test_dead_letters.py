@@ -207,7 +207,7 @@ async def test_unroutable_redrive_keeps_the_dead_letters(
     assert dead_letter_bodies(broker) == sent
 
 
-async def test_concurrent_reader_is_refused(
+async def test_concurrent_reader_is_rejected(
     connection: MemoryConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(dead_letters, "TIMEOUT_SECONDS", 0.01)

@@ -57,7 +57,7 @@ def test_policy_test_reports_a_mismatch(
 
 
 @pytest.mark.parametrize("text", [None, "scenarios: ["])
-def test_policy_test_refuses_an_unreadable_file(tmp_path: Path, text: str | None) -> None:
+def test_policy_test_rejects_an_unreadable_file(tmp_path: Path, text: str | None) -> None:
     file = tmp_path / "broken.yaml"
     if text is not None:
         file.write_text(text)
@@ -88,7 +88,7 @@ def test_simulate_continues_after_an_invalid_line() -> None:
     assert "seatwarden.decision.made.v1" in types
 
 
-def test_simulate_refuses_a_file_without_events(tmp_path: Path) -> None:
+def test_simulate_rejects_a_file_without_events(tmp_path: Path) -> None:
     file = tmp_path / "image.png"
     file.write_bytes(b"\x89PNG\r\n\x1a\n\x00\n")
     result = invoke("simulate", str(file))
@@ -169,7 +169,7 @@ def test_config_output_is_valid_as_settings() -> None:
 
 
 @pytest.mark.parametrize("path", [".", "missing/ready", "file/ready"])
-def test_invalid_ready_file_is_refused(tmp_path: Path, path: str) -> None:
+def test_invalid_ready_file_is_rejected(tmp_path: Path, path: str) -> None:
     (tmp_path / "file").touch()
     result = invoke("config", SEATWARDEN_READY_FILE=str(tmp_path / path))
     assert result.exit_code == 2

@@ -33,7 +33,7 @@ def test_loopback_needs_no_token(address: str) -> None:
 
 
 @pytest.mark.parametrize("token", ["short", f"{TOKEN} x", "t" * 15 + " ", "ü" * 20])
-def test_invalid_token_is_refused_without_quoting_it(token: str, tmp_path: Path) -> None:
+def test_invalid_token_is_rejected_without_quoting_it(token: str, tmp_path: Path) -> None:
     file = tmp_path / "token"
     file.write_text(token)
     for name, value in (("TOKEN", token), ("TOKEN_FILE", str(file))):
@@ -59,7 +59,7 @@ def test_token_file_errors(tmp_path: Path) -> None:
     ["console.example.org", "https://", "ftp://a", "https://a/", "https://a/b", "https://u@a",
      "https://a,b", "*", "null", "https://a:x", "https://a b"],
 )  # fmt: skip
-def test_invalid_origin_is_refused(text: str) -> None:
+def test_invalid_origin_is_rejected(text: str) -> None:
     assert "SEATWARDEN_CONSOLE_ORIGIN:" in startup_error(SEATWARDEN_CONSOLE_ORIGIN=text)
 
 
@@ -72,7 +72,7 @@ def test_invalid_origin_is_refused(text: str) -> None:
         {"TOKEN": TOKEN, "REDRIVERS": "bob"},
     ],
 )
-def test_incomplete_proxy_settings_are_refused(settings: dict[str, str]) -> None:
+def test_incomplete_proxy_settings_are_rejected(settings: dict[str, str]) -> None:
     error = startup_error(**{f"SEATWARDEN_CONSOLE_{name}": text for name, text in settings.items()})
     assert "SEATWARDEN_CONSOLE_USER_HEADER:" in error
     assert TOKEN not in error
@@ -96,7 +96,7 @@ def test_missing_extra(command: str, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("option", ["--speed=2", "--amqp=amqp://127.0.0.1:1/"])
-def test_demo_console_refuses_incompatible_options(option: str) -> None:
+def test_demo_console_rejects_incompatible_options(option: str) -> None:
     result = invoke("demo", "--console", option)
     assert result.exit_code == 2
     assert "--console" in result.stderr

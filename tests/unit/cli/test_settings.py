@@ -43,7 +43,7 @@ def test_url_needs_a_user_and_no_password(file: Path, url: str) -> None:
 
 
 @pytest.mark.parametrize("content", [b"", b"\n", b"s3cret\nmore\n", b"s3cret\xff"])
-def test_malformed_file_is_refused_without_quoting_it(tmp_path: Path, content: bytes) -> None:
+def test_malformed_file_is_rejected_without_quoting_it(tmp_path: Path, content: bytes) -> None:
     file = tmp_path / "password"
     file.write_bytes(content)
     with pytest.raises(SettingsError, match=r"SEATWARDEN_AMQP_PASSWORD_FILE:.*password ") as caught:
@@ -51,7 +51,7 @@ def test_malformed_file_is_refused_without_quoting_it(tmp_path: Path, content: b
     assert "s3cret" not in str(caught.value)
 
 
-def test_missing_file_is_refused(tmp_path: Path) -> None:
+def test_missing_file_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(SettingsError, match=r"SEATWARDEN_AMQP_PASSWORD_FILE:.*No such file"):
         load_settings(amqp_url=URL, amqp_password_file=tmp_path / "none")
 
@@ -73,7 +73,7 @@ def test_password_file_applies_to_every_url(tmp_path: Path) -> None:
         "amqp://w:secret@one,two/v",
     ],
 )
-def test_invalid_url_list_is_refused_without_its_password(urls: str) -> None:
+def test_invalid_url_list_is_rejected_without_its_password(urls: str) -> None:
     with pytest.raises(SettingsError, match="SEATWARDEN_AMQP_URL") as error:
         load_settings(amqp_url=urls)
     assert "secret" not in str(error.value)

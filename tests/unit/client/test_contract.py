@@ -122,7 +122,7 @@ def test_client_and_service_accept_the_same_subjects(subject: str) -> None:
         ("event", HandEnded(table_id="t1", hand_id="h1", players=["p" * 256] * 256)),
     ],
 )
-def test_invalid_envelope_is_refused(argument: str, value: Any) -> None:
+def test_invalid_envelope_is_rejected(argument: str, value: Any) -> None:
     event = HandEnded(table_id="t1", hand_id="h1")
     valid: dict[str, Any] = {"event": event, "source": "/s", "event_id": "e1", "time": NOW}
     with pytest.raises(ValueError, match=argument):

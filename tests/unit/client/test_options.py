@@ -6,7 +6,7 @@ from seatwarden_client import Gateway
 
 
 @pytest.mark.parametrize("url", ["http://u:secret@host", "amqp://u:secret/x@host", "amqp://", ""])
-def test_invalid_url_is_refused_without_showing_the_password(url: str) -> None:
+def test_invalid_url_is_rejected_without_showing_the_password(url: str) -> None:
     with pytest.raises(ValueError, match="URL") as raised:
         Gateway(["amqp://host", url], "/gateways/1")
     assert "secret" not in str(raised.value)

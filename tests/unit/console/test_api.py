@@ -22,7 +22,7 @@ from tests.support.console.client import ORIGIN, TOKEN, Client
      "/api/turns?q=u&limit=-1", "/api/turns?q=u&limit=%C2%B2",
      f"/api/turns?q={'x' * 257}", "/api/turn?table=t1", "/api/turn?turn=u1"],
 )  # fmt: skip
-async def test_invalid_parameters_are_refused(console: Client, path: str) -> None:
+async def test_invalid_parameters_are_rejected(console: Client, path: str) -> None:
     response = await console.get(path)
     assert response.status == 422
     assert response.json["error"]["code"] == "invalid-request"
@@ -38,13 +38,13 @@ async def test_invalid_parameters_are_refused(console: Client, path: str) -> Non
         ("GET", "/api/dead-letters/redrive"),
     ],
 )
-async def test_wrong_method_is_refused(secured: Client, method: str, path: str) -> None:
+async def test_wrong_method_is_rejected(secured: Client, method: str, path: str) -> None:
     headers = {"origin": ORIGIN, "authorization": f"Bearer {TOKEN}"}
     assert (await secured.request(method, path, b"", headers)).status == 405
 
 
 @pytest.mark.parametrize("before", ["", "1", "-1.0", "1.-1", "1.0.0", "x", "1" * 30 + ".0"])
-async def test_invalid_cursor_is_refused(console: Client, before: str) -> None:
+async def test_invalid_cursor_is_rejected(console: Client, before: str) -> None:
     response = await console.get(f"/api/turns?q=p1&before={before}")
     assert (response.status, response.json["error"]["code"]) == (422, "invalid-request")
 

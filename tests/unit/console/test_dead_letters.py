@@ -210,7 +210,7 @@ async def test_console_without_a_token_is_read_only() -> None:
     [b"", b"no", [], {}, {"code": ""}, {"code": 1}, {"ids": []}, {"ids": "all"}, {"ids": [1]},
      {"code": "failed", "ids": ["a"]}, {"all": True}, {"code": "x" * 300}],
 )  # fmt: skip
-async def test_invalid_selection_is_refused(body: Any) -> None:
+async def test_invalid_selection_is_rejected(body: Any) -> None:
     async with console_with_dead_letters([make_dead_letter(make_event())]) as (harness, console):
         response = await redrive(console, body)
         assert (response.status, response.json["error"]["code"]) == (422, "invalid-request")

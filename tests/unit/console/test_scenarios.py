@@ -136,7 +136,7 @@ scenarios:
         ({"scenario": "policy: {name: x, grace: 3}\nscenarios: [{name: a, events: []}]"}, "grace"),
     ],
 )
-async def test_invalid_request_is_refused(body: object, message: str) -> None:
+async def test_invalid_request_is_rejected(body: object, message: str) -> None:
     response = await run_request(body, 422)
     assert response["errors"]
     assert message in " ".join(response["errors"])
@@ -144,7 +144,7 @@ async def test_invalid_request_is_refused(body: object, message: str) -> None:
     assert response["runs"] == []
 
 
-async def test_oversized_body_is_refused() -> None:
+async def test_oversized_body_is_rejected() -> None:
     response = await run_request(b"x" * 70_000, 413)
     assert response["error"]["code"] == "too-large"
 

@@ -117,7 +117,7 @@ async def test_cookie_is_secure_behind_an_https_proxy(secured: Client) -> None:
         assert "Secure" in response.headers["set-cookie"].split("; ")
 
 
-async def test_http_origin_is_refused_for_an_https_host(secured: Client) -> None:
+async def test_http_origin_is_rejected_for_an_https_host(secured: Client) -> None:
     host, body = "console.example.org", f"token={TOKEN}".encode()
     response = await secured.post("/sign-in", body, host=host, origin=f"http://{host}")
     assert (response.status, response.json["error"]["code"]) == (403, "origin-not-allowed")
@@ -151,7 +151,7 @@ async def test_rate_limit_applies_only_to_wrong_tokens(secured: Client) -> None:
 
 
 @pytest.mark.parametrize("body", [b"", b"token=", b"\xff\xfe", b"token=%ff", b"a=1&" * 9])
-async def test_malformed_sign_in_form_is_refused(secured: Client, body: bytes) -> None:
+async def test_malformed_sign_in_form_is_rejected(secured: Client, body: bytes) -> None:
     response = await secured.post("/sign-in", body)
     assert response.headers["location"] == "/sign-in?invalid=1"
     assert (await secured.post("/sign-in", b"x" * 5_000)).status == 413
@@ -159,7 +159,7 @@ async def test_malformed_sign_in_form_is_refused(secured: Client, body: bytes) -
 
 @pytest.mark.parametrize("host", ["evil.example", "127.0.0.1.evil.example", "10.0.0.1", ""])
 @pytest.mark.parametrize("path", ["/api/overview", "/overview", "/sign-in", "/static/console.css"])
-async def test_forged_host_is_refused(harness: WorkerHarness, host: str, path: str) -> None:
+async def test_forged_host_is_rejected(harness: WorkerHarness, host: str, path: str) -> None:
     for token in (None, TOKEN):
         async with running_console(harness, token=token) as console:
             response = await console.get(path, host=host, authorization=f"Bearer {TOKEN}")
@@ -172,7 +172,7 @@ async def test_forged_host_is_refused(harness: WorkerHarness, host: str, path: s
     "path",
     ["/api/simulate", "/api/dead-letters/redrive", "/sign-in", "/api/sign-out", "/api/overview"],
 )
-async def test_forged_origin_is_refused(secured: Client, origin: str, path: str) -> None:
+async def test_forged_origin_is_rejected(secured: Client, origin: str, path: str) -> None:
     response = await secured.post(path, {}, origin=origin, authorization=f"Bearer {TOKEN}")
     assert response.status == 403
     assert response.json["error"]["code"] == "origin-not-allowed"

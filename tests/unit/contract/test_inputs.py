@@ -40,7 +40,7 @@ STATECHART_CODES = (
 @pytest.mark.parametrize(
     ("description", "event"), INVALID_EVENTS, ids=[description for description, _ in INVALID_EVENTS]
 )
-def test_both_refuse_invalid_events(description: str, event: Event) -> None:
+def test_both_reject_invalid_events(description: str, event: Event) -> None:
     assert decoding_error(json.dumps(event).encode()) is not None, description
     assert not is_valid(event), description
 
@@ -148,7 +148,7 @@ def assert_agreement(event: Any, body: bytes) -> None:
     """Assert that the schema and the decoder differ only as `EXTRA_CONSTRAINTS` documents."""
     error, matches_schema = decoding_error(body), is_valid(event)
     if error is None:
-        assert matches_schema, "the decoder accepted an event that the schema refuses"
+        assert matches_schema, "the decoder accepted an event that the schema rejects"
     elif matches_schema:
         assert any(text in error.detail for text in DECODER_ONLY_ERRORS), error.detail
 

@@ -117,7 +117,7 @@ def test_optional_fields_occur_present_and_absent() -> None:
 
 
 @pytest.mark.parametrize("name", OUTPUTS)
-def test_schemas_refuse_invalid_outputs(name: str) -> None:
+def test_schemas_reject_invalid_outputs(name: str) -> None:
     example = load_schema(name)["examples"][0]
     assert strict_validator(name).is_valid(example)
     data = load_schema(name)["properties"]["data"]

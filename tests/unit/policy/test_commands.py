@@ -200,7 +200,7 @@ def test_grace_length_affects_only_rules_after_grace(tmp_path: Path) -> None:
     assert "nothing-in-pot" not in output
 
 
-def test_check_refuses_empty_folder_and_empty_path(tmp_path: Path) -> None:
+def test_check_rejects_empty_folder_and_empty_path(tmp_path: Path) -> None:
     assert "no policy files (*.yaml, *.yml)" in invoke("check", str(tmp_path), status=2)
     assert "path is empty" in invoke("check", "", status=2)
 

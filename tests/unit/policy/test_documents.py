@@ -33,7 +33,7 @@ def read_errors(path: Path) -> list[str]:
     return str(error.value).splitlines()
 
 
-def test_pipe_is_refused_without_blocking(tmp_path: Path) -> None:
+def test_pipe_is_rejected_without_blocking(tmp_path: Path) -> None:
     pipe = tmp_path / "pipe.yaml"
     os.mkfifo(pipe)
     reason = f"{pipe}: cannot be read: not a regular file"
@@ -44,7 +44,7 @@ def test_pipe_is_refused_without_blocking(tmp_path: Path) -> None:
         policies.load_for_service(str(pipe))
 
 
-def test_folder_is_refused(tmp_path: Path) -> None:
+def test_folder_is_rejected(tmp_path: Path) -> None:
     reason = f"{tmp_path}: cannot be read: it is a folder"
     assert read_errors(tmp_path) == [reason]
     with pytest.raises(PolicyError, match="it is a folder"):
@@ -63,7 +63,7 @@ def test_file_size_limits(tmp_path: Path) -> None:
         scenarios.load(file)
 
 
-def test_path_with_nul_is_refused() -> None:
+def test_path_with_nul_is_rejected() -> None:
     [problem] = read_errors(Path("a\0b"))
     assert "cannot be read: " in problem
 
@@ -81,7 +81,7 @@ def test_path_with_nul_is_refused() -> None:
         pytest.param("grace: *a", "undefined", id="undefined-alias"),
     ],
 )
-def test_unsafe_yaml_is_refused(tmp_path: Path, text: str, hint: str) -> None:
+def test_unsafe_yaml_is_rejected(tmp_path: Path, text: str, hint: str) -> None:
     file = tmp_path / "unsafe.yaml"
     file.write_text(text)
     _, [problem] = registry.read_folder(tmp_path)
@@ -106,7 +106,7 @@ def test_reported_errors_are_capped() -> None:
 @pytest.mark.parametrize(
     ("text", "value"), [("1:30", "90"), ("010", "8"), ("0x10", "16"), ("1_0", "10"), ("+5", "5")]
 )
-def test_non_decimal_number_is_refused(text: str, value: str) -> None:
+def test_non_decimal_number_is_rejected(text: str, value: str) -> None:
     assert find_problems(f"name: x\ngrace:\n  - {{seconds: {text}}}\n") == [
         (
             3,
@@ -144,7 +144,7 @@ def test_non_decimal_number_is_refused(text: str, value: str) -> None:
         ),
     ],
 )
-def test_invalid_value_is_refused(line: str, reason: str) -> None:
+def test_invalid_value_is_rejected(line: str, reason: str) -> None:
     [(number, key, message)] = find_problems(f"name: x\ngrace: [{{seconds: 20}}]\n{line}\n")
     assert (number, key.partition("[")[0]) == (3, line.partition(":")[0])
     assert reason in message
@@ -162,13 +162,13 @@ def test_invalid_value_is_refused(line: str, reason: str) -> None:
         ("assumed: [grace, grace]", "assumed[1]"),
     ],
 )
-def test_duplicate_list_entry_is_refused(line: str, key: str) -> None:
+def test_duplicate_list_entry_is_rejected(line: str, key: str) -> None:
     [(number, actual_key, reason)] = find_problems(f"name: x\ngrace: [{{seconds: 20}}]\n{line}\n")
     assert (number, actual_key) == (3, key)
     assert "duplicate" in reason
 
 
-def test_non_string_key_is_refused() -> None:
+def test_non_string_key_is_rejected() -> None:
     assert find_problems("name: x\ngrace: []\n5: x\n") == [
         (3, "5", "unknown key; keys must be strings")
     ]
@@ -223,7 +223,7 @@ SIT_OUT = "{advise: sit_out, after_decisions: 2}"
         (f"advice: [{SIT_OUT}, {{advise: vacate, after_decisions: 1}}]", "advice[0]"),
     ],
 )
-def test_ineffective_setting_is_refused(line: str, key: str) -> None:
+def test_ineffective_setting_is_rejected(line: str, key: str) -> None:
     [(number, actual_key, reason)] = find_problems(f"name: x\ngrace: [{{seconds: 15}}]\n{line}\n")
     assert (number, actual_key) == (3, key)
     assert reason.startswith("has no effect")
@@ -248,7 +248,7 @@ def test_effective_setting_is_accepted(line: str) -> None:
     assert policy is not None
 
 
-def test_equal_adjacent_tiers_are_refused() -> None:
+def test_equal_adjacent_tiers_are_rejected() -> None:
     assert find_problems(
         "name: x\ngrace:\n  - {pot_below_big_blinds: 5, seconds: 15}\n  - {seconds: 15}\n"
     ) == [(4, "grace[1]", "has the same duration as the previous tier; merge them")]

@@ -107,7 +107,7 @@ def test_correct_expectation_passes(tmp_path: Path, expectation: str) -> None:
         ("polcy: relax\nscenarios: [{name: x, events: [], decisions: []}]", "polcy"),
     ],
 )
-def test_invalid_file_is_refused(tmp_path: Path, text: str, hint: str) -> None:
+def test_invalid_file_is_rejected(tmp_path: Path, text: str, hint: str) -> None:
     file = tmp_path / "broken.yaml"
     file.write_text(text)
     with pytest.raises(PolicyError, match=r"broken\.yaml") as error:

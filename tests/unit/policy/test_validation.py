@@ -118,7 +118,7 @@ INVALID_FILES = [
 
 
 @pytest.mark.parametrize(("text", "problem"), INVALID_FILES)
-def test_invalid_file_is_refused(text: str, problem: tuple[int, str, str]) -> None:
+def test_invalid_file_is_rejected(text: str, problem: tuple[int, str, str]) -> None:
     policy, problems = validate_text(text)
     assert policy is None
     [actual], (line, key, hint) = problems, problem
@@ -174,7 +174,7 @@ CONFLICTS = [
 
 
 @pytest.mark.parametrize(("grace", "key", "reason"), CONFLICTS)
-def test_conflicting_keys_are_refused(grace: str, key: str, reason: str) -> None:
+def test_conflicting_keys_are_rejected(grace: str, key: str, reason: str) -> None:
     lines = ["name: x", *grace.splitlines(), key]
     _, [problem] = validate_text("\n".join(lines))
     assert problem.line == len(lines)

@@ -63,7 +63,7 @@ def test_invalid_amounts(amount: object) -> None:
 
 
 @pytest.mark.parametrize("amount", [10**38, "1" * 39, "0." + "1" * 39])
-def test_amounts_over_38_digits_are_refused(amount: object) -> None:
+def test_amounts_over_38_digits_are_rejected(amount: object) -> None:
     with pytest.raises(ValueError, match="38"):
         money.validate_amount(amount)
 

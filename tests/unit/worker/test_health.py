@@ -68,7 +68,7 @@ async def test_metrics_use_prometheus_text_format() -> None:
 
 
 @pytest.mark.parametrize(("path", "method", "status"), [("/", "GET", 404), ("/ready", "POST", 405)])
-async def test_other_requests_are_refused(path: str, method: str, status: int) -> None:
+async def test_other_requests_are_rejected(path: str, method: str, status: int) -> None:
     async with running_worker() as harness, health_server(harness.worker) as port:
         assert (await http_request(port, path, method)).status == status
 
@@ -127,7 +127,7 @@ async def test_idle_connections_do_not_fail_the_liveness_probe() -> None:
             assert (await http_request(port, "/live")).status == 200
 
 
-async def test_bad_requests_are_refused_without_logging(caplog: pytest.LogCaptureFixture) -> None:
+async def test_bad_requests_are_rejected_without_logging(caplog: pytest.LogCaptureFixture) -> None:
     async with running_worker() as harness, health_server(harness.worker) as port:
         assert (await http_request(port, "not a path")).status == 400
     assert caplog.records == []

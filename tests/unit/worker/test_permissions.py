@@ -365,7 +365,7 @@ def test_permitted_users_by_event_type(name: Trigger) -> None:
         ("a-*:turns@/x/,b:sessions", "a source has one user"),
     ],
 )
-def test_invalid_setting_is_refused(text: str, message: str) -> None:
+def test_invalid_setting_is_rejected(text: str, message: str) -> None:
     with pytest.raises(ValueError, match=message):
         parse_publishers(text, "seatwarden")
 

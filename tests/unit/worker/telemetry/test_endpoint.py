@@ -33,7 +33,7 @@ UNREACHABLE_BROKER = "amqp://127.0.0.1:1/"
         "a:²",
     ],
 )
-def test_invalid_address_is_refused(text: str) -> None:
+def test_invalid_address_is_rejected(text: str) -> None:
     with pytest.raises(SettingsError, match=r"SEATWARDEN_HEALTH: .*must be host:port"):
         load_settings(health=text)
 
