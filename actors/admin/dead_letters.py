@@ -10,7 +10,7 @@ import json
 import re
 from collections import Counter
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -21,7 +21,7 @@ import yaml
 
 from actors.admin.formatting import pluralize
 from actors.broker.slots import BROADCAST_KEY, group_of, routing_key
-from actors.broker.streams import StreamTimeoutError, next_delivery
+from actors.broker.streams import StreamTimeoutError, subscribe
 from actors.broker.topology import DEAD_LETTERS, EVENTS, shared_topology
 from actors.broker.transport import (
     Connection,
@@ -30,7 +30,7 @@ from actors.broker.transport import (
     Message,
     PublishResult,
     QueueStats,
-    close_consumer,
+    has_delivery_limit,
 )
 from actors.shard import operations
 from actors.worker.messages import FIRST_REFUSED, PUBLISHER, REDRIVEN, TRUNCATED, relay_headers
@@ -54,8 +54,6 @@ RETRYABLE_CODES = frozenset({RefusalCode.FAILED, RefusalCode.UNKNOWN_CARD})
 MAX_SOURCES_SHOWN = 3
 MAX_BYTES_SHOWN = 2000
 _POLL_ATTEMPTS = 25
-_DELIVERY_LIMIT_VERSION = 4
-"""From this major version, RabbitMQ by default drops a message after 20 redeliveries."""
 _ARGUMENT_MISMATCH = "inequivalent arg"
 _ATTRIBUTES = ("id", "source", "type", "time", "subject")
 _TABLE = re.compile(TABLE_ID_PATTERN)
@@ -270,25 +268,17 @@ async def fetch_dead_letters(
             f"another consumer is reading {DEAD_LETTERS}, and a second one would reorder it;"
             " try again when it has finished"
         )
-    if not assume_no_delivery_limit:
+    if has_delivery_limit(connection.broker_version) and not assume_no_delivery_limit:
         await _check_delivery_limit(connection)
-    arrived: asyncio.Queue[Delivery] = asyncio.Queue()
-    consumer = await connection.consume(DEAD_LETTERS, arrived.put_nowait, prefetch=PREFETCH)
-    try:
-        letters = []
-        scanned = 0
-        while scanned < min(stats.messages, PREFETCH):
-            try:
-                delivery = await next_delivery(connection, DEAD_LETTERS, arrived, TIMEOUT_SECONDS)
-            except StreamTimeoutError:
-                break
-            scanned += 1
-            letter = parse_dead_letter(delivery)
-            if selection.matches(letter):
-                letters.append(letter)
-        yield FetchResult(letters, consumer, scanned, stats.messages - scanned)
-    finally:
-        await close_consumer(consumer)
+    letters, scanned = [], 0
+    async with subscribe(connection, DEAD_LETTERS, PREFETCH) as subscription:
+        with suppress(StreamTimeoutError):
+            while scanned < min(stats.messages, PREFETCH):
+                letter = parse_dead_letter(await subscription.next(TIMEOUT_SECONDS))
+                scanned += 1
+                if selection.matches(letter):
+                    letters.append(letter)
+        yield FetchResult(letters, subscription.consumer, scanned, stats.messages - scanned)
 
 
 async def _wait_until_unused(connection: Connection) -> QueueStats | None:
@@ -303,9 +293,6 @@ async def _wait_until_unused(connection: Connection) -> QueueStats | None:
 
 async def _check_delivery_limit(connection: Connection) -> None:
     """Raise QueueUnavailableError if repeated reads could make the broker drop messages."""
-    major = connection.broker_version.partition(".")[0]
-    if not major.isdecimal() or int(major) < _DELIVERY_LIMIT_VERSION:
-        return
     if differences := await connection.differences(shared_topology().only(DEAD_LETTERS)):
         if _ARGUMENT_MISMATCH not in differences[0]:
             raise QueueUnavailableError(differences[0])

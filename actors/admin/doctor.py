@@ -1,7 +1,6 @@
 """Diagnostic checks of the broker, topology, workers and backend."""
 
 import asyncio
-import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import suppress
 from itertools import chain, starmap
@@ -20,7 +19,6 @@ from actors.broker.transport import (
     ConnectError,
     Connection,
     ConnectionLostError,
-    Delivery,
     Message,
     PublishResult,
     Queue,
@@ -28,6 +26,7 @@ from actors.broker.transport import (
     Transport,
     TransportError,
     VhostAccessError,
+    parse_version,
 )
 from actors.worker import layout
 from actors.worker.permissions import EXAMPLE
@@ -181,17 +180,11 @@ def _diagnose_connect_error(error: ConnectError) -> list[Finding]:
     return [Finding(_BROKER, Level.ERROR, message, remedy)]
 
 
-def _parse_version(version: str) -> tuple[int, int] | None:
-    """Return the major and minor version, or None if they cannot be parsed."""
-    match = re.match(r"(\d{1,9})\.(\d{1,9})", version, re.ASCII)
-    return (int(match[1]), int(match[2])) if match else None
-
-
 async def check_version(connection: Connection, _: CheckContext) -> list[Finding]:
     """Check that the RabbitMQ version is supported."""
     version = connection.broker_version
-    parsed = _parse_version(version)
-    if parsed is None:
+    parsed = parse_version(version)
+    if not parsed:
         message = f"unrecognized broker version {version!r}"
         return [Finding("version", Level.WARNING, message, "Use RabbitMQ 3.10 or later.")]
     if parsed < MIN_VERSION:
@@ -208,8 +201,7 @@ async def check_permissions(connection: Connection, _: CheckContext) -> list[Fin
         operation = "write to amq.default"
         await connection.publish(Message("", queue, b""))
         operation = "read"
-        arrived: asyncio.Queue[Delivery] = asyncio.Queue()
-        await connection.consume(queue, arrived.put_nowait, prefetch=1)
+        await connection.consume(queue, lambda _: None, prefetch=1)
         operation = f"write to {EVENTS}"
         await connection.publish(Message(EVENTS, "doctor", b"", kind=PROBE_TYPE, expires=1))
     except TransportError as error:

@@ -14,11 +14,11 @@ from structlog.typing import FilteringBoundLogger
 from actors.admin.formatting import pluralize
 from actors.broker.clock import Clock
 from actors.broker.slots import GROUPS
+from actors.broker.streams import PREFETCH, StreamTimeoutError, subscribe
 from actors.broker.topology import EVENTS, WORKERS, Layout, is_probe
 from actors.broker.transport import (
     Connection,
     ConnectionLostError,
-    Delivery,
     Message,
     PublishResult,
     Transport,
@@ -164,22 +164,17 @@ class Resharder:
         self, connection: Connection, old: Layout, shard: int, dedup_keys: set[str]
     ) -> None:
         """Republish events that reached an old queue after it was drained."""
-        queue = old.queue(shard)
-        arrived: asyncio.Queue[Delivery] = asyncio.Queue()
-        consumer = await connection.consume(queue, arrived.put_nowait, prefetch=1000)
-        try:
+        queue, publishers = old.queue(shard), self.options.publishers
+        async with subscribe(connection, queue, PREFETCH) as subscription:
             while True:
                 try:
-                    async with asyncio.timeout(QUIET_SECONDS):
-                        delivery = await arrived.get()
-                except TimeoutError:
+                    delivery = await subscription.next(QUIET_SECONDS)
+                except StreamTimeoutError:
                     return
-                publishers = self.options.publishers
                 principal = None if publishers is None else publishers.principal(delivery)
                 key = dedup_key(delivery, principal)
                 owned = select_owned(delivery, old.slots(shard))
                 if owned and not (is_tick(delivery) or is_probe(delivery) or key in dedup_keys):
-                    headers = relay_headers(principal)
                     routing_key = delivery.routing_key
                     if routing_key.partition(".")[0] in GROUPS:
                         # Another old shard may have passed on the original's deduplication key.
@@ -189,7 +184,7 @@ class Resharder:
                         routing_key,
                         owned.body,
                         kind=delivery.kind,
-                        headers=headers,
+                        headers=relay_headers(principal),
                         reply_to=delivery.reply_to,
                         correlation_id=delivery.correlation_id,
                     )
@@ -198,9 +193,7 @@ class Resharder:
                             f"the new layout is active, but the events left in {queue} could not be"
                             " moved to it; run `seatwarden topology check`"
                         )
-                await consumer.acknowledge(delivery.tag, multiple=True)
-        finally:
-            await consumer.close()
+                await subscription.consumer.acknowledge(delivery.tag, multiple=True)
 
 
 async def _delete_when_unused(connection: Connection, queue: str) -> bool:

@@ -51,7 +51,7 @@ async def check_confirms(connection: Connection) -> None:
 
 async def check_subscribes(connection: Connection) -> None:
     """Wait until a subscription to the audit stream is accepted, for a user who may not publish."""
-    await close_consumer(await connection.read(AUDIT, lambda _: None, since="next", prefetch=1))
+    await close_consumer(await connection.consume(AUDIT, lambda _: None, since="next", prefetch=1))
 
 
 def with_failover(nodes: Mapping[str, Transport], check: NodeCheck = check_confirms) -> Transport:

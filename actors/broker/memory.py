@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from functools import partial
@@ -458,7 +458,7 @@ class MemoryConnection:
         self.user = user
         self.sent = sent
         self.received = received
-        self.server_properties: dict[str, object] = {}
+        self.server_properties: Mapping[str, object] = {}
         self.lost: asyncio.Future[str] = asyncio.Future()
         # Kept apart from `lost`, which is cancelled along with a task that awaits it.
         self._reason: str | None = None
@@ -481,19 +481,20 @@ class MemoryConnection:
         return await self.request(lambda: self.broker.delete_if_unused(self, queue))
 
     async def consume(
-        self, queue: str, deliver: Callable[[Delivery], None], *, prefetch: int
-    ) -> MemoryConsumer:
-        return await MemoryConsumer(self, deliver).start(queue, prefetch)
-
-    async def read(
         self,
-        stream: str,
+        queue: str,
         deliver: Callable[[Delivery], None],
         *,
-        since: StreamPosition,
         prefetch: int,
+        since: StreamPosition | None = None,
     ) -> MemoryConsumer:
-        return await MemoryConsumer(self, deliver).start(stream, prefetch, since)
+        consumer = MemoryConsumer(self, deliver)
+        try:
+            await self.request(partial(consumer.subscribe, queue, prefetch, since))
+        except asyncio.CancelledError:
+            await consumer.close()  # The caller never receives it.
+            raise
+        return consumer
 
     async def publish(self, message: Message) -> PublishResult:
         reply: asyncio.Future[PublishResult] = self._create_reply()
@@ -565,23 +566,10 @@ class MemoryConsumer:
         self._channel: Channel | None = None
         self._is_closed = False
 
-    async def start(
-        self, queue: str, prefetch: int, since: StreamPosition | None = None
-    ) -> MemoryConsumer:
-        """Subscribe, and return this consumer."""
-
-        def subscribe() -> None:
-            deliver = partial(self._connection.received.put, self._receive)
-            self._channel = self._broker.subscribe(
-                self._connection, queue, prefetch, deliver, since
-            )
-
-        try:
-            await self._connection.request(subscribe)
-        except asyncio.CancelledError:
-            await self.close()  # The caller never receives it.
-            raise
-        return self
+    def subscribe(self, queue: str, prefetch: int, since: StreamPosition | None) -> None:
+        """Register this consumer. This runs at the broker."""
+        deliver = partial(self._connection.received.put, self._receive)
+        self._channel = self._broker.subscribe(self._connection, queue, prefetch, deliver, since)
 
     async def acknowledge(self, tag: int, *, multiple: bool = False) -> None:
         self._connection.check()

@@ -1,14 +1,16 @@
-"""Reading a stream up to its current end."""
+"""Pulling messages from a queue or stream, and reading a stream up to its current end."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
+from dataclasses import dataclass
 from typing import Any
 from uuid import uuid4
 
 from actors.broker.transport import (
     Connection,
     ConnectionLostError,
+    Consumer,
     Delivery,
     Message,
     PublishResult,
@@ -35,6 +37,57 @@ class StreamTimeoutError(UnavailableError):
     """A stream stopped delivering before its end."""
 
 
+@dataclass
+class Subscription:
+    """A consumer whose deliveries wait until they are requested. See `subscribe`."""
+
+    consumer: Consumer
+    deliveries: asyncio.Queue[Delivery]
+    _lost: asyncio.Future[str]
+    _name: str
+    _acknowledge_every: int | None
+
+    async def next(self, seconds: float) -> Delivery:
+        """Return the next delivery, or raise `StreamTimeoutError` or `ConnectionLostError`."""
+        is_waiting = not self.deliveries.empty()
+        delivery = self.deliveries.get_nowait() if is_waiting else await self._wait(seconds)
+        if self._acknowledge_every and delivery.tag % self._acknowledge_every == 0:
+            await self.consumer.acknowledge(delivery.tag, multiple=True)
+        return delivery
+
+    async def _wait(self, seconds: float) -> Delivery:
+        get = asyncio.ensure_future(self.deliveries.get())
+        try:
+            futures: set[asyncio.Future[Any]] = {get, self._lost}
+            await asyncio.wait(futures, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
+            if get.done():
+                return get.result()
+            if self._lost.done():
+                raise ConnectionLostError(self._lost.result())
+            raise StreamTimeoutError(
+                f"timed out reading the stream {self._name}: no message for {seconds:g} s"
+            )
+        finally:
+            get.cancel()
+
+
+@asynccontextmanager
+async def subscribe(
+    connection: Connection, name: str, prefetch: int, since: StreamPosition | None = None
+) -> AsyncIterator[Subscription]:
+    """Subscribe to a queue or, from `since`, to a stream.
+
+    A stream's deliveries are acknowledged as they are read, and a queue's by the caller.
+    """
+    deliveries: asyncio.Queue[Delivery] = asyncio.Queue()
+    consumer = await connection.consume(name, deliveries.put_nowait, prefetch=prefetch, since=since)
+    acknowledge_every = None if since is None else max(1, prefetch // 2)
+    try:
+        yield Subscription(consumer, deliveries, connection.lost, name, acknowledge_every)
+    finally:
+        await close_consumer(consumer)
+
+
 async def exists(connection: Connection, stream: str) -> bool:
     """Return whether a stream exists, without waiting long for a leader that may be unreachable.
 
@@ -56,20 +109,14 @@ async def find_end_offset(connection: Connection, stream: str) -> int:
     """
     if not await exists(connection, stream):
         raise StreamMissingError(f"the stream {stream} is missing")
-    nonce = uuid4().hex
-    deliveries: asyncio.Queue[Delivery] = asyncio.Queue()
-    reader = await connection.read(stream, deliveries.put_nowait, since="next", prefetch=PREFETCH)
-    try:
-        marker = Message("", stream, nonce.encode(), "text/plain", END_MARKER_TYPE)
+    marker = Message("", stream, uuid4().hex.encode(), "text/plain", END_MARKER_TYPE)
+    async with subscribe(connection, stream, PREFETCH, "next") as reader:
         if await connection.publish(marker) is not PublishResult.CONFIRMED:
             raise StreamMissingError(f"the stream {stream} does not accept messages")
         while True:
-            delivery = await next_delivery(connection, stream, deliveries, READ_TIMEOUT_SECONDS)
+            delivery = await reader.next(READ_TIMEOUT_SECONDS)
             if delivery.kind == END_MARKER_TYPE and delivery.body == marker.body:
                 return delivery.offset or 0
-            await reader.acknowledge(delivery.tag)
-    finally:
-        await close_consumer(reader)
 
 
 @asynccontextmanager
@@ -83,22 +130,13 @@ async def read_range(
     Raises:
         TransportError: If reading times out or the connection is lost.
     """
-    deliveries: asyncio.Queue[Delivery] = asyncio.Queue()
-    reader = await connection.read(stream, deliveries.put_nowait, since=since, prefetch=PREFETCH)
 
     async def read() -> AsyncIterator[Delivery]:
-        while True:
-            delivery = await next_delivery(connection, stream, deliveries, READ_TIMEOUT_SECONDS)
-            if (delivery.offset or 0) >= until:
-                return
+        while ((delivery := await reader.next(READ_TIMEOUT_SECONDS)).offset or 0) < until:
             yield delivery
-            if delivery.tag % (PREFETCH // 2) == 0:
-                await reader.acknowledge(delivery.tag, multiple=True)
 
-    try:
+    async with subscribe(connection, stream, PREFETCH, since) as reader:
         yield read()
-    finally:
-        await close_consumer(reader)
 
 
 @asynccontextmanager
@@ -114,47 +152,20 @@ async def read_batches(
     Raises:
         TransportError: If the stream cannot be read or the connection is lost.
     """
-    deliveries: asyncio.Queue[Delivery] = asyncio.Queue()
-    reader = await connection.read(stream, deliveries.put_nowait, since=since, prefetch=prefetch)
 
     async def next_batch() -> list[Delivery]:
-        is_idle = deliveries.empty()
+        is_idle = reader.deliveries.empty()
         try:
-            async with asyncio.timeout(quiet_seconds):
-                batch = [await next_delivery(connection, stream, deliveries, READ_TIMEOUT_SECONDS)]
-        except TimeoutError:
+            batch = [await reader.next(quiet_seconds)]
+        except StreamTimeoutError:
             return []
         if is_idle and prefetch > 1:
             await asyncio.sleep(LINGER_SECONDS)
         size = len(batch[0].body)
-        while size < BATCH_BYTES and not deliveries.empty():
-            batch.append(deliveries.get_nowait())
+        while size < BATCH_BYTES and not reader.deliveries.empty():
+            batch.append(await reader.next(quiet_seconds))
             size += len(batch[-1].body)
-        await reader.acknowledge(batch[-1].tag, multiple=True)
         return batch
 
-    try:
+    async with subscribe(connection, stream, prefetch, since) as reader:
         yield next_batch
-    finally:
-        await close_consumer(reader)
-
-
-async def next_delivery(
-    connection: Connection, stream: str, deliveries: asyncio.Queue[Delivery], seconds: float
-) -> Delivery:
-    """Return the next delivery, or raise `StreamTimeoutError` or `ConnectionLostError`."""
-    if not deliveries.empty():
-        return deliveries.get_nowait()
-    get = asyncio.ensure_future(deliveries.get())
-    try:
-        futures: set[asyncio.Future[Any]] = {get, connection.lost}
-        await asyncio.wait(futures, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
-        if get.done():
-            return get.result()
-        if connection.lost.done():
-            raise ConnectionLostError(connection.lost.result())
-        raise StreamTimeoutError(
-            f"timed out reading the stream {stream}: no message for {seconds:g} s"
-        )
-    finally:
-        get.cancel()

@@ -34,8 +34,12 @@ def create_context(url: str) -> ssl.SSLContext:
         TlsError: If a certificate, key or password file cannot be used.
     """
     files = tls_files(url)
-    for option in files:
-        _check_readable(option, files[option])
+    for option, file in files.items():
+        try:
+            Path(file).open("rb").close()
+        except (OSError, ValueError) as error:
+            detail = error.strerror if isinstance(error, OSError) else "invalid path"
+            raise TlsError(f"{SETTINGS[option]}: {file} cannot be read: {detail}") from None
     context = _create_verifying_context(files.get("cafile"), "amqp_ca_file")
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     if "certfile" in files:
@@ -72,26 +76,16 @@ def _load_client_certificate(context: ssl.SSLContext, files: Mapping[str, str]) 
         context.load_cert_chain(certificate, key, get_password)
     except (ssl.SSLError, OSError, ValueError) as error:
         setting, key_path = ("amqp_key_file", key) if key else ("amqp_cert_file", certificate)
-        reason = getattr(error, "reason", None)
         if is_encrypted and password is None:
             detail = f"{setting}: the key in {key_path} is encrypted; set amqp_key_password_file"
-            raise TlsError(detail) from None
-        if is_encrypted:
+        elif is_encrypted:
             detail = f"amqp_key_password_file: wrong password for the key in {key_path}"
-            raise TlsError(detail) from None
-        if reason == "KEY_VALUES_MISMATCH":
+        elif getattr(error, "reason", None) == "KEY_VALUES_MISMATCH":
             detail = f"{setting}: the key in {key_path} does not match {certificate}"
-            raise TlsError(detail) from None
-        _create_verifying_context(certificate, "amqp_cert_file")  # The certificate may be at fault.
-        raise TlsError(f"{setting}: {key_path} contains no valid PEM private key") from None
-
-
-def _check_readable(option: str, file: str) -> None:
-    try:
-        Path(file).open("rb").close()
-    except (OSError, ValueError) as error:
-        detail = error.strerror if isinstance(error, OSError) else "invalid path"
-        raise TlsError(f"{SETTINGS[option]}: {file} cannot be read: {detail}") from None
+        else:
+            _create_verifying_context(certificate, "amqp_cert_file")  # It may be at fault instead.
+            detail = f"{setting}: {key_path} contains no valid PEM private key"
+        raise TlsError(detail) from None
 
 
 def read_secret(file: Path, content: str = "password") -> str:

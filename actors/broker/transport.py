@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -50,10 +51,6 @@ class ConnectionLostError(TransportError):
 
 class UnavailableError(TransportError):
     """The broker cannot serve a request for now, as during an election. It may be repeated."""
-
-
-class AccessRefusedError(TransportError):
-    """The user lacks a required permission (AMQP 403)."""
 
 
 class TopologyConflictError(TransportError):
@@ -205,18 +202,12 @@ class Connection(Protocol):
 
     lost: asyncio.Future[str]
     """Resolves to the reason when the connection fails or is closed."""
-
-    @property
-    def user(self) -> str:
-        """The user that this connection authenticated as."""
-
-    @property
-    def broker_version(self) -> str:
-        """The version that the broker announced, such as `3.10.8`."""
-
-    @property
-    def server_properties(self) -> Mapping[str, object]:
-        """Everything that the broker announced about itself."""
+    user: str
+    """The user that this connection authenticated as."""
+    broker_version: str
+    """The version that the broker announced, such as `3.10.8`."""
+    server_properties: Mapping[str, object]
+    """Everything that the broker announced about itself."""
 
     @property
     def is_blocked(self) -> bool:
@@ -261,33 +252,25 @@ class Connection(Protocol):
         """
 
     async def consume(
-        self, queue: str, deliver: Callable[[Delivery], None], *, prefetch: int
-    ) -> Consumer:
-        """Subscribe to a queue. A rejected subscription closes the connection.
-
-        Args:
-            queue: The queue name.
-            deliver: Called with each message in order, possibly before this method returns. It
-                must not block or raise.
-            prefetch: The maximum number of unacknowledged deliveries, or 0 for no limit.
-        """
-
-    async def read(
         self,
-        stream: str,
+        queue: str,
         deliver: Callable[[Delivery], None],
         *,
-        since: StreamPosition,
         prefetch: int,
+        since: StreamPosition | None = None,
     ) -> Consumer:
-        """Subscribe to a stream. Acknowledgements allow more deliveries and remove nothing.
+        """Subscribe to a queue or stream. A rejected subscription closes the connection.
+
+        On a stream, acknowledgements allow more deliveries and remove nothing.
 
         Args:
-            stream: The stream name.
-            deliver: As for `consume`.
-            since: An offset, `first`, `next` or a time. A time may also yield earlier messages. A
-                position that is no longer retained starts at the oldest message.
-            prefetch: At least 1. RabbitMQ may exceed it by one chunk of messages.
+            queue: The name of the queue or stream.
+            deliver: Called with each message in order, possibly before this method returns. It
+                must not block or raise.
+            prefetch: The maximum number of unacknowledged deliveries. For a queue, 0 means no
+                limit. For a stream, RabbitMQ may exceed it by one chunk of messages.
+            since: Where to start in a stream: an offset, `first`, `next` or a time. A time may also
+                yield earlier messages. A position that is no longer retained means the oldest.
         """
 
     async def publish(self, message: Message) -> PublishResult:
@@ -314,6 +297,17 @@ class Transport(Protocol):
         Raises:
             ConnectError: If the attempt fails.
         """
+
+
+def parse_version(broker_version: str) -> tuple[int, ...]:
+    """Return the major and minor version, or an empty tuple if they cannot be parsed."""
+    match = re.match(r"(\d{1,9})\.(\d{1,9})", broker_version, re.ASCII)
+    return tuple(map(int, match.groups())) if match else ()
+
+
+def has_delivery_limit(broker_version: str) -> bool:
+    """Return whether quorum queues by default drop a message after 20 redeliveries."""
+    return parse_version(broker_version) >= (4, 0)
 
 
 async def close_consumer(consumer: Consumer) -> None:

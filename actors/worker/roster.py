@@ -75,7 +75,9 @@ class Roster:
         """
         while True:
             self._read_back, self._last_tag = self._sent, 0
-            reader = await connection.read(HEARTBEATS, self._read, since="next", prefetch=PREFETCH)
+            reader = await connection.consume(
+                HEARTBEATS, self._read, since="next", prefetch=PREFETCH
+            )
             while self._sent - self._read_back < MAX_UNREAD:
                 self._sent += 1
                 body = msgspec.json.encode(Heartbeat(self._worker, live_shards(), self._sent))

@@ -332,7 +332,7 @@ async def _can_subscribe_quickly(connection: Connection) -> bool:
     """Return whether a new owner could start reading a journal within `HANDOVER_SECONDS`."""
     try:
         async with asyncio.timeout(HANDOVER_SECONDS):
-            reader = await connection.read(HEARTBEATS, lambda _: None, since="next", prefetch=1)
+            reader = await connection.consume(HEARTBEATS, lambda _: None, since="next", prefetch=1)
             await reader.close()
     except TimeoutError:
         return False

@@ -1,9 +1,9 @@
 """Connecting to RabbitMQ and managing its exchanges, queues and bindings."""
 
 import asyncio
-import ssl
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
 from urllib.parse import urlsplit
@@ -33,35 +33,30 @@ from actors.broker.transport import (
     Topology,
     TransportError,
     UnavailableError,
+    has_delivery_limit,
 )
 
 T = TypeVar("T")
 
-_DELIVERY_LIMIT_VERSION = 4
-"""The first major version whose quorum queues have a delivery limit by default."""
 
-
+@dataclass
 class RabbitTransport:
-    """A `Transport` that connects to RabbitMQ."""
+    """A `Transport` that connects to RabbitMQ.
 
-    def __init__(
-        self, url: str, *, heartbeat: int = 5, timeout: float = 10, name: str = "seatwarden"
-    ) -> None:
-        """Store the connection parameters.
+    Attributes:
+        url: `amqp://user:password@host:5672/vhost`, or `amqps://` for TLS.
+        heartbeat: The AMQP heartbeat timeout in seconds.
+        timeout: The time allowed for connecting, in seconds.
+        name: The connection name shown by the broker's management tools.
+    """
 
-        Args:
-            url: `amqp://user:password@host:5672/vhost`, or `amqps://` for TLS.
-            heartbeat: The AMQP heartbeat timeout in seconds.
-            timeout: The time allowed for connecting, in seconds.
-            name: The connection name shown by the broker's management tools.
-        """
-        self._url = url
-        self._heartbeat = heartbeat
-        self._timeout = timeout
-        self._name = name
+    url: str
+    heartbeat: int = 5
+    timeout: float = 10
+    name: str = "seatwarden"
 
     def __repr__(self) -> str:
-        return f"RabbitTransport({redact_url(self._url)!r})"
+        return f"RabbitTransport({redact_url(self.url)!r})"
 
     async def connect(self) -> "RabbitConnection":
         """Open a connection.
@@ -69,26 +64,16 @@ class RabbitTransport:
         Raises:
             ConnectError: With the likely cause. The message never contains the password.
         """
-        if problem := find_url_error(self._url):
+        if problem := find_url_error(self.url):
             raise ConnectError(f"cannot connect: invalid broker URL: {problem}")
+        url, context = with_options(self.url, heartbeat=self.heartbeat), None
         try:
-            async with asyncio.timeout(self._timeout):
-                return await self._connect()
-        except (*errors.CONNECTION_ERRORS, ConnectionLostError) as error:
-            raise errors.translate_connect_error(error, redact_url(self._url)) from error
-
-    async def _connect(self) -> "RabbitConnection":
-        url = with_options(self._url, heartbeat=self._heartbeat)
-        session = await Session.open(url, self._name, await self._load_tls_context())
-        return RabbitConnection(session, self)
-
-    async def _load_tls_context(self) -> ssl.SSLContext | None:
-        if urlsplit(self._url).scheme != "amqps":
-            return None
-        try:
-            return await asyncio.to_thread(tls.create_context, self._url)
-        except tls.TlsError as error:
-            raise ConnectError(f"cannot connect to {redact_url(self._url)}: {error}") from None
+            async with asyncio.timeout(self.timeout):
+                if urlsplit(url).scheme == "amqps":
+                    context = await asyncio.to_thread(tls.create_context, url)
+                return RabbitConnection(await Session.open(url, self.name, context), self)
+        except (*errors.CONNECTION_ERRORS, ConnectionLostError, tls.TlsError) as error:
+            raise errors.translate_connect_error(error, redact_url(self.url)) from error
 
 
 def node_transports(urls: str, name: str, heartbeat: int = 5) -> dict[str, RabbitTransport]:
@@ -105,7 +90,8 @@ class RabbitConnection:
     def __init__(self, session: Session, transport: RabbitTransport) -> None:
         self.lost = session.lost
         self.user = session.user
-        self.broker_version = session.broker_version
+        self.server_properties = session.server_properties
+        self.broker_version = str(session.server_properties["version"])
         self._session = session
         self._transport = transport
         self._publishers: dict[str | None, Publisher] = defaultdict(partial(Publisher, session))
@@ -113,10 +99,6 @@ class RabbitConnection:
         self._private_queues: set[str] = set()
         self._binder: RabbitConnection | None = None
         self._binder_lock = asyncio.Lock()
-
-    @property
-    def server_properties(self) -> Mapping[str, object]:
-        return self._session.server_properties
 
     @property
     def is_blocked(self) -> bool:
@@ -181,22 +163,15 @@ class RabbitConnection:
         return True
 
     async def consume(
-        self, queue: str, deliver: Callable[[Delivery], None], *, prefetch: int
-    ) -> RabbitConsumer:
-        consumer = RabbitConsumer(self._session, deliver)
-        await consumer.start(queue, prefetch)
-        return consumer
-
-    async def read(
         self,
-        stream: str,
+        queue: str,
         deliver: Callable[[Delivery], None],
         *,
-        since: StreamPosition,
         prefetch: int,
+        since: StreamPosition | None = None,
     ) -> RabbitConsumer:
         consumer = RabbitConsumer(self._session, deliver)
-        await consumer.start(stream, prefetch, {STREAM_OFFSET: since})
+        await consumer.start(queue, prefetch, None if since is None else {STREAM_OFFSET: since})
         return consumer
 
     async def publish(self, message: Message) -> PublishResult:
@@ -292,21 +267,13 @@ def queue_arguments(queue: Queue, version: str) -> FieldTable:
     >>> queue_arguments(Queue("journal", kind="stream", max_bytes=10**9, max_days=365), "4.0.5")
     {'x-queue-type': 'stream', 'x-max-length-bytes': 1000000000, 'x-max-age': '365D'}
     """
-    arguments: FieldTable = {}
-    if queue.kind == "quorum":
-        arguments["x-queue-type"] = "quorum"
-        if int(version.partition(".")[0]) >= _DELIVERY_LIMIT_VERSION:
-            arguments["x-delivery-limit"] = -1
-    elif queue.kind == "stream":
-        arguments["x-queue-type"] = "stream"
-    if queue.single_active:
-        arguments["x-single-active-consumer"] = True
-    if queue.max_bytes is not None:
-        arguments["x-max-length-bytes"] = queue.max_bytes
-    if queue.kind != "stream" and queue.max_bytes:
-        arguments["x-overflow"] = "reject-publish"
-    if queue.max_days is not None:
-        arguments["x-max-age"] = f"{queue.max_days}D"
-    if queue.segment_bytes is not None:
-        arguments["x-stream-max-segment-size-bytes"] = queue.segment_bytes
-    return arguments
+    arguments: FieldTable = {
+        "x-queue-type": None if queue.kind == "private" else queue.kind,
+        "x-delivery-limit": -1 if queue.kind == "quorum" and has_delivery_limit(version) else None,
+        "x-single-active-consumer": queue.single_active,
+        "x-max-length-bytes": queue.max_bytes,
+        "x-overflow": "reject-publish" if queue.kind != "stream" and queue.max_bytes else None,
+        "x-max-age": queue.max_days and f"{queue.max_days}D",
+        "x-stream-max-segment-size-bytes": queue.segment_bytes,
+    }
+    return {name: value for name, value in arguments.items() if value}

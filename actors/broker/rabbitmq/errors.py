@@ -2,13 +2,13 @@
 
 import asyncio
 import errno
+import re
 import socket
 import ssl
 
 from aiormq import exceptions as amqp
 
 from actors.broker.transport import (
-    AccessRefusedError,
     AuthenticationError,
     ConnectError,
     TopologyConflictError,
@@ -31,18 +31,32 @@ _VHOST_DENIED = (
     " connection limit is reached. See the broker's log"
 )
 
-_CAUSES: tuple[tuple[type[BaseException], str], ...] = (
-    (TimeoutError, "timed out"),
-    (amqp.ProbableAuthenticationError, "wrong user name or password ({})"),
-    (amqp.AuthenticationError, "no supported authentication mechanism ({})"),
-    (amqp.InvalidFrameError, _VHOST_DENIED),
-    (socket.gaierror, "host name not found ({})"),
-    (ssl.SSLCertVerificationError, "TLS: the broker's certificate failed verification: {}"),
-    (ssl.SSLError, "TLS failed: {}"),
-    (ConnectionRefusedError, _REFUSED),
-    (ConnectionResetError, _CLOSED),
-    (asyncio.IncompleteReadError, _CLOSED),
+_CAUSES: tuple[tuple[type[BaseException], type[ConnectError], str], ...] = (
+    (TimeoutError, ConnectError, "timed out"),
+    (amqp.ProbableAuthenticationError, AuthenticationError, "wrong user name or password ({})"),
+    (amqp.AuthenticationError, AuthenticationError, "no supported authentication mechanism ({})"),
+    (amqp.InvalidFrameError, VhostAccessError, _VHOST_DENIED),
+    (socket.gaierror, ConnectError, "host name not found ({})"),
+    (ConnectionRefusedError, ConnectError, _REFUSED),
+    (ConnectionResetError, ConnectError, _CLOSED),
+    (asyncio.IncompleteReadError, ConnectError, _CLOSED),
 )
+_SET_CERTIFICATE = "a client certificate; set SEATWARDEN_AMQP_CERT_FILE"
+_TLS_HINTS = {
+    "Hostname mismatch": "connect with a host name that the certificate lists",
+    "IP address mismatch": "connect with a host name or address that the certificate lists",
+    "expired": "renew it",
+    "not yet valid": "check the system clock",
+    "issuer|self.signed": "set SEATWARDEN_AMQP_CA_FILE to the issuing CA's certificate",
+    "CERTIFICATE_REQUIRED": f"the broker requires {_SET_CERTIFICATE}",
+    "HANDSHAKE_FAILURE": f"the broker may require {_SET_CERTIFICATE}",
+    "UNKNOWN_CA": "the broker does not trust the client certificate's issuer",
+    "BAD_CERTIFICATE|CERTIFICATE_UNKNOWN": "the broker rejected the client certificate",
+    "CERTIFICATE_EXPIRED": "the client certificate has expired; renew it",
+    "PROTOCOL_VERSION": "the broker must support TLS 1.2 or later",
+    "WRONG_VERSION_NUMBER": "the port does not use TLS",
+}
+"""Advice, by a pattern in OpenSSL's verification message or, in upper case, its reason."""
 
 
 class NotFoundError(TransportError):
@@ -70,70 +84,32 @@ def describe(error: BaseException | None) -> str:
     return " ".join(detail) or "the connection closed unexpectedly"
 
 
-_CERTIFICATE_HINTS: tuple[tuple[str, str], ...] = (
-    ("Hostname mismatch", "connect with a host name that the certificate lists"),
-    ("IP address mismatch", "connect with a host name or address that the certificate lists"),
-    ("expired", "renew it"),
-    ("not yet valid", "check the system clock"),
-    ("issuer", "set SEATWARDEN_AMQP_CA_FILE to the issuing CA's certificate"),
-    ("self-signed", "set SEATWARDEN_AMQP_CA_FILE to the issuing CA's certificate"),
-    ("self signed", "set SEATWARDEN_AMQP_CA_FILE to the issuing CA's certificate"),
-)
-_TLS_HINTS: tuple[tuple[str, str], ...] = (
-    (
-        "CERTIFICATE_REQUIRED",
-        "the broker requires a client certificate; set SEATWARDEN_AMQP_CERT_FILE",
-    ),
-    (
-        "HANDSHAKE_FAILURE",
-        "the broker may require a client certificate; set SEATWARDEN_AMQP_CERT_FILE",
-    ),
-    ("UNKNOWN_CA", "the broker does not trust the client certificate's issuer"),
-    ("BAD_CERTIFICATE", "the broker rejected the client certificate"),
-    ("CERTIFICATE_EXPIRED", "the client certificate has expired; renew it"),
-    ("CERTIFICATE_UNKNOWN", "the broker rejected the client certificate"),
-    ("PROTOCOL_VERSION", "the broker must support TLS 1.2 or later"),
-    ("WRONG_VERSION_NUMBER", "the port does not use TLS"),
-)
-
-
 def _describe_tls_error(error: ssl.SSLError) -> str:
     """Describe a TLS failure, with advice if the cause is recognised."""
+    detail = getattr(error, "verify_message", None) or error.reason or describe(error)
+    hint = next((hint for pattern, hint in _TLS_HINTS.items() if re.search(pattern, detail)), None)
     if isinstance(error, ssl.SSLCertVerificationError):
-        detail = (error.verify_message or describe(error)).rstrip(".")
-        advice = next((hint for marker, hint in _CERTIFICATE_HINTS if marker in detail), None)
-        return f"{detail}; {advice}" if advice else detail
-    reason = error.reason or describe(error)
-    hint = next((hint for marker, hint in _TLS_HINTS if marker in reason), None)
-    return f"{hint} ({reason})" if hint else f"check that the port uses TLS ({reason})"
+        advice = f"; {hint}" if hint else ""
+        return f"TLS: the broker's certificate failed verification: {detail.rstrip('.')}{advice}"
+    return f"TLS failed: {hint or 'check that the port uses TLS'} ({detail})"
 
 
-def _diagnose(error: BaseException) -> str:
-    """Return the likely cause of a failed connection attempt."""
-    cause = error.__cause__
-    if f"[Errno {errno.ECONNREFUSED}]" in str(cause):  # Several addresses were tried.
-        return _REFUSED
-    for candidate in (error, cause):
-        for kind, message in _CAUSES:
-            if isinstance(candidate, kind):
-                detail = (
-                    _describe_tls_error(candidate)
-                    if isinstance(candidate, ssl.SSLError)
-                    else describe(candidate)
-                )
-                return message.format(detail)
-    return describe(error)
+def _diagnose(error: BaseException) -> tuple[type[ConnectError], str]:
+    """Return the kind and likely cause of a failed connection attempt."""
+    if f"[Errno {errno.ECONNREFUSED}]" in str(error.__cause__):  # Several addresses were tried.
+        return ConnectError, _REFUSED
+    for cause in (error, error.__cause__):
+        if isinstance(cause, ssl.SSLError):
+            return ConnectError, _describe_tls_error(cause)
+        for caught, kind, message in _CAUSES:
+            if isinstance(cause, caught):
+                return kind, message.format(describe(cause))
+    return ConnectError, describe(error)
 
 
 def translate_connect_error(error: BaseException, url: str) -> ConnectError:
     """Return the transport error for a failed connection attempt. `url` must be redacted."""
-    kind = ConnectError
-    for candidate in (error, error.__cause__):
-        if isinstance(candidate, amqp.AuthenticationError | amqp.ProbableAuthenticationError):
-            kind = AuthenticationError
-        elif isinstance(candidate, amqp.InvalidFrameError):
-            kind = VhostAccessError
-    message = _diagnose(error)
+    kind, message = _diagnose(error)
     if message == _CLOSED and url.startswith("amqps:"):
         message = _CLOSED_WITH_TLS
     return kind(f"cannot connect to {url}: {message}")
@@ -149,5 +125,5 @@ def translate_channel_error(error: amqp.AMQPError) -> TransportError:
     if isinstance(error, amqp.ChannelPreconditionFailed | amqp.ChannelLockedResource):
         return TopologyConflictError(describe(error))
     if isinstance(error, amqp.ChannelAccessRefused):
-        return AccessRefusedError(f"{describe(error)}; the user lacks a permission")
+        return TransportError(f"{describe(error)}; the user lacks a permission")
     return TransportError(describe(error))

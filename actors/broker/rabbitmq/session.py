@@ -62,7 +62,6 @@ class Session:
         lost: Resolves to the reason when the session ends.
         user: The authenticated user.
         server_properties: What the broker announced about itself.
-        broker_version: The version that the broker announced.
     """
 
     def __init__(self, connection: aio_pika.Connection, socket: asyncio.WriteTransport) -> None:
@@ -75,7 +74,6 @@ class Session:
         self.lost: asyncio.Future[str] = self._loop.create_future()
         self.user = connection.url.user or "guest"
         self.server_properties: Mapping[str, object] = self._underlay.server_properties
-        self.broker_version = str(self.server_properties["version"])
         # Kept apart from `lost`, which is cancelled along with any task that awaits it.
         self._reason: str | None = None
         self._blocked = False

@@ -4,20 +4,17 @@
 write to streams, so it assumes that it has reached the end when nothing arrives for a while.
 """
 
-import asyncio
 import math
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from time import monotonic
 
-from actors.broker.streams import StreamMissingError, StreamTimeoutError, next_delivery
+from actors.broker.streams import StreamMissingError, StreamTimeoutError, Subscription, subscribe
 from actors.broker.transport import (
     Connection,
-    Consumer,
     Delivery,
     StreamPosition,
-    close_consumer,
 )
 
 PREFETCH = 100
@@ -29,12 +26,9 @@ WAIT_SLICES = 10
 
 @dataclass
 class StreamReader:
-    """Returns a stream's messages in order and acknowledges them in batches. See `read_stream`."""
+    """Returns a stream's messages in order, and measures its backlog. See `read_stream`."""
 
-    _connection: Connection
-    _stream: str
-    _consumer: Consumer
-    _deliveries: asyncio.Queue[Delivery]
+    _subscription: Subscription
     _caught_up_at: float = field(default_factory=monotonic)
     _waiting_since: float = math.inf
 
@@ -54,13 +48,9 @@ class StreamReader:
         seconds = idle_seconds / WAIT_SLICES
         for _ in range(WAIT_SLICES):
             with suppress(StreamTimeoutError):
-                delivery = await next_delivery(
-                    self._connection, self._stream, self._deliveries, seconds
-                )
+                delivery = await self._subscription.next(seconds)
                 break
         self._caught_up_at, self._waiting_since = monotonic() - self.backlog_seconds, math.inf
-        if delivery is not None and delivery.tag % (PREFETCH // 2) == 0:
-            await self._consumer.acknowledge(delivery.tag, multiple=True)
         return delivery
 
 
@@ -71,10 +61,5 @@ async def read_stream(
     """Read a stream from an offset or a time, or raise `StreamMissingError`."""
     if await connection.queue_stats(stream) is None:
         raise StreamMissingError(f"the stream {stream} is missing")
-    deliveries: asyncio.Queue[Delivery] = asyncio.Queue()
-    consumer = await connection.read(stream, deliveries.put_nowait, since=since, prefetch=PREFETCH)
-    try:
-        yield StreamReader(connection, stream, consumer, deliveries)
-    finally:
-        if not connection.lost.done():
-            await close_consumer(consumer)
+    async with subscribe(connection, stream, PREFETCH, since) as subscription:
+        yield StreamReader(subscription)

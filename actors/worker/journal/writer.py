@@ -194,7 +194,7 @@ class Journal:
                 f"the journal {self._stream} is missing; run `seatwarden topology check`"
             )
         self._send_test()  # The first write can be as slow as subscribing, so let them overlap.
-        self._consumer = await self._connection.read(
+        self._consumer = await self._connection.consume(
             self._stream, self._on_delivery, since="next", prefetch=READ_AHEAD
         )
 

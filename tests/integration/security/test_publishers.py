@@ -157,7 +157,7 @@ async def test_gateway_cannot_pose_as_a_worker_in_the_heartbeat_stream(
     """A stream stores the exchange, by which workers recognize each other, as an annotation."""
     arrived: asyncio.Queue[Delivery] = asyncio.Queue()
     reader = await RabbitTransport(deployed.url("seatwarden")).connect()
-    await reader.read(HEARTBEATS, arrived.put_nowait, since="first", prefetch=1000)
+    await reader.consume(HEARTBEATS, arrived.put_nowait, since="first", prefetch=1000)
     headers: dict[str, Any] = {"x-exchange": "", "x-routing-key": HEARTBEATS}
     message = aio_pika.Message(b"forged", headers=headers, user_id="gateway")
     async with await aio_pika.connect(deployed.url("gateway")) as connection, asyncio.timeout(60):

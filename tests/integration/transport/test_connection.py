@@ -130,7 +130,7 @@ async def test_management_calls_fail_after_loss(harness: Harness) -> None:
         connection.delete("shard"),
         connection.unbind([]),
         connection.differences(SHARD),
-        connection.read("journal", Inbox(harness), since="first", prefetch=1),
+        connection.consume("journal", Inbox(harness), since="first", prefetch=1),
     ):
         with pytest.raises(ConnectionLostError):
             await call

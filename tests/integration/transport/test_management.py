@@ -63,7 +63,7 @@ async def test_stats_count_active_consumers(
 async def test_stats_omit_stream_readers(harness: Harness) -> None:
     connection = await harness.connect()
     await connection.declare(SHARD)
-    await connection.read("journal", Inbox(harness), since="next", prefetch=1)
+    await connection.consume("journal", Inbox(harness), since="next", prefetch=1)
     assert await connection.queue_stats("journal") == QueueStats(messages=0, consumers=0)
 
 
@@ -148,7 +148,7 @@ async def test_delete_keeps_a_stream(harness: Harness) -> None:
     await connection.publish(Message("", AUDIT, b"kept"))
     assert not await connection.delete(AUDIT)
     inbox = Inbox(harness)
-    await connection.read(AUDIT, inbox, since="first", prefetch=1)
+    await connection.consume(AUDIT, inbox, since="first", prefetch=1)
     assert await inbox.bodies(1) == [b"kept"]
 
 

@@ -260,7 +260,7 @@ async def test_stream_is_not_reported_missing_during_start_up(own_node: Node) ->
         """Subscribe. Until the stream has started, RabbitMQ may refuse in either of two ways."""
         nonlocal connection
         try:
-            await connection.read("journal", read.append, since="first", prefetch=1)
+            await connection.consume("journal", read.append, since="first", prefetch=1)
         except ConnectionLostError as error:
             reason = str(error)
             assert "INTERNAL_ERROR" in reason or "running replica" in reason

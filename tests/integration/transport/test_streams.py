@@ -36,7 +36,7 @@ async def test_read_from_first(
 ) -> None:
     connection = await _set_up_stream(harness, b"a", b"b", b"c")
     inbox = Inbox(harness)
-    await connection.read("journal", inbox, since="first", prefetch=10)
+    await connection.consume("journal", inbox, since="first", prefetch=10)
     received = await inbox.receive(3)
     assert [(delivery.offset, delivery.tag, delivery.body) for delivery in received] == [
         (0, 1, b"a"),
@@ -53,7 +53,7 @@ async def test_stream_keeps_the_route_and_the_publisher(harness: Harness) -> Non
     forged = {"x-exchange": "", "x-routing-key": "journal"}
     await connection.publish(Message("events", "key", b"", headers=forged, user=connection.user))
     inbox = Inbox(harness)
-    await connection.read("journal", inbox, since="first", prefetch=10)
+    await connection.consume("journal", inbox, since="first", prefetch=10)
     routes = [(each.exchange, each.routing_key, each.user) for each in await inbox.receive(2)]
     assert routes == [("", "journal", None), ("events", "key", connection.user)]
 
@@ -62,7 +62,7 @@ async def test_reading_removes_nothing(harness: Harness) -> None:
     connection = await _set_up_stream(harness, b"a", b"b")
     for _ in range(2):
         inbox = Inbox(harness)
-        reader = await connection.read("journal", inbox, since="first", prefetch=10)
+        reader = await connection.consume("journal", inbox, since="first", prefetch=10)
         received = await inbox.receive(2)
         assert [(delivery.offset, delivery.redelivered) for delivery in received] == [
             (0, False),
@@ -76,8 +76,8 @@ async def test_reading_removes_nothing(harness: Harness) -> None:
 async def test_readers_are_independent(harness: Harness) -> None:
     connection, other = await _set_up_stream(harness, b"a", b"b"), await harness.connect()
     behind, ahead = Inbox(harness), Inbox(harness)
-    await connection.read("journal", behind, since="first", prefetch=1)
-    await other.read("journal", ahead, since="first", prefetch=10)
+    await connection.consume("journal", behind, since="first", prefetch=1)
+    await other.consume("journal", ahead, since="first", prefetch=10)
     assert await ahead.bodies(2) == [b"a", b"b"]
     await _write(connection, b"c")
     assert await ahead.bodies(1) == [b"c"]
@@ -92,7 +92,7 @@ async def test_read_from_an_offset(harness: Harness, since: int) -> None:
     calls = [connection.publish(Message("", "journal", b"%d" % number)) for number in range(200)]
     assert set(await asyncio.gather(*calls)) == {PublishResult.CONFIRMED}
     inbox = Inbox(harness)
-    await connection.read("journal", inbox, since=since, prefetch=1_000)
+    await connection.consume("journal", inbox, since=since, prefetch=1_000)
     received = await inbox.receive(200 - since)
     assert [delivery.offset for delivery in received] == list(range(since, 200))
     assert [delivery.tag for delivery in received] == list(range(1, 201 - since))
@@ -101,7 +101,7 @@ async def test_read_from_an_offset(harness: Harness, since: int) -> None:
 async def test_read_from_a_future_offset_waits(harness: Harness) -> None:
     connection = await _set_up_stream(harness, b"0", b"1")
     inbox = Inbox(harness)
-    await connection.read("journal", inbox, since=4, prefetch=1)
+    await connection.consume("journal", inbox, since=4, prefetch=1)
     await _write(connection, b"2", b"3")
     assert await inbox.stays_empty()
     await _write(connection, b"4")
@@ -111,7 +111,7 @@ async def test_read_from_a_future_offset_waits(harness: Harness) -> None:
 async def test_read_from_next(harness: Harness) -> None:
     connection = await _set_up_stream(harness, b"0", b"1")
     inbox = Inbox(harness)
-    await connection.read("journal", inbox, since="next", prefetch=10)
+    await connection.consume("journal", inbox, since="next", prefetch=10)
     assert await inbox.stays_empty()
     await _write(connection, b"2")
     assert [(delivery.offset, delivery.body) for delivery in await inbox.receive()] == [(2, b"2")]
@@ -120,7 +120,7 @@ async def test_read_from_next(harness: Harness) -> None:
 async def test_writer_reads_back_its_records(harness: Harness) -> None:
     connection = await _set_up_stream(harness)
     inbox = Inbox(harness)
-    reader = await connection.read("journal", inbox, since="next", prefetch=10)
+    reader = await connection.consume("journal", inbox, since="next", prefetch=10)
     for number in range(20):
         await _write(connection, b"%d" % number)
         (received,) = await inbox.receive()
@@ -131,7 +131,7 @@ async def test_writer_reads_back_its_records(harness: Harness) -> None:
 async def test_prefetch_limit(harness: Harness) -> None:
     connection = await _set_up_stream(harness, *[b"%d" % number for number in range(8)])
     inbox = Inbox(harness)
-    reader = await connection.read("journal", inbox, since="first", prefetch=2)
+    reader = await connection.consume("journal", inbox, since="first", prefetch=2)
     assert await inbox.bodies(2) == [b"0", b"1"]
     assert await inbox.stays_empty()
     await reader.acknowledge(1)
@@ -147,7 +147,7 @@ async def test_stream_longer_than_prefetch(harness: Harness) -> None:
     calls = [connection.publish(Message("", "journal", b"%d" % n)) for n in range(500)]
     assert set(await asyncio.gather(*calls)) == {PublishResult.CONFIRMED}
     inbox = Inbox(harness)
-    reader = await connection.read("journal", inbox, since="first", prefetch=50)
+    reader = await connection.consume("journal", inbox, since="first", prefetch=50)
     for number in range(500):
         (received,) = await inbox.receive()
         assert (received.offset, received.body) == (number, b"%d" % number)
@@ -163,7 +163,7 @@ async def test_properties_are_preserved(harness: Harness) -> None:
     message = Message("events", "4.t1", b"{}", kind="record.v1", headers=headers)
     assert await connection.publish(message) is PublishResult.CONFIRMED
     inbox = Inbox(harness)
-    await connection.read("journal", inbox, since="first", prefetch=10)
+    await connection.consume("journal", inbox, since="first", prefetch=10)
     (received,) = await inbox.receive()
     assert (received.exchange, received.routing_key, received.kind) == (
         "events",
@@ -192,14 +192,14 @@ async def test_size_limit_drops_the_oldest_messages(harness: Harness) -> None:
 
     async def is_truncated() -> bool:
         inbox = Inbox(harness)
-        reader = await connection.read("journal", inbox, since=0, prefetch=100)
+        reader = await connection.consume("journal", inbox, since=0, prefetch=100)
         (oldest,) = await inbox.receive()
         await reader.close()
         return (oldest.offset or 0) > 10
 
     await eventually(is_truncated)
     inbox = Inbox(harness)
-    await connection.read("journal", inbox, since="next", prefetch=1)
+    await connection.consume("journal", inbox, since="next", prefetch=1)
     await _write(connection, b"newest")
     assert await inbox.bodies(1) == [b"newest"]
 
@@ -211,14 +211,14 @@ async def test_offsets_increase_with_gaps(harness: Harness) -> None:
     bodies = [b"%1000d" % number for number in range(100)]
     await _write(connection, *bodies)
     inbox = Inbox(harness)
-    await connection.read("journal", inbox, since=0, prefetch=1_000)
+    await connection.consume("journal", inbox, since=0, prefetch=1_000)
     received = await inbox.receive(100)
     assert [delivery.body for delivery in received] == bodies
     offsets = [delivery.offset or 0 for delivery in received]
     assert offsets == sorted(set(offsets))
     assert (offsets[0], offsets[-1] > 99) == (0, True)
     for since in offsets[15:25]:
-        await connection.read("journal", inbox, since=since, prefetch=1)
+        await connection.consume("journal", inbox, since=since, prefetch=1)
         assert [delivery.offset for delivery in await inbox.receive()] == [since]
 
 
@@ -228,14 +228,14 @@ async def test_stream_survives_connection_loss(harness: Harness) -> None:
     await other.declare(Topology(queues=(JOURNAL,)))
     await _write(other, b"2")
     inbox = Inbox(harness)
-    await other.read("journal", inbox, since=1, prefetch=10)
+    await other.consume("journal", inbox, since=1, prefetch=10)
     assert await inbox.bodies(2) == [b"1", b"2"]
 
 
 async def test_unknown_tag_closes_the_connection(harness: Harness) -> None:
     connection = await _set_up_stream(harness, b"0")
     inbox = Inbox(harness)
-    reader = await connection.read("journal", inbox, since="first", prefetch=1)
+    reader = await connection.consume("journal", inbox, since="first", prefetch=1)
     await inbox.receive()
     await reader.acknowledge(7)
     assert "unknown delivery tag 7" in await wait_until_lost(connection)
@@ -243,7 +243,7 @@ async def test_unknown_tag_closes_the_connection(harness: Harness) -> None:
 
 async def test_stream_deletion_closes_the_connection(harness: Harness) -> None:
     connection, other = await _set_up_stream(harness, b"0"), await harness.connect()
-    await connection.read("journal", Inbox(harness), since="first", prefetch=1)
+    await connection.consume("journal", Inbox(harness), since="first", prefetch=1)
     await harness.delete("journal")
     assert "cancelled" in await wait_until_lost(connection)
     assert await other.publish(Message("", "journal", b"1")) is PublishResult.RETURNED
@@ -263,5 +263,5 @@ async def test_invalid_subscription_closes_the_connection(
     connection = await _set_up_stream(harness)
     await connection.declare(Topology(queues=(Queue("shard"),)))
     with pytest.raises(ConnectionLostError, match=error):
-        await connection.read(name, Inbox(harness), since="first", prefetch=prefetch)
+        await connection.consume(name, Inbox(harness), since="first", prefetch=prefetch)
     assert name in await wait_until_lost(connection)

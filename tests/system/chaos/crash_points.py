@@ -17,7 +17,7 @@ from unittest.mock import patch
 
 from actors.__main__ import main
 from actors.broker.rabbitmq import RabbitTransport
-from actors.broker.topology import AUDIT, DECISIONS
+from actors.broker.topology import AUDIT, DECISIONS, is_stream
 from actors.broker.transport import Connection, Consumer, Delivery, Message, PublishResult
 from actors.worker import ticks
 from actors.worker.journal.records import MARKER, RECORD
@@ -65,11 +65,9 @@ class _Connection:
     async def publish(self, message: Message) -> PublishResult:
         return await self._injector.intercept(_kinds(message), self._inner.publish(message))
 
-    async def consume(
-        self, queue: str, deliver: Callable[[Delivery], None], *, prefetch: int
-    ) -> Any:
-        consumer = await self._inner.consume(queue, deliver, prefetch=prefetch)
-        return _Consumer(consumer, self._injector)
+    async def consume(self, queue: str, deliver: Callable[[Delivery], None], **how: Any) -> Any:
+        consumer = await self._inner.consume(queue, deliver, **how)
+        return consumer if is_stream(queue) else _Consumer(consumer, self._injector)
 
 
 class _Consumer:

@@ -95,7 +95,7 @@ async def test_stream_retention_keeps_the_newest_message() -> None:
             assert broker.depth("journal") == 3
     assert [message.body for message in broker.messages("journal")] == [b"y" * 99]
     received: list[Delivery] = []
-    await connection.read("journal", received.append, since=0, prefetch=1)
+    await connection.consume("journal", received.append, since=0, prefetch=1)
     await run_loop()
     assert [item.offset for item in received] == [4]
 
@@ -105,7 +105,7 @@ async def test_slow_reader_skips_to_the_oldest_retained_message() -> None:
     small = Topology(queues=(Queue("journal", kind="stream", max_bytes=2),))
     connection = await connect(broker, small)
     received: list[Delivery] = []
-    reader = await connection.read("journal", received.append, since="first", prefetch=1)
+    reader = await connection.consume("journal", received.append, since="first", prefetch=1)
     for number in range(6):
         await connection.publish(Message("", "journal", b"%d" % number))
     await reader.acknowledge(1)

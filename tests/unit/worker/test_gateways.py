@@ -100,7 +100,7 @@ async def test_gateway_that_lives_and_dies_without_a_worker_expires() -> None:
 
 
 async def test_delayed_heartbeats_do_not_hide_a_crash(monkeypatch: pytest.MonkeyPatch) -> None:
-    read, delayed = MemoryConnection.read, list[Callable[[], None]]()
+    read, delayed = MemoryConnection.consume, list[Callable[[], None]]()
 
     async def read_late(
         connection: MemoryConnection, stream: str, deliver: Callable[[Delivery], None], **how: Any
@@ -110,7 +110,7 @@ async def test_delayed_heartbeats_do_not_hide_a_crash(monkeypatch: pytest.Monkey
 
         return await read(connection, stream, delay if stream == HEARTBEATS else deliver, **how)
 
-    monkeypatch.setattr(MemoryConnection, "read", read_late)
+    monkeypatch.setattr(MemoryConnection, "consume", read_late)
     monkeypatch.setattr("actors.worker.roster.HEARTBEAT_SECONDS", 0.01)
     monkeypatch.setattr("actors.worker.roster.MAX_UNREAD", 10**6)
     async with running_worker() as harness:

@@ -146,19 +146,19 @@ class HangingConnection(FaultyConnection):
             await self._hang_once("stats")
         return await super().queue_stats(queue)
 
-    async def read(
+    async def consume(
         self,
-        stream: str,
+        queue: str,
         deliver: Callable[[Delivery], None],
         *,
-        since: StreamPosition,
         prefetch: int,
+        since: StreamPosition | None = None,
     ) -> MemoryConsumer:
-        if stream == JOURNAL and since == "next":
+        if queue == JOURNAL and since == "next":
             await self._hang_once("read")
-        elif stream == JOURNAL and HangingConnection.operation == "restore":
+        elif queue == JOURNAL and HangingConnection.operation == "restore":
             HangingConnection.operation, deliver = "", _ignore
-        return await super().read(stream, deliver, since=since, prefetch=prefetch)
+        return await super().consume(queue, deliver, since=since, prefetch=prefetch)
 
     async def _hang_once(self, operation: str) -> None:
         if HangingConnection.operation == operation:

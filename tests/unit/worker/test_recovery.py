@@ -51,18 +51,19 @@ def faults(monkeypatch: pytest.MonkeyPatch) -> Faults:
                 await faults.streams_have_leaders.wait()
             return await super().publish(message)
 
-        async def read(
+        async def consume(
             self,
-            stream: str,
+            queue: str,
             deliver: Callable[[Delivery], None],
             *,
-            since: StreamPosition,
             prefetch: int,
+            since: StreamPosition | None = None,
         ) -> MemoryConsumer:
-            if stream == JOURNAL:
+            if queue == JOURNAL and since is not None:
                 faults.journal_subscriptions.append(since)
-            await asyncio.sleep(faults.subscribe_seconds)
-            return await super().read(stream, deliver, since=since, prefetch=prefetch)
+            if since is not None:
+                await asyncio.sleep(faults.subscribe_seconds)
+            return await super().consume(queue, deliver, since=since, prefetch=prefetch)
 
         async def declare(self, topology: Topology) -> None:
             if topology.bindings and not faults.can_bind:
