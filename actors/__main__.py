@@ -3,8 +3,6 @@
 import signal
 import sys
 
-from actors.cli import sighup
-
 
 def main() -> None:
     """Run a command.
@@ -13,7 +11,7 @@ def main() -> None:
     worker and an early Ctrl-C prints no traceback.
     """
     if sys.argv[1:2] == ["run"]:
-        sighup.defer()
+        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGHUP])  # until the worker can reload
     has_default_handler = signal.getsignal(signal.SIGINT) is signal.default_int_handler
     if has_default_handler:
         signal.signal(signal.SIGINT, signal.SIG_DFL)

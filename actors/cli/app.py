@@ -4,14 +4,16 @@ Only the requested command is imported, which keeps start-up fast.
 """
 
 import errno
+import io
 import math
 import os
 import re
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from importlib import import_module
 from importlib.metadata import version
-from typing import Annotated, Any, TextIO
+from typing import Annotated, Any
 
 import typer
 from pydantic import ValidationError
@@ -54,12 +56,11 @@ COMMANDS = {
     for heading, paths in HELP_SECTIONS.items()
     for name, path in paths.items()
 }
-_OUTPUT_ERRORS = (errno.EPIPE, errno.ENOSPC)
 _NOT_A_NUMBER, _NOT_AN_INTEGER = "must be a number", "must be a whole number"
 _BOUND_ERRORS = {"greater_than_equal", "less_than_equal"}
 _MESSAGES = {
-    "greater_than_equal": "must be {ge} or more",
-    "less_than_equal": "must be {le} or less",
+    "greater_than_equal": "must be {ge:g} or more",
+    "less_than_equal": "must be {le:g} or less",
     "float_parsing": _NOT_A_NUMBER,
     "int_parsing": _NOT_AN_INTEGER,
     "int_parsing_size": "must be a smaller number",
@@ -115,10 +116,7 @@ def _simplify_message(message: str, error: ValidationError) -> str:
     template = _MESSAGES.get(detail["type"])
     if template is None:
         return message.removeprefix("Value error, ")
-    bounds = {
-        name: f"{value:g}" for name, value in detail.get("ctx", {}).items() if name != "error"
-    }
-    return template.format(**bounds)
+    return template.format(**detail.get("ctx", {}))
 
 
 def build_app(*names: str) -> typer.Typer:
@@ -167,60 +165,38 @@ def build_requested_app() -> typer.Typer:
     return build_app(*(name for name in sys.argv[1:2] if name in COMMANDS))
 
 
+class _OutputError(Exception):
+    """Standard output failed. Typer, rich and commands would each handle an `OSError`."""
+
+
+class _StandardOutput(io.FileIO):
+    """A file that keeps its first write error, and discards what is written after it."""
+
+    error: OSError | None = None
+
+    def write(self, data: Any) -> int:  # noqa: ANN401 - any buffer
+        try:
+            return len(data) if self.error else super().write(data)
+        except OSError as error:
+            self.error = error
+            raise _OutputError from error
+
+
 def run(command: Callable[[], object]) -> None:
     """Run a command, exiting with status 2 and no traceback if standard output fails.
 
-    A full disk is reported. A closed pipe, as after `| head`, is not.
+    A full disk or a closed file is reported. A closed pipe, as after `| head`, is not.
     """
-    out = sys.stdout
-    file_id = _file_id(out)
+    # If standard output is closed, a read-only file takes its place, so that writes fail.
+    original = sys.stdout or open(os.devnull)  # noqa: PTH123, SIM115 - open until the process exits
+    file = _StandardOutput(original.fileno(), "w", closefd=False)
+    sys.stdout = io.TextIOWrapper(io.BufferedWriter(file), original.encoding, original.errors)
     try:
         command()
-    except (OSError, ExceptionGroup) as error:
-        failure = _flush(out) or _output_error(error)
-        if failure is None:
-            raise
-        _exit(failure)
-    except SystemExit:
-        if (failure := _flush(out)) is not None:
-            _exit(failure)
-        # On a broken pipe, typer and rich replace stdout and exit with 1 instead of 2.
-        if sys.stdout is not out or _file_id(out) != file_id:
+    finally:
+        with suppress(_OutputError):
+            sys.stdout.flush()
+        if error := file.error:
+            if error.errno != errno.EPIPE:
+                sys.stderr.write(f"seatwarden: cannot write to standard output: {error.strerror}\n")
             sys.exit(EXIT_USAGE)
-        raise
-
-
-def _output_error(error: Exception) -> OSError | None:
-    """Find a broken-pipe or full-disk error in an exception or exception group."""
-    if isinstance(error, ExceptionGroup):
-        return next(filter(None, map(_output_error, error.exceptions)), None)
-    return error if isinstance(error, OSError) and error.errno in _OUTPUT_ERRORS else None
-
-
-def _file_id(out: TextIO | None) -> tuple[int, int] | None:
-    try:
-        stat = os.fstat(out.fileno()) if out is not None else None
-    except (OSError, ValueError):  # no file descriptor
-        return None
-    return stat and (stat.st_dev, stat.st_ino)
-
-
-def _flush(out: TextIO | None) -> OSError | None:
-    """Flush a stream. On failure, discard its buffer and return the error."""
-    if out is None:
-        return None
-    try:
-        out.flush()
-    except OSError as error:
-        devnull = os.open(os.devnull, os.O_WRONLY)
-        os.dup2(devnull, out.fileno())
-        os.close(devnull)
-        out.flush()
-        return error
-    return None
-
-
-def _exit(error: OSError) -> None:
-    if error.errno != errno.EPIPE:
-        sys.stderr.write(f"seatwarden: cannot write to standard output: {error.strerror}\n")
-    sys.exit(EXIT_USAGE)

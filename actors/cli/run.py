@@ -4,10 +4,10 @@ import asyncio
 import gc
 import logging
 import os
+import signal
 import socket
 from collections.abc import Callable, Mapping
 from contextlib import AsyncExitStack
-from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Annotated
@@ -21,7 +21,6 @@ from actors.broker.address import redact_url
 from actors.broker.clock import SystemClock
 from actors.broker.failover import with_failover
 from actors.broker.rabbitmq import node_transports
-from actors.cli import sighup
 from actors.cli.common import PolicyDirectoryOption, PolicyOption, exit_with_error, stop_on_signal
 from actors.cli.connection import AmqpOption, require_policies
 from actors.cli.settings import Settings, describe_unknown_variables, load_settings
@@ -136,9 +135,9 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
         clock, options = SystemClock(), settings.options
         worker = Worker(transport, active, clock, options, log, name, ready, exporter)
         load = partial(policies.load_for_service, settings.policy, settings.policies)
-        reloader = PolicyReloader(active, load, worker.set_policies, log)
-        sighup.set_handler(reloader.request)
-        reload_task = asyncio.create_task(reloader.run())
+        reload_task = asyncio.create_task(
+            reload_policies(_on_sighup(), active, load, worker.set_policies, log)
+        )
         stack.callback(reload_task.cancel)
         if listener is not None:
             from actors.worker.health import serve_health  # noqa: PLC0415 - optional dependency
@@ -167,52 +166,43 @@ class ReadyFile(asyncio.Event):
             self._file.unlink(missing_ok=True)
 
 
-@dataclass
-class PolicyReloader:
-    """Reloads policies on request. If any file is invalid, the active policies are kept."""
+def _on_sighup() -> asyncio.Event:
+    """Return an event that each SIGHUP sets, including one that was blocked during start-up."""
+    received = asyncio.Event()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, received.set)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGHUP])
+    return received
 
-    _active: Policies
-    _load: Callable[[], Policies]
-    _activate: Callable[[Policies], None]
-    """Receives each successful result of `load`."""
-    _log: FilteringBoundLogger
-    _requested: asyncio.Event = field(default_factory=asyncio.Event, init=False)
 
-    def request(self) -> None:
-        """Request a reload. A request during a reload causes one more."""
-        self._requested.set()
+async def reload_policies(
+    requested: asyncio.Event,
+    active: Policies,
+    load: Callable[[], Policies],
+    activate: Callable[[Policies], None],
+    log: FilteringBoundLogger,
+) -> None:
+    """Pass the result of `load` to `activate` whenever `requested` is set, until cancelled.
 
-    async def run(self) -> None:
-        """Process requests until cancelled."""
-        while True:
-            await self._requested.wait()
-            self._requested.clear()
-            try:
-                reloaded = await asyncio.to_thread(self._load)  # file I/O must not delay decisions
-            except PolicyError as error:
-                for problem in error.problems:
-                    fields = {key: value for key, value in problem._asdict().items() if value}
-                    self._log.error("policy_invalid", **fields)
-                self._log.error(
-                    "policy_reload_failed", reason="invalid policy", detail=_POLICIES_KEPT
-                )
-            except Exception as error:  # noqa: BLE001 - a reload must not stop the worker
-                self._log.error(
-                    "policy_reload_failed",
-                    reason="internal error",
-                    detail=_POLICIES_KEPT,
-                    exc_info=error,
-                )
-            else:
-                before, self._active = self._active, reloaded
-                self._activate(reloaded)
-                self._log.info(
-                    "policies_reloaded",
-                    policy=reloaded.default.name,
-                    digest=reloaded.default.digest,
-                    **_policy_changes(before, reloaded),
-                )
-                _warn_overridden(reloaded, self._log)
+    If any file is invalid, the active policies are kept. A request during a reload causes one more.
+    """
+    report_failure = partial(log.error, "policy_reload_failed", detail=_POLICIES_KEPT)
+    while await requested.wait():
+        requested.clear()
+        try:
+            reloaded = await asyncio.to_thread(load)  # file I/O must not delay decisions
+        except PolicyError as error:
+            for problem in error.problems:
+                fields = {key: value for key, value in problem._asdict().items() if value}
+                log.error("policy_invalid", **fields)  # noqa: TRY400 - needs no traceback
+            report_failure(reason="invalid policy")
+        except Exception as error:  # noqa: BLE001 - a reload must not stop the worker
+            report_failure(reason="internal error", exc_info=error)
+        else:
+            changes, active = _policy_changes(active, reloaded), reloaded
+            activate(active)
+            default = active.default
+            log.info("policies_reloaded", policy=default.name, digest=default.digest, **changes)
+            _warn_overridden(active, log)
 
 
 def _policy_changes(before: Policies, after: Policies) -> dict[str, dict[str, str]]:

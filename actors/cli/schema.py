@@ -1,15 +1,14 @@
 """The `seatwarden schema` command."""
 
 import json
-import sys
 from typing import Annotated
 
 import typer
 
 from actors.cli.common import EXIT_FAILURE, exit_with_error
 from actors.contract import files
-from actors.contract.messages import NAMES, OUTPUTS
-from statecharts.messages.payloads import EVENT_TYPES, full_type
+from actors.contract.messages import DEAD_LETTER, NAMES, OUTPUTS
+from statecharts.messages.payloads import full_type
 
 
 def schema(
@@ -40,20 +39,18 @@ def schema(
     elif check:
         _check()
     elif asyncapi:
-        _print(files.read(files.ASYNCAPI_FILE))
+        typer.echo(files.read(files.ASYNCAPI_FILE), nl=False)
     elif type_ is None:
         _list()
     else:
-        _print(files.read(files.file_name(_resolve_name(type_))))
+        typer.echo(files.read(files.file_name(_resolve_name(type_))), nl=False)
 
 
 def _list() -> None:
     width = max(map(len, NAMES))
     for name in NAMES:
         summary = json.loads(files.read(files.file_name(name)))["description"].partition(". ")[0]
-        direction = (
-            "out" if name in OUTPUTS else "in" if name in EVENT_TYPES or name == "batch" else ""
-        )
+        direction = "out" if name in OUTPUTS else "" if name == DEAD_LETTER else "in"
         typer.echo(f"{name:<{width}}  {direction:<3}  {summary.removesuffix('.')}")
 
 
@@ -66,17 +63,6 @@ def _resolve_name(argument: str) -> str:
 
 
 def _check() -> None:
-    outdated = files.check()
-    if not outdated:
-        typer.echo(f"all {len(NAMES)} schemas and the AsyncAPI document are up to date")
-        return
-    for name in outdated:
-        typer.echo(f"{name} is out of date", err=True)
-    typer.echo("run seatwarden schema --write", err=True)
-    raise typer.Exit(EXIT_FAILURE)
-
-
-def _print(content: bytes) -> None:
-    if sys.stdout is None:
-        exit_with_error("standard output is closed")
-    typer.echo(content, nl=False)
+    if outdated := ", ".join(files.check()):
+        exit_with_error(f"out of date: {outdated}; run `seatwarden schema --write`", EXIT_FAILURE)
+    typer.echo(f"all {len(NAMES)} schemas and the AsyncAPI document are up to date")

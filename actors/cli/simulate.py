@@ -31,25 +31,17 @@ def simulate(
     ] = MAX_CLOCK_LAG / SECOND,
 ) -> None:
     """Run events in virtual time and print the output events."""
-    if sys.stdout is None:
-        exit_with_error("standard output is closed")
     stdout = typer.get_binary_stream("stdout")
     available = policies.find(policies.DEFAULT if policy is None else policy, folder)
     lag = from_seconds(max_clock_lag)
-    try:
-        lines = sys.stdin.buffer if file == "-" else Path(file).open("rb")  # noqa: SIM115 - closed below
-    except OSError as error:
-        exit_with_error(f"{file or 'input file'}: {error.strerror}")
     counts = InputCounts()
-    with lines:
-        try:
+    try:
+        with sys.stdin.buffer if file == "-" else Path(file).open("rb") as lines:
             for output in run_outputs(lines, Shard(available, max_clock_lag=lag), counts):
                 stdout.write(output.encode() + b"\n")
-            stdout.flush()
-        except BrokenPipeError:
-            raise  # The reader, such as `head`, has closed the pipe. Typer exits silently.
-        except OSError as error:
-            exit_with_error(f"I/O error: {error.strerror}")
+    except OSError as error:
+        exit_with_error(f"{file or 'input file'}: {error.strerror}")
+    stdout.flush()
     if counts.messages and counts.messages == counts.malformed:
         exit_with_error(f"{file}: no line is a valid event; see the output for details")
 

@@ -34,8 +34,7 @@ def write(folder: Path = FOLDER) -> None:
     """Regenerate the files in `folder`, and delete any other JSON files there."""
     expected = generate()
     for file in folder.glob("*.json"):
-        if file.name not in expected:
-            file.unlink()
+        file.unlink()
     for name, content in expected.items():
         (folder / name).write_bytes(content)
 

@@ -8,6 +8,8 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
+from pydantic import BaseModel
+
 from actors.contract import examples
 from actors.contract.messages import (
     BATCH,
@@ -49,6 +51,7 @@ EXTRA_CONSTRAINTS = (
 )
 """Rules for input events that JSON Schema cannot express."""
 
+_NULL: Schema = {"type": "null"}
 _BLANK: Schema = {"enum": list(BLANK)}
 _PARTS = load_template(
     "schemas.yaml",
@@ -94,7 +97,7 @@ def _input_schema(name: str) -> Schema:
     event_type, sources = EVENT_TYPES[name], _PARTS["payload_sources"]
     data, needs_data = _input_data(event_type)
     subject = _PARTS["input_subjects"].get(event_type.scope.name)
-    attributes = {**_PARTS["input_attributes"], "subject": subject, "data": _or_blank(data)}
+    attributes = {**_PARTS["input_attributes"], "subject": subject, "data": _allow(_BLANK, data)}
     schema = _event_schema(name, event_type.model, attributes, ["subject"] if subject else [])
     return schema | ({"oneOf": sources} if needs_data else {"not": {"allOf": sources}})
 
@@ -131,17 +134,18 @@ def _input_data(event_type: EventType) -> tuple[Schema, bool]:
 
 
 def _payload(model: type[Payload]) -> Schema:
-    schema = _simplify(model.model_json_schema())
+    schema = _model_schema(model)
     for name in schema["properties"].keys() - schema.get("required", ()):
-        schema["properties"][name] = _or_blank(_non_nullable(schema["properties"][name]))
+        schema["properties"][name] = _allow(_BLANK, _non_nullable(schema["properties"][name]))
     return schema
 
 
-def _or_blank(schema: Schema) -> Schema:
-    """Allow null and the empty string, keeping annotations at the top level."""
+def _allow(alternative: Schema, schema: Schema) -> Schema:
+    """Add an alternative to a schema, keeping annotations at the top level."""
     inner = dict(schema)
     outer: Schema = {name: inner.pop(name) for name in ("description", "default") if name in inner}
-    return {"anyOf": [inner, _BLANK], **outer}
+    branches = inner["anyOf"] if inner.keys() == {"anyOf"} else [inner]
+    return {"anyOf": [*branches, alternative], **outer}
 
 
 def _output_data(output: type[Output]) -> Schema:
@@ -159,7 +163,7 @@ def _output_property(
     output: type[Output], name: str, samples: list[tuple[Any, dict[str, Any]]]
 ) -> Schema:
     field = _MODEL_FIELDS.get(name, name)
-    schema = _simplify(output.model_json_schema(by_alias=False))["properties"][field]
+    schema = _model_schema(output)["properties"][field]
     schema.pop("default", None)
     values = [
         (getattr(item, field), data[name]) for item, data in samples if data.get(name) is not None
@@ -167,49 +171,36 @@ def _output_property(
     if any(isinstance(value, int) and isinstance(encoded, str) for value, encoded in values):
         schema = {**_PARTS["output_time"], "description": schema["description"]}
     can_be_null = any(name in data and data[name] is None for _, data in samples)
-    return _nullable(schema) if can_be_null else _non_nullable(schema)
+    return _allow(_NULL, _non_nullable(schema)) if can_be_null else _non_nullable(schema)
 
 
 def _non_nullable(schema: Schema) -> Schema:
     """Remove null from the schema of a field that is omitted instead."""
     if "anyOf" not in schema:
         return schema
-    branches = [item for item in schema["anyOf"] if item != {"type": "null"}]
+    branches = [item for item in schema["anyOf"] if item != _NULL]
     rest = {name: item for name, item in schema.items() if name != "anyOf"}
     return {**branches[0], **rest} if len(branches) == 1 else {"anyOf": branches, **rest}
 
 
-def _simplify(schema: Mapping[str, Any]) -> Schema:
-    """Inline references, so that the schema can be embedded, and drop pydantic's titles."""
-    result: Schema = _simplify_value(schema, schema.get("$defs", {}))
-    return result
+def _model_schema(model: type[BaseModel]) -> Schema:
+    """Return a schema without pydantic's titles, and without references so it can be embedded."""
+    original = model.model_json_schema()
 
+    def simplify(value: Any) -> Any:  # noqa: ANN401 - any part of a schema
+        if isinstance(value, list | tuple):
+            return [*map(simplify, value)]
+        if not isinstance(value, Mapping):
+            return value
+        target = original["$defs"][value["$ref"].rpartition("/")[2]] if "$ref" in value else {}
+        result: Schema = {}
+        for name, item in {**target, **value}.items():
+            if name == "description":
+                result[name] = " ".join(item.split())
+            elif name == "properties":  # Its keys are field names, not schema keywords.
+                result[name] = {key: simplify(inner) for key, inner in item.items()}
+            elif name not in ("$defs", "$ref") and (name != "title" or item.startswith("All ")):
+                result[name] = simplify(item)
+        return result
 
-def _simplify_value(value: Any, defs: Mapping[str, Any]) -> Any:  # noqa: ANN401 - any part of a schema
-    if isinstance(value, list | tuple):
-        return [_simplify_value(item, defs) for item in value]
-    if not isinstance(value, Mapping):
-        return value
-    if (reference := value.get("$ref")) is not None:
-        target = defs[reference.removeprefix("#/$defs/")]
-        rest = {name: item for name, item in value.items() if name != "$ref"}
-        return _simplify_value({**target, **rest}, defs)
-    result: Schema = {}
-    for name, item in value.items():
-        if name == "description":
-            result[name] = " ".join(item.split())
-        elif name == "properties":  # Its keys are field names, not schema keywords.
-            result[name] = {key: _simplify_value(inner, defs) for key, inner in item.items()}
-        elif name not in ("$defs", "title") or (name == "title" and item.startswith("All ")):
-            result[name] = _simplify_value(item, defs)
-    return result
-
-
-def _nullable(schema: Schema) -> Schema:
-    """Allow null, keeping the description at the top level."""
-    inner = {name: item for name, item in schema.items() if name != "description"}
-    outer = {name: schema[name] for name in ("description",) if name in schema}
-    branches = inner["anyOf"] if inner.keys() == {"anyOf"} else [inner]
-    if {"type": "null"} in branches:
-        return schema
-    return {"anyOf": [*branches, {"type": "null"}], **outer}
+    return dict(simplify(original))

@@ -132,6 +132,14 @@ def test_broken_pipe_exits_silently(arguments: list[str], tmp_path: Path) -> Non
         os.close(write_fd)
 
 
+@pytest.mark.parametrize("arguments", [["schema", "--asyncapi"], ["--version"]], ids=" ".join)
+def test_closed_standard_output_is_reported(arguments: list[str]) -> None:
+    argv = ["/bin/sh", "-c", 'exec "$@" >&-', "sh", sys.executable, "-m", "actors", *arguments]
+    result = subprocess.run(argv, capture_output=True, cwd=ROOT, check=False, text=True)
+    assert result.returncode == 2
+    assert result.stderr.startswith("seatwarden: cannot write to standard output")
+
+
 def test_help_groups_commands_by_audience() -> None:
     output = re.sub(r"\x1b\[[0-9;]*m", "", invoke("--help").stdout)
     listed = re.findall(r"^╭─ (.+?) ─|^│ ([a-z][a-z-]*)", output, re.MULTILINE)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import os
-import signal
-from collections.abc import Callable, Iterator
+import subprocess
+import sys
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import cast
@@ -17,8 +18,8 @@ from structlog.typing import EventDict, FilteringBoundLogger
 from typer.testing import CliRunner
 
 from actors import policy as policies
-from actors.cli import run, sighup
-from actors.cli.run import PolicyReloader
+from actors.cli import run
+from actors.cli.run import reload_policies
 from statecharts.policies.policy import Policies
 from tests.support.cli import app
 
@@ -27,19 +28,23 @@ OTHER = "name: other\ngrace: []\n"
 
 
 class ReloadHarness:
-    """Runs a `PolicyReloader`, recording its log and the policies that it activates."""
+    """Runs `reload_policies`, recording its log and the policies that it activates."""
 
     def __init__(self, read: Callable[[], Policies], active: Policies) -> None:
         self.activated: list[Policies] = []
-        self.reloader = PolicyReloader(active, read, self.activated.append, self._log())
+        self.requested = asyncio.Event()
+        self._read, self._active = read, active
         self._lines: list[EventDict] = []
         self._is_done = asyncio.Event()
 
     async def reload(self, *, times: int = 1) -> list[EventDict]:
         """Request a reload and return the log entries once `times` reloads have finished."""
         self._lines = []
-        task = asyncio.create_task(self.reloader.run())
-        self.reloader.request()
+        active = self.activated[-1] if self.activated else self._active
+        task = asyncio.create_task(
+            reload_policies(self.requested, active, self._read, self.activated.append, self._log())
+        )
+        self.requested.set()
         async with asyncio.timeout(60):
             for _ in range(times):
                 await self._is_done.wait()
@@ -159,7 +164,7 @@ async def test_requests_during_a_reload_cause_one_more(tmp_path: Path) -> None:
         if reads == 1:
             (tmp_path / "house.yaml").write_text(HOUSE)  # too late for this reload
             for _ in range(2):
-                loop.call_soon_threadsafe(harness.reloader.request)
+                loop.call_soon_threadsafe(harness.requested.set)
         return loaded
 
     harness = ReloadHarness(read, policies.load_bundled())
@@ -179,26 +184,28 @@ async def test_overriding_a_bundled_policy_logs_a_warning(tmp_path: Path) -> Non
     assert (warning["digest"], warning["bundled_digest"]) == (new, old)
 
 
-@pytest.fixture
-def restore_sighup() -> Iterator[None]:
-    before = signal.getsignal(signal.SIGHUP)
-    yield
-    signal.signal(signal.SIGHUP, before)
+EARLY_SIGHUP_SCRIPT = """
+import os, signal, sys
+
+class HangUpOnImport:
+    def find_spec(self, name, path, target=None):
+        if name == "actors.cli.run":
+            os.kill(os.getpid(), signal.SIGHUP)
+
+sys.meta_path.insert(0, HangUpOnImport())
+sys.argv[1:] = ["run", "--amqp", "amqp://127.0.0.1:1/", "--log-format", "json"]
+from actors.__main__ import main
+main()
+"""
 
 
-@pytest.mark.usefixtures("restore_sighup")
-async def test_early_sighup_is_deferred_and_handled_once() -> None:
-    sighup.defer()
-    os.kill(os.getpid(), signal.SIGHUP)  # fatal unless deferred
-    calls = asyncio.Queue[None]()
-    sighup.set_handler(lambda: calls.put_nowait(None))
-    assert calls.qsize() == 1
-    calls.get_nowait()
-    os.kill(os.getpid(), signal.SIGHUP)
-    await asyncio.wait_for(calls.get(), 5)
-    sighup.set_handler(lambda: calls.put_nowait(None))
-    assert calls.empty()
-    asyncio.get_running_loop().remove_signal_handler(signal.SIGHUP)
+def test_sighup_during_start_up_causes_a_reload() -> None:
+    argv = [sys.executable, "-c", EARLY_SIGHUP_SCRIPT]
+    environment = os.environ | {"SEATWARDEN_RECONNECT_TIMEOUT_SECONDS": "60"}
+    with subprocess.Popen(argv, stderr=subprocess.PIPE, text=True, env=environment) as worker:
+        has_reloaded = any("policies_reloaded" in line for line in worker.stderr or ())
+        worker.kill()
+    assert has_reloaded
 
 
 @pytest.mark.parametrize(
