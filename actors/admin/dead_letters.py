@@ -8,7 +8,7 @@ import asyncio
 import base64
 import json
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
@@ -19,7 +19,7 @@ from uuid import uuid4
 import pydantic_core
 import yaml
 
-from actors.admin.formatting import pluralize
+from actors.admin.formatting import abbreviate, pluralize
 from actors.broker.slots import BROADCAST_KEY, group_of, routing_key
 from actors.broker.streams import StreamTimeoutError, subscribe
 from actors.broker.topology import DEAD_LETTERS, EVENTS, shared_topology
@@ -110,15 +110,7 @@ class DeadLetter:
     @property
     def refused_at(self) -> int | None:
         """The refusal time in microseconds since 1970, if known."""
-        try:
-            return from_rfc3339(self.received)
-        except ValueError:
-            return None
-
-    @property
-    def content_type(self) -> str:
-        """The content type for republishing."""
-        return batches.CONTENT_TYPE if batches.is_batch(self.body) else events.CONTENT_TYPE
+        return _parse_time(self.received)
 
     @property
     def routing_key(self) -> str:
@@ -132,12 +124,23 @@ class DeadLetter:
             return _ANY_SLOT
         return routing_key(table) if first is None else f"{group_of(table)}.redriven"
 
+    def to_message(self) -> Message:
+        """Return the message that redrives this dead letter."""
+        optional = {FIRST_REFUSED: self.first_refused, SIGNATURE: self.signature}
+        headers = {
+            REDRIVEN: self.redriven + 1,
+            **relay_headers(self.publisher or None),
+            **{name: value for name, value in optional.items() if value},
+        }
+        content_type = batches.CONTENT_TYPE if is_batch(self.body) else events.CONTENT_TYPE
+        return Message(EVENTS, self.routing_key, self.body, content_type, headers=headers)
+
 
 def parse_dead_letter(delivery: Delivery) -> DeadLetter:
     """Parse a delivery from the dead-letter queue, tolerating any body and headers."""
-    code, detail, received = (
-        _text_header(delivery, name) for name in ("code", "detail", "received")
-    )
+    text = defaultdict(str, {k: v for k, v in delivery.headers.items() if isinstance(v, str)})
+    # Publishers can set this header to anything.
+    first_refused = "" if _parse_time(text[FIRST_REFUSED]) is None else text[FIRST_REFUSED]
     count = delivery.headers.get(REDRIVEN)
     redriven = count if isinstance(count, int) else 0
     try:
@@ -146,18 +149,18 @@ def parse_dead_letter(delivery: Delivery) -> DeadLetter:
         event = None
     return DeadLetter(
         tag=delivery.tag,
-        id=digest128(code, received, delivery.body.hex())[:12],
+        id=digest128(text["code"], text["received"], delivery.body.hex())[:12],
         body=delivery.body,
-        code=code,
-        detail=detail,
-        received=received,
+        code=text["code"],
+        detail=text["detail"],
+        received=text["received"],
         redriven=redriven,
-        first_refused=_parse_first_refused(delivery) if redriven else received,
-        publisher=_text_header(delivery, PUBLISHER),
+        first_refused=first_refused if redriven else text["received"],
+        publisher=text[PUBLISHER],
         event=event,
         attributes=_read_attributes(event),
         is_truncated=TRUNCATED in delivery.headers,
-        signature=_text_header(delivery, SIGNATURE),
+        signature=text[SIGNATURE],
     )
 
 
@@ -171,19 +174,11 @@ def _parse_table_id(attributes: Mapping[str, str]) -> str | None:
     return table if _TABLE.fullmatch(table) else None
 
 
-def _parse_first_refused(delivery: Delivery) -> str:
-    """Return the header if it is a valid timestamp; publishers can set it to anything."""
-    value = _text_header(delivery, FIRST_REFUSED)
+def _parse_time(text: str) -> int | None:
     try:
-        from_rfc3339(value)
+        return from_rfc3339(text)
     except ValueError:
-        return ""
-    return value
-
-
-def _text_header(delivery: Delivery, header: str) -> str:
-    value = delivery.headers.get(header)
-    return value if isinstance(value, str) else ""
+        return None
 
 
 class Filter(NamedTuple):
@@ -233,14 +228,70 @@ class Filter(NamedTuple):
         return (self.since or 0) <= refused_at and (self.until is None or refused_at < self.until)
 
 
-class FetchResult(NamedTuple):
-    """The selected dead letters in queue order, and the consumer that holds them."""
+@dataclass
+class FetchResult:
+    """The selected dead letters in queue order, which can be removed while they are held."""
 
     letters: Sequence[DeadLetter]
-    consumer: Consumer
     scanned: int
     unread: int
     """The number of messages that were not fetched."""
+    _connection: Connection
+    _consumer: Consumer
+
+    async def remove(
+        self, action: operations.Action, letters: Sequence[DeadLetter], by: operations.Attribution
+    ) -> int:
+        """Redrive or drop dead letters, each after its audit record, and return the count.
+
+        A redriven message has its original publisher's permissions. It is confirmed and
+        acknowledged before the next is published, which preserves order. A crash in between can
+        duplicate one event, which the service ignores.
+
+        Raises:
+            RedriveError: If the broker returns or rejects a message or an audit record.
+            ConnectionLostError: If the connection closes.
+        """
+        for done, letter in enumerate(letters):
+            if done % operations.MAX_LETTERS == 0:
+                request = _audit_request(action, letters[done : done + operations.MAX_LETTERS], by)
+                await self._publish(replace(request, user=self._connection.user), done)
+            if action == "redrive":
+                await self._publish(letter.to_message(), done)
+            await self._consumer.acknowledge(letter.tag)
+        return len(letters)
+
+    async def _publish(self, message: Message, done: int) -> None:
+        causes = {
+            PublishResult.RETURNED: f"no queue is bound for routing key {message.routing_key};"
+            " run `seatwarden topology check`",
+            PublishResult.NACKED: "the broker rejected a publish, possibly because a shard queue"
+            " is full; try again later",
+        }
+        if cause := causes.get(await self._connection.publish(message)):
+            raise RedriveError(f"stopped after {pluralize(done, 'message')}: {cause}")
+
+
+def _audit_request(
+    action: operations.Action, letters: Sequence[DeadLetter], by: operations.Attribution
+) -> Message:
+    """Return the message that makes a worker write the audit record of an operation."""
+    affected = [
+        {
+            name: value[: operations.MAX_FIELD_LENGTH]
+            for name, value in (*letter.attributes.items(), ("code", letter.code))
+        }
+        | {"dead_letter_id": letter.id}
+        for letter in letters
+    ]
+    request = operations.Request(
+        **by.model_dump(),
+        nonce=uuid4().hex,
+        action=action,
+        dead_letters=[operations.AffectedLetter.model_validate(fields) for fields in affected],
+    )
+    body = request.model_dump_json().encode()
+    return Message(EVENTS, _OPERATIONS_KEY, body, "application/json", operations.KIND)
 
 
 @asynccontextmanager
@@ -278,7 +329,8 @@ async def fetch_dead_letters(
                 scanned += 1
                 if selection.matches(letter):
                     letters.append(letter)
-        yield FetchResult(letters, subscription.consumer, scanned, stats.messages - scanned)
+        unread = stats.messages - scanned
+        yield FetchResult(letters, scanned, unread, connection, subscription.consumer)
 
 
 async def _wait_until_unused(connection: Connection) -> QueueStats | None:
@@ -362,99 +414,6 @@ def predict_refusal(letter: DeadLetter, now: int) -> str | None:
     return None
 
 
-async def redrive(
-    connection: Connection,
-    consumer: Consumer,
-    letters: Sequence[DeadLetter],
-    by: operations.Attribution,
-) -> int:
-    """Republish dead letters with their original publisher's permissions; return the count.
-
-    Each is confirmed and acknowledged before the next is published, which preserves order. A crash
-    in between can duplicate one event, which the service ignores. The audit record is sent first.
-
-    Raises:
-        RedriveError: If the broker returns or rejects a message.
-        ConnectionLostError: If the connection closes.
-    """
-    for count, letter in enumerate(letters):
-        await _record(connection, "redrive", letters, count, by)
-        headers: dict[str, str | int] = {
-            REDRIVEN: letter.redriven + 1,
-            **relay_headers(letter.publisher or None),
-        }
-        if letter.first_refused:
-            headers[FIRST_REFUSED] = letter.first_refused
-        if letter.signature:
-            headers[SIGNATURE] = letter.signature
-        message = Message(
-            EVENTS, letter.routing_key, letter.body, letter.content_type, headers=headers
-        )
-        await _publish(connection, message, count)
-        await consumer.acknowledge(letter.tag)
-    return len(letters)
-
-
-async def drop(
-    connection: Connection,
-    consumer: Consumer,
-    letters: Sequence[DeadLetter],
-    by: operations.Attribution,
-) -> None:
-    """Delete dead letters, each after the broker has confirmed its audit record.
-
-    Raises:
-        RedriveError: If the broker returns or rejects a record.
-        ConnectionLostError: If the connection closes.
-    """
-    for count, letter in enumerate(letters):
-        await _record(connection, "drop", letters, count, by)
-        await consumer.acknowledge(letter.tag)
-
-
-async def _record(
-    connection: Connection,
-    action: operations.Action,
-    letters: Sequence[DeadLetter],
-    done: int,
-    by: operations.Attribution,
-) -> None:
-    """Request the audit record for the next dead letters, unless the last request named them."""
-    if done % operations.MAX_LETTERS:
-        return
-    affected = [
-        {
-            name: value[: operations.MAX_FIELD_LENGTH]
-            for name, value in (*letter.attributes.items(), ("code", letter.code))
-        }
-        | {"dead_letter_id": letter.id}
-        for letter in letters[done : done + operations.MAX_LETTERS]
-    ]
-    request = operations.Request(
-        **by.model_dump(),
-        nonce=uuid4().hex,
-        action=action,
-        dead_letters=[operations.AffectedLetter.model_validate(fields) for fields in affected],
-    )
-    body = request.model_dump_json().encode()
-    message = Message(EVENTS, _OPERATIONS_KEY, body, "application/json", operations.KIND)
-    await _publish(connection, replace(message, user=connection.user), done)
-
-
-async def _publish(connection: Connection, message: Message, done: int) -> None:
-    result = await connection.publish(message)
-    if result is PublishResult.RETURNED:
-        raise RedriveError(
-            f"stopped after {pluralize(done, 'message')}: no queue is bound for routing key"
-            f" {message.routing_key}; run `seatwarden topology check`"
-        )
-    if result is PublishResult.NACKED:
-        raise RedriveError(
-            f"stopped after {pluralize(done, 'message')}: the broker rejected a publish,"
-            " possibly because a shard queue is full; try again later"
-        )
-
-
 def get_remedy(code: str) -> str:
     """Return the recommended action for a refusal code."""
     return _REFUSALS.get(code, _REFUSALS["unknown"])["remedy"]
@@ -467,9 +426,9 @@ def get_cause(code: str) -> str:
 
 def summarize_by_code(letters: Iterable[DeadLetter]) -> list[dict[str, Any]]:
     """Summarize dead letters by code, most frequent first."""
-    by_code: dict[str, list[DeadLetter]] = {}
+    by_code = defaultdict[str, list[DeadLetter]](list)
     for letter in letters:
-        by_code.setdefault(letter.code, []).append(letter)
+        by_code[letter.code].append(letter)
     return [
         {
             "code": code,
@@ -491,15 +450,13 @@ def summarize_by_code(letters: Iterable[DeadLetter]) -> list[dict[str, Any]]:
 def format_group(group: dict[str, Any]) -> Iterator[str]:
     """Yield the text lines for one result of `summarize_by_code`."""
     sources = [f"{source} ({count})" for source, count in group["sources"].items()]
-    if len(sources) > MAX_SOURCES_SHOWN:
-        sources[MAX_SOURCES_SHOWN:] = [f"and {len(sources) - MAX_SOURCES_SHOWN} more"]
     redriven = f" ({group['redriven']} already redriven)" if group["redriven"] else ""
     yield f"{escape_unprintable(group['code']) or 'no code'}: {group['count']}{redriven}"
     yield from _format_fields(
         {
             "oldest": group["oldest"],
             "newest": group["newest"],
-            "sources": ", ".join(sources),
+            "sources": ", ".join(abbreviate(sources, MAX_SOURCES_SHOWN)),
             "fix": group["remedy"],
         }
     )

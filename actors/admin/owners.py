@@ -45,15 +45,20 @@ class Ownership(NamedTuple):
     shards: list[ShardStatus]
 
 
+async def count_workers(connection: Connection) -> int:
+    """Return the number of connected workers."""
+    stats = await connection.queue_stats(WORKERS)
+    return stats.consumers if stats else 0
+
+
 async def read_ownership(connection: Connection, layout: Layout) -> Ownership:
     """Read each shard's queue length and latest journal record.
 
     Raises:
         TransportError: If the connection fails.
     """
-    stats = await connection.queue_stats(WORKERS)
     shards = [await _read_status(connection, layout, shard) for shard in range(layout.shards)]
-    return Ownership(stats.consumers if stats else 0, shards)
+    return Ownership(await count_workers(connection), shards)
 
 
 async def _read_status(connection: Connection, layout: Layout, shard: int) -> ShardStatus:

@@ -12,10 +12,11 @@ from dataclasses import dataclass, replace
 from structlog.typing import FilteringBoundLogger
 
 from actors.admin.formatting import pluralize
+from actors.admin.owners import count_workers
 from actors.broker.clock import Clock
 from actors.broker.slots import GROUPS
 from actors.broker.streams import PREFETCH, StreamTimeoutError, subscribe
-from actors.broker.topology import EVENTS, WORKERS, Layout, is_probe
+from actors.broker.topology import EVENTS, Layout, is_probe
 from actors.broker.transport import (
     Connection,
     ConnectionLostError,
@@ -80,11 +81,9 @@ class Resharder:
             await connection.close()
 
     async def _require_idle(self, connection: Connection, old: Layout) -> None:
-        stats = await connection.queue_stats(WORKERS)
-        if stats and stats.consumers:
+        if workers := await count_workers(connection):
             raise ReshardError(
-                f"cannot reshard with {pluralize(stats.consumers, 'worker')} running;"
-                " stop all workers first"
+                f"cannot reshard with {pluralize(workers, 'worker')} running; stop all workers"
             )
         before = await self._count_backlog(connection, old)
         await asyncio.sleep(WATCH_SECONDS)
@@ -112,8 +111,7 @@ class Resharder:
                 await asyncio.sleep(POLL_SECONDS)
                 if task.done():
                     task.result()
-                stats = await connection.queue_stats(WORKERS)
-                if stats and stats.consumers > 1:
+                if await count_workers(connection) > 1:
                     raise ReshardError("a worker started during resharding; stop it and try again")
                 owns_all = worker.owns(old.shards)
                 is_empty = owns_all and not await self._count_backlog(connection, old)

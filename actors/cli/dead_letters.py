@@ -12,7 +12,7 @@ import typer
 
 from actors.admin import dead_letters
 from actors.admin.dead_letters import DeadLetter, FetchResult, Filter, RedrivePlan
-from actors.admin.formatting import pluralize
+from actors.admin.formatting import abbreviate, pluralize
 from actors.broker.clock import SystemClock
 from actors.broker.transport import Connection
 from actors.cli.common import (
@@ -44,21 +44,21 @@ class Query(NamedTuple):
     selection: Filter
     assume_no_delivery_limit: bool
 
-    def run(self, operation: Callable[[Connection, FetchResult], Awaitable[T]]) -> T:
+    def run(self, operation: Callable[[FetchResult], Awaitable[T]]) -> T:
         """Hold the selected dead letters for the duration of an operation."""
 
         async def hold(connection: Connection) -> T:
             async with dead_letters.fetch_dead_letters(
                 connection, self.selection, assume_no_delivery_limit=self.assume_no_delivery_limit
             ) as fetched:
-                return await operation(connection, fetched)
+                return await operation(fetched)
 
         return run_on_broker(self.settings, hold)
 
     def read(self) -> FetchResult:
         """Return the selected dead letters, which stay in the queue."""
 
-        async def read(_: Connection, fetched: FetchResult) -> FetchResult:
+        async def read(fetched: FetchResult) -> FetchResult:
             _warn_unread(fetched.unread)
             return fetched
 
@@ -96,10 +96,11 @@ def _with_query(
 @_with_query
 def list_(query: Query, *, as_json: JsonOption = False) -> None:
     """Count dead letters by refusal code and suggest fixes."""
-    letters, _, _, unread = query.read()
+    fetched = query.read()
+    letters = fetched.letters
     by_code = dead_letters.summarize_by_code(letters)
     if as_json:
-        report = {"count": len(letters), "unread": unread, "codes": by_code}
+        report = {"count": len(letters), "unread": fetched.unread, "codes": by_code}
         typer.echo(json.dumps(report))
         return
     if not letters:
@@ -152,7 +153,7 @@ def redrive(
     """
     by = None if dry_run else require_attribution(user, reason)
 
-    async def republish(connection: Connection, fetched: FetchResult) -> tuple[RedrivePlan, int]:
+    async def republish(fetched: FetchResult) -> tuple[RedrivePlan, int]:
         _exit_if_empty(fetched.letters)
         _warn_unread(fetched.unread)
         plan = dead_letters.plan_redrive(
@@ -161,9 +162,7 @@ def redrive(
         if not as_json:
             _print_by_reason(plan.skipped, "{count} skipped: {reason}")
             _print_by_reason(plan.expected_refusals, "{count} will be refused again ({reason}):")
-        if by is None:
-            return plan, 0
-        return plan, await dead_letters.redrive(connection, fetched.consumer, plan.to_send, by)
+        return plan, await fetched.remove("redrive", plan.to_send, by) if by else 0
 
     plan, count = query.run(republish)
     if as_json:
@@ -208,12 +207,11 @@ def drop(
         confirm_or_exit("Delete permanently?")
     confirmed_ids = {letter.id for letter in letters}
 
-    async def acknowledge(connection: Connection, fetched: FetchResult) -> int:
+    async def remove(fetched: FetchResult) -> int:
         selected = [letter for letter in fetched.letters if letter.id in confirmed_ids]
-        await dead_letters.drop(connection, fetched.consumer, selected, by)
-        return len(selected)
+        return await fetched.remove("drop", selected, by)
 
-    dropped = query.run(acknowledge)
+    dropped = query.run(remove)
     typer.echo(json.dumps({"dropped": dropped}) if as_json else f"{dropped} dropped")
 
 
@@ -238,8 +236,5 @@ def _print_by_reason(letters: list[tuple[DeadLetter, str]], heading: str) -> Non
 
 
 def _print_letters(letters: Sequence[DeadLetter], heading: str) -> None:
-    typer.echo(heading, err=True)
-    for letter in letters[:MAX_LISTED]:
-        typer.echo(f"  {dead_letters.format_line(letter)}", err=True)
-    if len(letters) > MAX_LISTED:
-        typer.echo(f"  and {len(letters) - MAX_LISTED} more", err=True)
+    lines = abbreviate([*map(dead_letters.format_line, letters)], MAX_LISTED)
+    typer.echo("\n  ".join([heading, *lines]), err=True)

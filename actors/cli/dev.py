@@ -14,13 +14,12 @@ from pydantic import BaseModel, Field, ValidationError
 from structlog.typing import FilteringBoundLogger
 
 from actors.admin.connection import with_connection
-from actors.admin.owners import read_ownership
+from actors.admin.owners import count_workers, read_ownership
 from actors.audit.database import Archive
 from actors.broker import tls
 from actors.broker.address import redact_url
 from actors.broker.clock import SystemClock
 from actors.broker.node import LOCALHOST, Node, find_installation
-from actors.broker.topology import WORKERS
 from actors.broker.transport import Connection
 from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, PolicyOption, exit_with_error
 from actors.cli.connection import JsonOption, create_transport, require_policies
@@ -167,7 +166,7 @@ class DevServer:
                     await asyncio.sleep(REBALANCE_SECONDS)
                     if self.node:
                         self.node.check_running()
-                    if is_scaled and await _count_workers(connection) > 1:
+                    if is_scaled and await count_workers(connection) > 1:
                         exit_with_error(_SHARED_VHOST, EXIT_FAILURE)
 
         async def serve(connection: Connection) -> None:
@@ -201,11 +200,6 @@ def _parse_request(line: bytes, first: Request) -> Request:
     except ValidationError as error:
         exit_with_error("; ".join(format_errors(error, "--stdin")))
     return first.model_copy(update={"amqp_url": None, **options})
-
-
-async def _count_workers(connection: Connection) -> int:
-    stats = await connection.queue_stats(WORKERS)
-    return stats.consumers if stats else 0
 
 
 async def _has_other_workers(connection: Connection) -> bool:

@@ -46,11 +46,10 @@ def show(policy: Name, folder: PolicyDirectoryOption = None) -> None:
     keys = loaded.model_dump(mode="json")
     keys["grace"] = [tier.model_dump(mode="json", exclude_none=True) for tier in loaded.grace]
     typer.echo(f"# digest {loaded.digest}")
+    keys = json.loads(json.dumps(keys), parse_float=_parse_number)
     for key, value in keys.items():  # Dump keys separately to keep short lists inline.
         flow = None if isinstance(value, list) else False
-        typer.echo(
-            yaml.safe_dump({key: _drop_zero_fractions(value)}, default_flow_style=flow), nl=False
-        )
+        typer.echo(yaml.safe_dump({key: value}, default_flow_style=flow), nl=False)
 
 
 def explain(policy: Name, folder: PolicyDirectoryOption = None) -> None:
@@ -118,15 +117,9 @@ def schema() -> None:
     typer.echo(json.dumps(document, indent=2))
 
 
-def _drop_zero_fractions(value: object) -> object:
-    """Convert whole floats to integers, recursively."""
-    if isinstance(value, float) and value == int(value):
-        return int(value)
-    if isinstance(value, list):
-        return [_drop_zero_fractions(item) for item in value]
-    if isinstance(value, dict):
-        return {key: _drop_zero_fractions(item) for key, item in value.items()}
-    return value
+def _parse_number(text: str) -> float:
+    """Return a whole number as an integer, which YAML prints without a fraction."""
+    return int(number) if (number := float(text)).is_integer() else number
 
 
 def _wrap(heading: str, text: str) -> str:

@@ -22,7 +22,6 @@ from actors.admin.dead_letters import (
     get_cause,
     plan_redrive,
     predict_refusal,
-    redrive,
     summarize_by_code,
 )
 from actors.broker.clock import Clock
@@ -132,7 +131,7 @@ class DeadLetters:
             raise ApiError(409, "queue-too-long", _too_many(count), USE_COMMAND)
         async with fetch_dead_letters(connection, criteria) as held:
             plan = plan_redrive(held.letters, criteria, self._clock.now(), include_redriven=False)
-            redriven = await redrive(connection, held.consumer, plan.to_send, by)
+            redriven = await held.remove("redrive", plan.to_send, by)
         notes = [
             *_count_reasons("skipped", plan.skipped),
             *_count_reasons("will be refused again", plan.expected_refusals),

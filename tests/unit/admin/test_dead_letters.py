@@ -17,7 +17,6 @@ from actors.admin.dead_letters import (
     fetch_dead_letters,
     parse_dead_letter,
     plan_redrive,
-    redrive,
 )
 from actors.broker.memory import MemoryConnection, MemoryTransport
 from actors.broker.slots import routing_key
@@ -53,7 +52,7 @@ async def redrive_all(connection: MemoryConnection, selection: Filter | None = N
     selection = selection or Filter()
     async with fetch_dead_letters(connection, selection) as fetched:
         plan = plan_redrive(fetched.letters, selection, NOW, include_redriven=False)
-        return await redrive(connection, fetched.consumer, plan.to_send, BY)
+        return await fetched.remove("redrive", plan.to_send, BY)
 
 
 def dead_letter_bodies(broker: FaultyBroker) -> list[bytes]:
@@ -253,7 +252,7 @@ async def redrive_to_worker(harness: WorkerHarness, *, include_redriven: bool = 
         plan = plan_redrive(
             fetched.letters, BY_CODE, harness.clock.now(), include_redriven=include_redriven
         )
-        count = await redrive(connection, fetched.consumer, plan.to_send, BY)
+        count = await fetched.remove("redrive", plan.to_send, BY)
     await connection.close()
     await settle()
     return count

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from actors.admin.dead_letters import Filter, fetch_dead_letters, redrive
+from actors.admin.dead_letters import Filter, fetch_dead_letters
 from actors.admin.doctor import check_workers
 from actors.admin.findings import CheckContext, Level
 from actors.broker.memory import MemoryTransport
@@ -126,7 +126,7 @@ async def test_console_redrives_as_the_original_publisher(harness: WorkerHarness
     await standby.send("table.claimed", {}, "t1")
     connection = await MemoryTransport(harness.broker, user="console").connect()
     async with fetch_dead_letters(connection, Filter()) as fetched:
-        assert await redrive(connection, fetched.consumer, fetched.letters, BY) == 1
+        assert await fetched.remove("redrive", fetched.letters, BY) == 1
     await harness.advance(1)
     assert (await standby.query())["data"]["paused"]
     [record] = audit_records(harness.broker.messages(AUDIT), "redrive")

@@ -11,7 +11,7 @@ import pytest
 import structlog
 
 from actors import policy as policies
-from actors.admin.dead_letters import Filter, fetch_dead_letters, plan_redrive, redrive
+from actors.admin.dead_letters import Filter, fetch_dead_letters, plan_redrive
 from actors.broker.memory import MemoryTransport
 from actors.broker.slots import routing_key, slot_of
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DEAD_LETTERS, EVENTS
@@ -281,7 +281,7 @@ async def redrive_letters(harness: WorkerHarness, selection: Filter) -> int:
         for letter in fetched.letters:
             assert letter.routing_key == (KEY if letter.table else "32-63.redriven")
         plan = plan_redrive(fetched.letters, selection, harness.clock.now(), include_redriven=False)
-        sent = await redrive(connection, fetched.consumer, plan.to_send, BY)
+        sent = await fetched.remove("redrive", plan.to_send, BY)
     await connection.close()
     await settle()
     return sent

@@ -2,7 +2,7 @@
 
 import pytest
 
-from actors.admin.dead_letters import Filter, RedriveError, drop, fetch_dead_letters
+from actors.admin.dead_letters import Filter, RedriveError, fetch_dead_letters
 from actors.broker.memory import MemoryTransport
 from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, shared_topology
 from actors.broker.transport import Connection, Message
@@ -21,7 +21,7 @@ async def drop_all(connection: Connection, ids: list[str]) -> None:
     for id_ in ids:
         await connection.publish(make_dead_letter(make_event(id_=id_, table="\1" * 5000)))
     async with fetch_dead_letters(connection, Filter()) as fetched:
-        await drop(connection, fetched.consumer, fetched.letters, BY)
+        await fetched.remove("drop", fetched.letters, BY)
 
 
 async def test_every_dropped_letter_is_recorded_even_while_no_worker_runs() -> None:

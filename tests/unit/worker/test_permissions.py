@@ -12,7 +12,7 @@ from msgspec import structs
 
 from actors import policy as policies
 from actors.admin import resharding
-from actors.admin.dead_letters import Filter, fetch_dead_letters, plan_redrive, redrive
+from actors.admin.dead_letters import Filter, fetch_dead_letters, plan_redrive
 from actors.admin.resharding import Resharder
 from actors.broker.memory import MemoryTransport
 from actors.broker.slots import BROADCAST_KEY, routing_key
@@ -186,7 +186,7 @@ async def redrive_letters(harness: WorkerHarness, user: str = "operator") -> int
     selection = Filter(codes=tuple(RefusalCode))
     async with fetch_dead_letters(connection, selection) as fetched:
         plan = plan_redrive(fetched.letters, selection, harness.clock.now(), include_redriven=True)
-        sent = await redrive(connection, fetched.consumer, plan.to_send, BY)
+        sent = await fetched.remove("redrive", plan.to_send, BY)
     await connection.close()
     await settle()
     return sent
