@@ -85,8 +85,8 @@ def test_check_reports_outdated_files(tmp_path: Path, monkeypatch: pytest.Monkey
         patched.setattr(files, "check", lambda: outdated)
         result = run_schema("--check")
     assert result.exit_code == 1
-    *problems, hint = result.stderr.splitlines()
-    assert [line.split()[0] for line in problems] == outdated
+    problems, _, hint = result.stderr.partition(";")
+    assert problems.endswith(", ".join(outdated))
     assert "schema --write" in hint
     files.write(folder)
     assert files.check(folder) == []
