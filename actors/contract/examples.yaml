@@ -56,8 +56,7 @@ shared:
     data.to_call: must be an integer in minor units or a decimal string such as "0.50", not a JSON
     float
 
-# The fields of the models in statecharts/messages/outputs.py. The schemas infer from them which are
-# optional or nullable: set each in one example and, where that is possible, omit it in another.
+# The fields of the models in statecharts/messages/outputs.py.
 outputs:
   decision.made:
     - {<<: *p9, at: 2026-03-01T20:15:48.250Z, seq: 4, action: fold, card: null, rule: grace-expired,

@@ -1,7 +1,7 @@
 """Generate JSON Schemas from the message models and `schemas.yaml`.
 
-Input schemas accept what the decoder accepts, apart from `EXTRA_CONSTRAINTS`. Output schemas take
-their types from the models; the examples determine which fields are optional or nullable.
+Input schemas accept what the decoder accepts, apart from `EXTRA_CONSTRAINTS`. Output schemas
+describe what the models serialize.
 """
 
 import json
@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from pydantic import BaseModel
+from pydantic.json_schema import JsonSchemaMode
 
 from actors.contract import examples
 from actors.contract.messages import (
@@ -24,7 +25,7 @@ from statecharts.base.time import RFC3339_PATTERN, SECOND
 from statecharts.messages.batches import MAX_EVENTS
 from statecharts.messages.errors import STALE_AFTER, RefusalCode
 from statecharts.messages.events import BLANK, MAX_BYTES, MAX_DEPTH, TABLE_ID_PATTERN
-from statecharts.messages.outputs import SOURCE, Output, TurnOutput
+from statecharts.messages.outputs import SOURCE, TIMESTAMP_SCHEMA, DecisionMade, Output, TurnOutput
 from statecharts.messages.payloads import (
     EVENT_TYPES,
     MAX_STRING_LENGTH,
@@ -51,7 +52,6 @@ EXTRA_CONSTRAINTS = (
 )
 """Rules for input events that JSON Schema cannot express."""
 
-_NULL: Schema = {"type": "null"}
 _BLANK: Schema = {"enum": list(BLANK)}
 _PARTS = load_template(
     "schemas.yaml",
@@ -59,14 +59,13 @@ _PARTS = load_template(
     CODES=list(RefusalCode),
     MAX_EVENTS=MAX_EVENTS,
     MAX_STRING_LENGTH=MAX_STRING_LENGTH,
+    OUTPUT_TIME=TIMESTAMP_SCHEMA,
     SEAT=json.dumps(f"^{TABLE_ID_PATTERN}/(10|[0-9])$"),
     SOURCE=SOURCE,
     TABLE=json.dumps(f"^{TABLE_ID_PATTERN}$"),
     TIME=json.dumps(f"^{RFC3339_PATTERN}$"),
 )
 _REQUIRED = ["specversion", "id", "source", "type", "time"]
-_MODEL_FIELDS = {"from": "from_", "deadline": "at"}
-"""Wire field names that differ from the model attribute."""
 
 
 def all_schemas() -> dict[str, Schema]:
@@ -97,7 +96,7 @@ def _input_schema(name: str) -> Schema:
     event_type, sources = EVENT_TYPES[name], _PARTS["payload_sources"]
     data, needs_data = _input_data(event_type)
     subject = _PARTS["input_subjects"].get(event_type.scope.name)
-    attributes = {**_PARTS["input_attributes"], "subject": subject, "data": _allow(_BLANK, data)}
+    attributes = {**_PARTS["input_attributes"], "subject": subject, "data": _or_blank(data)}
     schema = _event_schema(name, event_type.model, attributes, ["subject"] if subject else [])
     return schema | ({"oneOf": sources} if needs_data else {"not": {"allOf": sources}})
 
@@ -134,58 +133,44 @@ def _input_data(event_type: EventType) -> tuple[Schema, bool]:
 
 
 def _payload(model: type[Payload]) -> Schema:
-    schema = _model_schema(model)
+    schema = _model_schema(model, "validation")
     for name in schema["properties"].keys() - schema.get("required", ()):
-        schema["properties"][name] = _allow(_BLANK, _non_nullable(schema["properties"][name]))
+        schema["properties"][name] = _or_blank(_non_nullable(schema["properties"][name]))
     return schema
 
 
-def _allow(alternative: Schema, schema: Schema) -> Schema:
-    """Add an alternative to a schema, keeping annotations at the top level."""
+def _or_blank(schema: Schema) -> Schema:
+    """Allow null and the empty string, keeping annotations at the top level."""
     inner = dict(schema)
     outer: Schema = {name: inner.pop(name) for name in ("description", "default") if name in inner}
-    branches = inner["anyOf"] if inner.keys() == {"anyOf"} else [inner]
-    return {"anyOf": [*branches, alternative], **outer}
+    return {"anyOf": [inner, _BLANK], **outer}
 
 
 def _output_data(output: type[Output]) -> Schema:
-    samples = [(item, item.data()) for item in examples.OUTPUT_EXAMPLES[output.name]]
-    longest = max((data for _, data in samples), key=len)
-    names = dict.fromkeys([*longest, *(name for _, data in samples for name in data)])
-    return {
-        "type": "object",
-        "required": [name for name in names if all(name in data for _, data in samples)],
-        "properties": {name: _output_property(output, name, samples) for name in names},
-    }
-
-
-def _output_property(
-    output: type[Output], name: str, samples: list[tuple[Any, dict[str, Any]]]
-) -> Schema:
-    field = _MODEL_FIELDS.get(name, name)
-    schema = _model_schema(output)["properties"][field]
-    schema.pop("default", None)
-    values = [
-        (getattr(item, field), data[name]) for item, data in samples if data.get(name) is not None
-    ]
-    if any(isinstance(value, int) and isinstance(encoded, str) for value, encoded in values):
-        schema = {**_PARTS["output_time"], "description": schema["description"]}
-    can_be_null = any(name in data and data[name] is None for _, data in samples)
-    return _allow(_NULL, _non_nullable(schema)) if can_be_null else _non_nullable(schema)
+    schema = _model_schema(output, "serialization")
+    fields = {k: item for k, item in schema["properties"].items() if k not in output.unpublished}
+    required = [name for name in fields if name in schema["required"]]
+    for name in fields.keys() - required:
+        fields[name] = {k: v for k, v in _non_nullable(fields[name]).items() if k != "default"}
+    if output is DecisionMade:  # Its payload repeats the event's time.
+        description = schema["properties"]["at"]["description"]
+        fields["deadline"] = {**TIMESTAMP_SCHEMA, "description": description}
+        required.append("deadline")
+    return {"type": "object", "required": required, "properties": fields}
 
 
 def _non_nullable(schema: Schema) -> Schema:
     """Remove null from the schema of a field that is omitted instead."""
     if "anyOf" not in schema:
         return schema
-    branches = [item for item in schema["anyOf"] if item != _NULL]
+    branches = [item for item in schema["anyOf"] if item != {"type": "null"}]
     rest = {name: item for name, item in schema.items() if name != "anyOf"}
     return {**branches[0], **rest} if len(branches) == 1 else {"anyOf": branches, **rest}
 
 
-def _model_schema(model: type[BaseModel]) -> Schema:
+def _model_schema(model: type[BaseModel], mode: JsonSchemaMode) -> Schema:
     """Return a schema without pydantic's titles, and without references so it can be embedded."""
-    original = model.model_json_schema()
+    original = model.model_json_schema(mode=mode)
 
     def simplify(value: Any) -> Any:  # noqa: ANN401 - any part of a schema
         if isinstance(value, list | tuple):

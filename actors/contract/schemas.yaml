@@ -31,10 +31,7 @@ payload_sources:
   - {required: [data_base64], properties: {data_base64: {not: $BLANK}}}
 
 # In UTC, always with six fractional digits.
-output_time: &output_time
-  type: string
-  format: date-time
-  pattern: '^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\.[0-9]{6}Z$'
+output_time: &output_time $OUTPUT_TIME
 
 output_attributes:
   specversion: *specversion

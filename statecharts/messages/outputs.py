@@ -26,7 +26,9 @@ MAX_TOKEN_BYTES = 96
 _ESCAPES = str.maketrans({"%": "%25", ".": "%2E", "*": "%2A", "#": "%23"})
 
 Count = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0})]
-Timestamp = Annotated[str, WithJsonSchema({"type": "string", "format": "date-time"})]
+_UTC_PATTERN = r"^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\.[0-9]{6}Z$"
+TIMESTAMP_SCHEMA = {"type": "string", "format": "date-time", "pattern": _UTC_PATTERN}
+Timestamp = Annotated[str, WithJsonSchema(TIMESTAMP_SCHEMA)]
 Instant = Annotated[int, PlainSerializer(to_rfc3339, Timestamp)]
 """Microseconds since the Unix epoch, which are published as a timestamp."""
 SeatNumber = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0, "maximum": 10})]
@@ -309,6 +311,7 @@ class ConnectionStorm(Output):
     """
 
     name = "connection.storm"
+    unpublished = Output.unpublished | {"table_id", "seat"}
 
     policy: PolicyRef
     """The policy of the affected turns."""
@@ -383,6 +386,10 @@ class TableState(Output):
     """The reply to `table.query`."""
 
     name = "table.state"
+    unpublished = Output.unpublished | {"seat"}
+
+    table_id: str
+    """The table's id."""
 
     paused: bool
     """Whether the table is paused."""
