@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import json
+from typing import Any
 
 import pytest
 
 from actors.admin import resharding
 from actors.admin.resharding import Resharder
 from actors.broker.memory import MemoryTransport
-from actors.broker.topology import Layout
-from actors.broker.transport import Connection, Message
+from actors.broker.topology import Layout, is_stream
+from actors.broker.transport import Connection, Consumer, Message
 from actors.console import views
 from actors.console.projections import monitor
 from actors.console.projections.reader import StreamReader
@@ -31,8 +32,15 @@ async def test_connects_only_while_viewed_and_never_writes(
 
     async def connect_read_only() -> Connection:
         connections.append(await MemoryTransport(harness.broker).connect())
-        for method in ("publish", "declare", "consume", "delete"):
+        for method in ("publish", "declare", "delete"):
             monkeypatch.setattr(connections[-1], method, None)
+        consume = connections[-1].consume
+
+        async def consume_stream(name: str, *arguments: Any, **how: Any) -> Consumer:
+            assert is_stream(name)
+            return await consume(name, *arguments, **how)
+
+        monkeypatch.setattr(connections[-1], "consume", consume_stream)
         return connections[-1]
 
     assert console.monitor.workers is None
