@@ -30,6 +30,8 @@ _VHOST_DENIED = (
     "access to the virtual host was refused: it does not exist, the user has no permission, or its"
     " connection limit is reached. See the broker's log"
 )
+# aiormq gives up if the broker's first heartbeat precedes the end of the handshake.
+_STALLED = "timed out opening the virtual host; the broker is overloaded or waiting for a lost node"
 
 _CAUSES: tuple[tuple[type[BaseException], type[ConnectError], str], ...] = (
     (TimeoutError, ConnectError, "timed out"),
@@ -98,6 +100,8 @@ def _diagnose(error: BaseException) -> tuple[type[ConnectError], str]:
     """Return the kind and likely cause of a failed connection attempt."""
     if f"[Errno {errno.ECONNREFUSED}]" in str(error.__cause__):  # Several addresses were tried.
         return ConnectError, _REFUSED
+    if isinstance(error, amqp.InvalidFrameError) and "Heartbeat" in str(error):
+        return ConnectError, _STALLED
     for cause in (error, error.__cause__):
         if isinstance(cause, ssl.SSLError):
             return ConnectError, _describe_tls_error(cause)
