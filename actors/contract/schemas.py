@@ -1,12 +1,15 @@
 """Generate JSON Schemas from the message models and `schemas.yaml`.
 
-Input schemas accept what the decoder accepts, apart from `EXTRA_CONSTRAINTS`. Output schemas take
-their types from the models; the examples determine which fields are optional or nullable.
+Input schemas accept what the decoder accepts, apart from `EXTRA_CONSTRAINTS`. Output schemas
+describe what the models serialize.
 """
 
 import json
 from collections.abc import Mapping
 from typing import Any
+
+from pydantic import BaseModel
+from pydantic.json_schema import JsonSchemaMode
 
 from actors.contract import examples
 from actors.contract.messages import (
@@ -22,7 +25,7 @@ from statecharts.base.time import RFC3339_PATTERN, SECOND
 from statecharts.messages.batches import MAX_EVENTS
 from statecharts.messages.errors import STALE_AFTER, RefusalCode
 from statecharts.messages.events import BLANK, MAX_BYTES, MAX_DEPTH, TABLE_ID_PATTERN
-from statecharts.messages.outputs import SOURCE, Output, TurnOutput
+from statecharts.messages.outputs import SOURCE, TIMESTAMP_SCHEMA, DecisionMade, Output, TurnOutput
 from statecharts.messages.payloads import (
     EVENT_TYPES,
     MAX_STRING_LENGTH,
@@ -56,14 +59,13 @@ _PARTS = load_template(
     CODES=list(RefusalCode),
     MAX_EVENTS=MAX_EVENTS,
     MAX_STRING_LENGTH=MAX_STRING_LENGTH,
+    OUTPUT_TIME=TIMESTAMP_SCHEMA,
     SEAT=json.dumps(f"^{TABLE_ID_PATTERN}/(10|[0-9])$"),
     SOURCE=SOURCE,
     TABLE=json.dumps(f"^{TABLE_ID_PATTERN}$"),
     TIME=json.dumps(f"^{RFC3339_PATTERN}$"),
 )
 _REQUIRED = ["specversion", "id", "source", "type", "time"]
-_MODEL_FIELDS = {"from": "from_", "deadline": "at"}
-"""Wire field names that differ from the model attribute."""
 
 
 def all_schemas() -> dict[str, Schema]:
@@ -131,7 +133,7 @@ def _input_data(event_type: EventType) -> tuple[Schema, bool]:
 
 
 def _payload(model: type[Payload]) -> Schema:
-    schema = _simplify(model.model_json_schema())
+    schema = _model_schema(model, "validation")
     for name in schema["properties"].keys() - schema.get("required", ()):
         schema["properties"][name] = _or_blank(_non_nullable(schema["properties"][name]))
     return schema
@@ -145,29 +147,16 @@ def _or_blank(schema: Schema) -> Schema:
 
 
 def _output_data(output: type[Output]) -> Schema:
-    samples = [(item, item.data()) for item in examples.OUTPUT_EXAMPLES[output.name]]
-    longest = max((data for _, data in samples), key=len)
-    names = dict.fromkeys([*longest, *(name for _, data in samples for name in data)])
-    return {
-        "type": "object",
-        "required": [name for name in names if all(name in data for _, data in samples)],
-        "properties": {name: _output_property(output, name, samples) for name in names},
-    }
-
-
-def _output_property(
-    output: type[Output], name: str, samples: list[tuple[Any, dict[str, Any]]]
-) -> Schema:
-    field = _MODEL_FIELDS.get(name, name)
-    schema = _simplify(output.model_json_schema(by_alias=False))["properties"][field]
-    schema.pop("default", None)
-    values = [
-        (getattr(item, field), data[name]) for item, data in samples if data.get(name) is not None
-    ]
-    if any(isinstance(value, int) and isinstance(encoded, str) for value, encoded in values):
-        schema = {**_PARTS["output_time"], "description": schema["description"]}
-    can_be_null = any(name in data and data[name] is None for _, data in samples)
-    return _nullable(schema) if can_be_null else _non_nullable(schema)
+    schema = _model_schema(output, "serialization")
+    fields = {k: item for k, item in schema["properties"].items() if k not in output.unpublished}
+    required = [name for name in fields if name in schema["required"]]
+    for name in fields.keys() - required:
+        fields[name] = {k: v for k, v in _non_nullable(fields[name]).items() if k != "default"}
+    if output is DecisionMade:  # Its payload repeats the event's time.
+        description = schema["properties"]["at"]["description"]
+        fields["deadline"] = {**TIMESTAMP_SCHEMA, "description": description}
+        required.append("deadline")
+    return {"type": "object", "required": required, "properties": fields}
 
 
 def _non_nullable(schema: Schema) -> Schema:
@@ -179,37 +168,24 @@ def _non_nullable(schema: Schema) -> Schema:
     return {**branches[0], **rest} if len(branches) == 1 else {"anyOf": branches, **rest}
 
 
-def _simplify(schema: Mapping[str, Any]) -> Schema:
-    """Inline references, so that the schema can be embedded, and drop pydantic's titles."""
-    result: Schema = _simplify_value(schema, schema.get("$defs", {}))
-    return result
+def _model_schema(model: type[BaseModel], mode: JsonSchemaMode) -> Schema:
+    """Return a schema without pydantic's titles, and without references so it can be embedded."""
+    original = model.model_json_schema(mode=mode)
 
+    def simplify(value: Any) -> Any:  # noqa: ANN401 - any part of a schema
+        if isinstance(value, list | tuple):
+            return [*map(simplify, value)]
+        if not isinstance(value, Mapping):
+            return value
+        target = original["$defs"][value["$ref"].rpartition("/")[2]] if "$ref" in value else {}
+        result: Schema = {}
+        for name, item in {**target, **value}.items():
+            if name == "description":
+                result[name] = " ".join(item.split())
+            elif name == "properties":  # Its keys are field names, not schema keywords.
+                result[name] = {key: simplify(inner) for key, inner in item.items()}
+            elif name not in ("$defs", "$ref") and (name != "title" or item.startswith("All ")):
+                result[name] = simplify(item)
+        return result
 
-def _simplify_value(value: Any, defs: Mapping[str, Any]) -> Any:  # noqa: ANN401 - any part of a schema
-    if isinstance(value, list | tuple):
-        return [_simplify_value(item, defs) for item in value]
-    if not isinstance(value, Mapping):
-        return value
-    if (reference := value.get("$ref")) is not None:
-        target = defs[reference.removeprefix("#/$defs/")]
-        rest = {name: item for name, item in value.items() if name != "$ref"}
-        return _simplify_value({**target, **rest}, defs)
-    result: Schema = {}
-    for name, item in value.items():
-        if name == "description":
-            result[name] = " ".join(item.split())
-        elif name == "properties":  # Its keys are field names, not schema keywords.
-            result[name] = {key: _simplify_value(inner, defs) for key, inner in item.items()}
-        elif name not in ("$defs", "title") or (name == "title" and item.startswith("All ")):
-            result[name] = _simplify_value(item, defs)
-    return result
-
-
-def _nullable(schema: Schema) -> Schema:
-    """Allow null, keeping the description at the top level."""
-    inner = {name: item for name, item in schema.items() if name != "description"}
-    outer = {name: schema[name] for name in ("description",) if name in schema}
-    branches = inner["anyOf"] if inner.keys() == {"anyOf"} else [inner]
-    if {"type": "null"} in branches:
-        return schema
-    return {"anyOf": [*branches, {"type": "null"}], **outer}
+    return dict(simplify(original))
