@@ -153,7 +153,7 @@ class Backend:
             if scripted.if_undecided and turn.decisions:
                 continue
             if scripted is not previous:  # a duplicate must have identical bytes
-                body = _encode_event(plan, scripted, at, f"{plan.turn}-{number}")
+                body = encode_event(plan, scripted, at, f"{plan.turn}-{number}")
             previous = scripted
             await self.send(turn, body)
             turn.has_acted |= scripted.name == "turn.acted"
@@ -198,7 +198,7 @@ class Backend:
         turn.decisions.append(output)
         if len(turn.decisions) == 1 and not turn.has_acted:
             data = {"hand_id": "h1", "turn_id": turn.plan.turn, "by": "decision"}
-            body = _encode_event(
+            body = encode_event(
                 turn.plan, ScriptedEvent(0, "turn.acted", data), now(), f"{turn.plan.turn}-over"
             )
             self._spawn(self.send(turn, body))
@@ -253,7 +253,8 @@ def now() -> int:
     return time.time_ns() // 1000
 
 
-def _encode_event(plan: Plan, scripted: ScriptedEvent, at: int, id_: str) -> bytes:
+def encode_event(plan: Plan, scripted: ScriptedEvent, at: int, id_: str) -> bytes:
+    """Return the body of a scripted event that is dated `at`."""
     event = {
         "specversion": "1.0",
         "id": id_,

@@ -1,17 +1,17 @@
 """Compute the expected decisions and compare them with those that the backend received.
 
 Each table's events are replayed through a shard, among the ticks and outages that the journal
-shows. The backend's own record shows whether an event was lost or overtaken by a deadline, and
-when the turn would have been decided without faults.
+shows. A record does not keep the order of its ticks and events, so every possible order is tried.
+The backend's own record shows whether an event was lost or overtaken by a deadline, and when the
+turn would have been decided without faults.
 
 A tick is a timer message that a worker sends through a shard's queue.
 """
 
 import json
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import product
 from typing import NamedTuple
 
 from actors import policy as policies
@@ -21,16 +21,15 @@ from actors.broker.transport import Delivery
 from actors.policy.simulate import END_OF_TIME
 from actors.shard.shard import Shard
 from actors.worker.processor import dedup_key
-from statecharts.base.time import SECOND, from_rfc3339
+from statecharts.base.states import Trigger
+from statecharts.base.time import from_rfc3339
 from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import DecisionMade, Output
+from statecharts.model.context import MAX_CLOCK_LAG, TICK_INTERVAL
 from statecharts.model.step import Outage
 from tests.system.chaos.backend import Backend, Turn
 from tests.system.chaos.journals import Journals, Step
 from tests.system.chaos.plans import POLICY
-
-TOLERANCE = SECOND // 10
-"""The allowed difference between deadlines, since a record keeps only some arrival times."""
 
 
 class Decision(NamedTuple):
@@ -62,17 +61,17 @@ def check_decisions(backend: Backend, journals: Journals) -> Verdict:
     steps = [[*journals.steps(shard)] for shard in range(journals.layout.shards)]
     for name, turn in backend.turns.items():
         verdict.resent += max(0, len(turn.decisions) - 1)
-        errors = _check_turn(turn, steps[journals.layout.shard_of(turn.plan.table)])
+        errors = check_turn(turn, steps[journals.layout.shard_of(turn.plan.table)])
         verdict.errors += (f"{name} ({turn.plan.kind}): {error}" for error in errors)
     return verdict
 
 
-def _check_turn(turn: Turn, steps: Sequence[Step]) -> Iterator[str]:
+def check_turn(turn: Turn, steps: Sequence[Step]) -> Iterator[str]:
     """Yield what is wrong with a turn's decision."""
     if len({(copy.id, copy.body) for copy in turn.decisions}) > 1:
         yield f"conflicting decisions: {turn.decisions}"
     sent = {
-        _key(turn.plan.table, body): _Sent(decode(body), confirmed or END_OF_TIME)
+        event_key(turn.plan.table, body): _Sent(decode(body), confirmed or END_OF_TIME)
         for body, confirmed in turn.sent.items()
     }
     steps = [step for step in steps if step.outages or not sent.keys().isdisjoint(step.entry.keys)]
@@ -84,19 +83,21 @@ def _check_turn(turn: Turn, steps: Sequence[Step]) -> Iterator[str]:
             yield f"{event.id} was confirmed, but is not in the journal"
         elif first and actual and confirmed < actual.deadline < first.fired_before:
             yield f"{event.id} was in the queue before {actual}, but was processed after it"
-    allowed = {_replay(steps, sent, *timing) for timing in product(_ARRIVALS, _TICKS)}
-    if actual is None:
-        if None not in allowed:
-            yield f"no decision instead of {allowed}"
-        return
-    deadlines = [other.deadline for other in allowed if other and other[:2] == actual[:2]]
-    if not deadlines or not (
-        min(deadlines) - TOLERANCE <= actual.deadline <= max(deadlines) + TOLERANCE
-    ):
-        yield f"{actual} instead of {allowed}"
+    allowed = _possible_decisions(steps, sent)
+    has_late_start = any(map(_is_late_start, sent.values()))
+    if not (actual in allowed or (has_late_start and _is_between(actual, allowed))):
+        yield f"{actual or 'no decision'} instead of {allowed}"
     baseline = _decide_without_faults(item.event for item in sent.values())
-    if baseline and actual.deadline < baseline.deadline - TOLERANCE:
+    if actual and baseline and actual.deadline < baseline.deadline:
         yield f"{actual} is earlier than without faults: {baseline}"
+
+
+def _is_between(actual: Decision | None, allowed: Iterable[Decision | None]) -> bool:
+    """Return whether a decision differs from allowed ones only by a deadline between theirs."""
+    if actual is None:
+        return False
+    deadlines = [other.deadline for other in allowed if other and other[:2] == actual[:2]]
+    return bool(deadlines) and min(deadlines) <= actual.deadline <= max(deadlines)
 
 
 def _decision(body: bytes) -> Decision:
@@ -130,36 +131,55 @@ class _Sent(NamedTuple):
     confirmed: int
 
 
-_Guess = Callable[[Step, _Sent], int]
-_ARRIVALS: Sequence[_Guess] = (
-    lambda step, sent: step.entry.arrival(sent.event.table_id),
-    lambda _, sent: sent.event.timestamp,
-)
-"""The bounds of an event's arrival time."""
-_TICKS: Sequence[_Guess] = (
-    lambda step, _: step.fired_before,
-    lambda _, sent: sent.event.timestamp,
-    lambda _, sent: sent.confirmed,
-)
-"""The likely times of the last tick ahead of an event. A record does not keep their order."""
+def _is_late_start(sent: _Sent) -> bool:
+    """Return whether a turn's start was so delayed that the tick ahead of it may have dated it."""
+    delay = sent.confirmed - sent.event.timestamp
+    return sent.event.name is Trigger.TURN_STARTED and delay > MAX_CLOCK_LAG - TICK_INTERVAL
 
 
-def _key(table: str, body: bytes) -> str:
+def event_key(table: str, body: bytes) -> str:
+    """Return the deduplication key by which the journal refers to an event."""
     return dedup_key(Delivery(1, EVENTS, routing_key(table), body))
 
 
-def _replay(
-    steps: Iterable[Step], sent: Mapping[str, _Sent], arrival: _Guess, tick: _Guess
-) -> Decision | None:
-    shard, outputs = Shard(_POLICIES), []
+def _possible_decisions(
+    steps: Sequence[Step], sent: Mapping[str, _Sent], ticks: Sequence[int] = ()
+) -> set[Decision | None]:
+    """Return the result of each order of ticks and events that the records allow.
+
+    Args:
+        steps: The records with the turn's events, and those with outages.
+        sent: The turn's events by deduplication key.
+        ticks: For the first few events, the time of the last tick ahead of each.
+    """
+    shard, outputs, chosen = Shard(_POLICIES), [], iter(ticks)
     for step in steps:
         outputs += shard.fire(step.fired_before)
         for start, end in step.outages:
             shard.apply_outage(Outage(start, end), end)
         for item in (sent[key] for key in step.entry.keys if key in sent):
-            outputs += shard.fire(min(tick(step, item), step.entry.last_heartbeat))
-            shard.apply(item.event, max(arrival(step, item), item.event.timestamp))
-    return _first_decision([*outputs, *shard.fire(END_OF_TIME)])
+            if (tick := next(chosen, None)) is None:
+                return {
+                    decision
+                    for tick in _possible_ticks(shard, step, item)
+                    for decision in _possible_decisions(steps, sent, (*ticks, tick))
+                }
+            outputs += shard.fire(tick)
+            # Only an event without outputs can have arrived earlier, which then has no effect.
+            arrival = max(step.entry.arrival(item.event.table_id), item.event.timestamp)
+            shard.apply(item.event, arrival)
+    return {_first_decision([*outputs, *shard.fire(END_OF_TIME)])}
+
+
+def _possible_ticks(shard: Shard, step: Step, item: _Sent) -> Iterator[int]:
+    """Yield a time for each effect that the last tick ahead of an event can have. Fires `shard`."""
+    yield step.fired_before
+    latest = min(item.confirmed, step.entry.last_heartbeat)
+    while earliest := shard.deadlines.next(latest):
+        yield earliest[0] + 1
+        shard.fire(earliest[0] + 1)
+    if _is_late_start(item):
+        yield latest
 
 
 def _decide_without_faults(events: Iterable[Event]) -> Decision | None:
