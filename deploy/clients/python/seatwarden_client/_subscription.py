@@ -109,7 +109,8 @@ class Subscription:
         times_shared = 0
         while not link.failed:
             try:
-                count = await self._count_consumers(link, source)
+                # Cancelling a request is a protocol error. It ends when the connection closes.
+                count = await asyncio.shield(self._count_consumers(link, source))
             except CONNECTION_EXCEPTIONS as error:
                 log.info("%s: cannot count the consumers of its queue: %r", source, error)
                 count = 0
