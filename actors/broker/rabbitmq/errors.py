@@ -30,6 +30,8 @@ _VHOST_DENIED = (
     "access to the virtual host was refused: it does not exist, the user has no permission, or its"
     " connection limit is reached. See the broker's log"
 )
+# aiormq gives up if the broker's first heartbeat precedes the end of the handshake.
+_STALLED = "timed out opening the virtual host; the broker is overloaded or waiting for a lost node"
 
 _CAUSES: tuple[tuple[type[BaseException], str], ...] = (
     (TimeoutError, "timed out"),
@@ -127,6 +129,8 @@ def _diagnose(error: BaseException) -> str:
 
 def translate_connect_error(error: BaseException, url: str) -> ConnectError:
     """Return the transport error for a failed connection attempt. `url` must be redacted."""
+    if isinstance(error, amqp.InvalidFrameError) and "Heartbeat" in str(error):
+        return ConnectError(f"cannot connect to {url}: {_STALLED}")
     kind = ConnectError
     for candidate in (error, error.__cause__):
         if isinstance(candidate, amqp.AuthenticationError | amqp.ProbableAuthenticationError):

@@ -22,7 +22,7 @@ from actors.audit.schema import Kind, records
 from actors.broker.node import Installation
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import Layout
-from actors.broker.transport import Delivery
+from actors.broker.transport import ConnectError, Connection, Delivery
 from tests.support.archiver import archiver_process
 from tests.support.cli import invoke
 from tests.support.clients import betting_turn
@@ -158,6 +158,16 @@ def check_turns(game: Game) -> None:
             assert turn.due - TOLERANCE_SECONDS <= deadline <= turn.action_confirmed, decision
 
 
+async def connect_reader(url: str) -> Connection:
+    """Connect as a user with a connection limit, who must wait until a lost node has timed out."""
+    while True:
+        try:
+            return await RabbitTransport(url).connect()
+        except ConnectError as error:
+            if "timed out" not in str(error):
+                raise
+
+
 async def check_copies(game: Game, reader_url: str, archive: Archive) -> None:
     """Assert that the engine got every decision, in identical copies, and the archive has one."""
     copies: dict[str, set[bytes]] = defaultdict(set)
@@ -171,7 +181,7 @@ async def check_copies(game: Game, reader_url: str, archive: Archive) -> None:
             bodies = db.scalars(sa.select(records.c.body).where(records.c.kind == Kind.DECISION))
             return load_bodies(db, bodies)
 
-    connection = await RabbitTransport(reader_url).connect()
+    connection = await connect_reader(reader_url)
     try:
         await connection.consume("reader.decisions", collect, prefetch=65_535)
         await until(

@@ -11,7 +11,9 @@ from actors.broker.rabbitmq.connection import queue_arguments
 from actors.broker.transport import (
     ConnectError,
     Queue,
+    VhostAccessError,
 )
+from tests.support.rabbitmq.stalled import stalled_broker
 
 
 async def _connect_error(url: str, seconds: float = 60) -> str:
@@ -58,6 +60,13 @@ async def test_handshake_timeout() -> None:
     async with await asyncio.start_server(never_reply, "127.0.0.1", 0) as server:
         port = server.sockets[0].getsockname()[1]
         assert "timed out" in await _connect_error(f"amqp://guest:secret@127.0.0.1:{port}/", 0.5)
+
+
+async def test_slow_broker_is_not_taken_for_a_refused_virtual_host() -> None:
+    async with stalled_broker() as url:
+        with pytest.raises(ConnectError, match="timed out") as caught:
+            await RabbitTransport(url).connect()
+    assert not isinstance(caught.value, VhostAccessError)
 
 
 async def test_server_with_another_protocol() -> None:

@@ -28,7 +28,7 @@ export function permanentError(error, { role, isStarting }) {
     return new ClientError('authentication', 'Check the user name and password in the URL', error);
   }
   // A virtual host that is recovering looks the same, so this is permanent only at the start.
-  if (isStarting && /^Expected ConnectionOpenOk/.test(error.message)) {
+  if (isStarting && /^Expected ConnectionOpenOk; got <ConnectionClose/.test(error.message)) {
     const fix = "Check that the URL's virtual host exists and that the user has access to it";
     return new ClientError('permission', fix, error);
   }

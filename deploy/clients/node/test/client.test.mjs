@@ -12,6 +12,8 @@ import { WebSocket, WebSocketServer } from 'ws';
 
 const { ENGINE_URL, GATEWAY_URL, OPERATOR_URL, VECTORS } = process.env;
 const UNREACHABLE = 'amqp://127.0.0.1:1';
+const OPEN = Buffer.from([0, 10, 0, 40]); // the class and method of connection.open
+const HEARTBEAT = Buffer.from([8, 0, 0, 0, 0, 0, 0, 206]);
 let table_id, cleanups, operator, published, keys, logged;
 
 beforeEach(async () => {
@@ -67,6 +69,8 @@ async function startProxy(target) {
   const server = net.createServer((client) => {
     if (proxy.isDown) return client.destroy();
     const broker = net.connect(port, hostname);
+    // A broker that is slow to open the virtual host sends a heartbeat first.
+    if (proxy.isSlow) client.on('data', (data) => data.includes(OPEN) && client.write(HEARTBEAT));
     for (const socket of [client, broker]) sockets.push(socket.on('error', () => {}));
     return client.pipe(broker).pipe(client);
   });
@@ -75,6 +79,7 @@ async function startProxy(target) {
   const proxy = {
     url: url.href,
     isDown: false,
+    isSlow: false,
     cut: () => sockets.forEach((socket) => socket.destroy()),
     freeze: () => sockets.forEach((socket) => socket.unpipe()),
   };
@@ -316,6 +321,15 @@ test('inexact amounts throw, and refusals are handled and logged', async () => {
   await until(() => codes.length && logged.some((line) => /gateways.*"code":"invalid"/.test(line)));
   assert.deepEqual(codes, ['invalid']);
   await assert.rejects(engine.query('x'.repeat(65)), { code: 'invalid' });
+});
+
+test('a slow broker is not taken for a refused virtual host', async () => {
+  const proxy = await startProxy(ENGINE_URL);
+  proxy.isSlow = true;
+  const engine = await startEngine({ url: proxy.url });
+  await until(() => logged.some((line) => line.includes('Heartbeat')));
+  proxy.isSlow = false;
+  await until(() => engine.isAnswering);
 });
 
 test('start rejects with the cause', async () => {

@@ -135,7 +135,7 @@ class Connector:
                 return f"{error}; connect as a broker user with the permissions of this role"
             case ChannelPreconditionFailed() if "user_id" in str(error):
                 return f"{error}; pass the authenticated user's name as user_id"
-            case InvalidFrameError() if "Connection.OpenOk" in str(error):
+            case InvalidFrameError() if "Connection.Close" in str(error):
                 # aiormq drops the reply code, and a virtual host can be down on only one node.
                 self._refused_urls.add(url)
                 if self._refused_urls.issuperset(self.urls):
