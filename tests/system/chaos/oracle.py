@@ -28,7 +28,7 @@ from statecharts.messages.outputs import DecisionMade, Output
 from statecharts.model.context import MAX_CLOCK_LAG, TICK_INTERVAL
 from statecharts.model.step import Outage
 from tests.system.chaos.backend import Backend, Turn
-from tests.system.chaos.journals import Journals, Step
+from tests.system.chaos.journals import Entry, Journals, Step
 from tests.system.chaos.plans import POLICY
 
 
@@ -87,8 +87,9 @@ def check_turn(turn: Turn, steps: Sequence[Step]) -> Iterator[str]:
     has_late_start = any(map(_is_late_start, sent.values()))
     if not (actual in allowed or (has_late_start and _is_between(actual, allowed))):
         yield f"{actual or 'no decision'} instead of {allowed}"
-    baseline = _decide_without_faults(item.event for item in sent.values())
-    if actual and baseline and actual.deadline < baseline.deadline:
+    baseline = _possible_decisions([*_steps_without_faults(sent)], sent)
+    deadlines = [other.deadline for other in baseline if other]
+    if actual and actual.deadline < min(deadlines, default=0):
         yield f"{actual} is earlier than without faults: {baseline}"
 
 
@@ -152,19 +153,21 @@ def _possible_decisions(
         sent: The turn's events by deduplication key.
         ticks: For the first few events, the time of the last tick ahead of each.
     """
-    shard, outputs, chosen = Shard(_POLICIES), [], iter(ticks)
+    shard, outputs, passed = Shard(_POLICIES), [], list[int]()
     for step in steps:
         outputs += shard.fire(step.fired_before)
         for start, end in step.outages:
             shard.apply_outage(Outage(start, end), end)
         for item in (sent[key] for key in step.entry.keys if key in sent):
-            if (tick := next(chosen, None)) is None:
+            choices = ticks[len(passed) :][:1] or [*_possible_ticks(shard, step, item)]
+            if len(choices) > 1:
                 return {
                     decision
-                    for tick in _possible_ticks(shard, step, item)
-                    for decision in _possible_decisions(steps, sent, (*ticks, tick))
+                    for tick in choices
+                    for decision in _possible_decisions(steps, sent, (*passed, tick))
                 }
-            outputs += shard.fire(tick)
+            passed += choices
+            outputs += shard.fire(passed[-1])
             # Only an event without outputs can have arrived earlier, which then has no effect.
             arrival = max(step.entry.arrival(item.event.table_id), item.event.timestamp)
             shard.apply(item.event, arrival)
@@ -172,7 +175,10 @@ def _possible_decisions(
 
 
 def _possible_ticks(shard: Shard, step: Step, item: _Sent) -> Iterator[int]:
-    """Yield a time for each effect that the last tick ahead of an event can have. Fires `shard`."""
+    """Yield a time for each effect that the last tick ahead of an event can have.
+
+    If there are several, `shard` is changed and must not be used again.
+    """
     yield step.fired_before
     latest = min(item.confirmed, step.entry.last_heartbeat)
     while earliest := shard.deadlines.next(latest):
@@ -182,12 +188,15 @@ def _possible_ticks(shard: Shard, step: Step, item: _Sent) -> Iterator[int]:
         yield latest
 
 
-def _decide_without_faults(events: Iterable[Event]) -> Decision | None:
-    shard, outputs = Shard(_POLICIES), []
-    for event in events:
-        outputs += shard.fire(event.timestamp)
-        shard.apply(event, event.timestamp)
-    return _first_decision([*outputs, *shard.fire(END_OF_TIME)])
+def _steps_without_faults(sent: Mapping[str, _Sent]) -> Iterator[Step]:
+    """Yield the steps of a service that has no outage and whose ticks are never late.
+
+    Each event reaches the queue between its date and its confirm: the backend, too, can be slow.
+    """
+    for key, (event, confirmed) in sent.items():
+        yield Step(
+            event.timestamp, Entry(0, {"last_heartbeat": confirmed, "tables": {}}, (key,)), ()
+        )
 
 
 def _first_decision(outputs: Iterable[Output]) -> Decision | None:

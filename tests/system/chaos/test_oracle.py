@@ -80,3 +80,11 @@ def test_impossible_decision_is_reported(
 
 def test_action_that_was_confirmed_after_the_deadline_may_be_too_late() -> None:
     assert check("reconnects in the grace period", "turn-timeout", 4.5, tick=7, delay=1) == []
+
+
+@pytest.mark.parametrize(("delay", "is_excused"), [(0, False), (2, True)])
+def test_only_a_late_event_excuses_an_earlier_decision(delay: float, is_excused: bool) -> None:
+    """A reconnect within the turn earns the report wait, which ends at 5 s."""
+    errors = check("reconnects during the turn", "turn-timeout", 4.5, tick=7, delay=delay)
+    assert any("without faults" in error for error in errors) is not is_excused
+    assert bool(errors) is not is_excused

@@ -63,7 +63,7 @@ async def test_crash_before_and_after_each_broker_call(harness: Harness) -> None
         worker.kill()
         for kind, when in product(KINDS, ("before", "after")):
             await run_until_crash(worker, CrashPoint(when, kind, 2))
-        await restart(worker)
+    worker.start()  # Readiness can take long: messages that saw a crash are retried one by one.
     await harness.verify()
     assert await harness.dead_letter_count() == 0
 
