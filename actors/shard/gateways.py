@@ -1,7 +1,8 @@
 """Detect dead gateways from their heartbeats. Times are microseconds since the Unix epoch.
 
 A heartbeat's TTL runs on a clock that outages stop, like a turn's. It starts at the heartbeat's
-date, but not before the last tick, so a wrong clock on the gateway hardly affects it.
+date, but not before the last tick (or `Event.stored_after`, if that is earlier), so a wrong clock
+on the gateway hardly affects it.
 """
 
 import math
@@ -89,7 +90,9 @@ class GatewayMonitor:
             if timestamp < last.outdated[0] + CLOCK_STEP_EVIDENCE:
                 return False
         ttl = from_seconds(event.payload(GatewayHeartbeat).ttl_seconds)
-        start = max(min(timestamp, arrival), last_tick)
+        # A heartbeat that ticks have overtaken must not hide a crash for any longer.
+        earliest = min(last_tick, max(event.stored_after or last_tick, last_tick - ttl))
+        start = max(min(timestamp, arrival), earliest)
         seen_at, expires_at = max(timestamp, start - ttl), TurnClock(start, outages).instant(ttl)
         previous = last.seen_at if last and last.status is GatewayStatus.LIVE else None
         gateway = Gateway(event.source, event.id, timestamp, seen_at, ttl, expires_at, previous)

@@ -14,6 +14,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from actors.broker.transport import Delivery
+from actors.worker.messages import sanitize
 from actors.worker.permissions import Publishers, authorize
 from actors.worker.ticks import Ticker
 from statecharts.base.states import Trigger
@@ -32,15 +33,17 @@ class GatewayHeartbeat(NamedTuple):
 
 
 def decode_heartbeat(
-    delivery: Delivery, publishers: Publishers | None, now: int
+    delivery: Delivery, publishers: Publishers | None, stored_after: int, now: int
 ) -> GatewayHeartbeat:
     """Decode and authorize a message that was read at `now`, in microseconds since the epoch."""
+    delivery = sanitize(delivery, publishers)
     with suppress(Exception):  # The first shard decodes it again, and reports the error.
         event = decode(delivery.body)
         if event.name is Trigger.GATEWAY_HEARTBEAT:
             event = authorize(event, delivery, publishers)
             # A shard may apply it a second later, and would date it then if its clock is ahead.
-            return GatewayHeartbeat(delivery, replace(event, timestamp=min(event.timestamp, now)))
+            event = replace(event, timestamp=min(event.timestamp, now), stored_after=stored_after)
+            return GatewayHeartbeat(delivery, event)
     return GatewayHeartbeat(delivery, None)
 
 

@@ -6,6 +6,7 @@ state outlives the lease: the next owner restores the shard from the journal.
 """
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -50,6 +51,8 @@ MAX_BATCH_TIME = 30 * MILLISECOND
 """It is also closed after this long. Ticks wait meanwhile, which must not look like an outage."""
 MIN_BATCH_EVENTS = 16
 """Fewer events are not worth a commit of their own, however slow the machine."""
+MAX_STRAYS = 256
+"""The most invalid or misrouted messages from the heartbeat stream that wait to be processed."""
 POISON_RETRY_SECONDS = 0.25
 """How long after a takeover a suspected poison message is retried. Doubles with each attempt."""
 DRAIN_SECONDS = 2.0
@@ -176,6 +179,7 @@ class Lease:
             restored.changes.watermark,
         )
         self._heartbeats = HeartbeatQueue(self._ticker)
+        self._strays: deque[GatewayHeartbeat] | None = deque() if 0 in slots else None
         self._owner = Owner(context.name, clock.now(), options.publishers is not None)
 
     async def hold(
@@ -236,8 +240,13 @@ class Lease:
         return len(self._outbox)
 
     def receive(self, heartbeat: GatewayHeartbeat) -> None:
-        """Queue a gateway's heartbeat."""
-        self._heartbeats.put(heartbeat, self._mailbox.last_tag)
+        """Queue a gateway's heartbeat. Only the first shard takes other messages with its key."""
+        if heartbeat.event is not None:
+            self._heartbeats.put(heartbeat, self._mailbox.last_tag)
+        elif self._strays is not None and len(self._strays) < MAX_STRAYS:
+            self._strays.append(heartbeat)
+        elif self._strays:
+            self._context.metrics.dropped.inc()
 
     async def _loop(self, release: asyncio.Event, on_live: Callable[[], None]) -> None:
         clock, mailbox, next_batch = self._context.clock, self._mailbox, 0
@@ -301,6 +310,8 @@ class Lease:
                 messages.extend(processor.split_poison_batch(delivery, now))
             else:
                 messages.extend(processor.dead_letter_poison(delivery, now))
+        while self._strays and not self._is_batch_full(now):
+            messages.extend(processor.process_heartbeat(self._strays.popleft(), now))
         if self._mailbox:  # The batch was full, and a tick may be among the rest.
             self._mailbox.urgent.set()
         self._uncommitted += batch

@@ -187,11 +187,11 @@ class DeliveryProcessor:
         return self._process_body(owned, now)
 
     def process_heartbeat(self, heartbeat: GatewayHeartbeat, now: int) -> list[Message]:
-        """Apply a heartbeat. The first shard refuses or reroutes anything else with its key."""
+        """Apply a heartbeat, or refuse or reroute any other message with its routing key."""
         delivery, event = heartbeat
         if event is not None:
             return self._apply(event, lambda: delivery, now)
-        return self._process_body(delivery, now) if 0 in self._slots else []
+        return self._process_body(delivery, now)
 
     def _process_body(self, delivery: Delivery, now: int) -> list[Message]:
         if isinstance(size := delivery.headers.get(messages.TRUNCATED), int):

@@ -4,7 +4,7 @@ Every worker appends a heartbeat to one stream and reads everyone's. The broker'
 would not do, because they include the workers of a lost node long after those have gone or moved.
 The roster guides rebalancing and readiness, and shortens restores. Ownership never depends on it.
 
-The stream also carries the gateways' heartbeats, and a worker's own show whether it is up to date.
+The stream also carries the gateways' heartbeats, and a worker's own show how old they can be.
 """
 
 import asyncio
@@ -13,6 +13,7 @@ from contextlib import suppress
 
 import msgspec
 
+from actors.broker.clock import Clock
 from actors.broker.topology import HEARTBEATS
 from actors.broker.transport import Connection, Delivery, Message, close_consumer
 
@@ -32,6 +33,7 @@ class Heartbeat(msgspec.Struct, frozen=True):
     live: dict[int, int]
     """The `restore_offset` of each live shard's journal."""
     number: int = 0
+    time: int = 0
 
 
 class Roster:
@@ -39,14 +41,20 @@ class Roster:
 
     Args:
         worker: An id that is unique to this worker.
+        clock: The worker's clock.
         on_change: Called after each worker's heartbeat that is read.
-        on_gateway: Called with each message from a gateway.
+        on_gateway: Called with each message from a gateway, and a time before it was stored.
     """
 
     def __init__(
-        self, worker: str, on_change: Callable[[], None], on_gateway: Callable[[Delivery], None]
+        self,
+        worker: str,
+        clock: Clock,
+        on_change: Callable[[], None],
+        on_gateway: Callable[[Delivery, int], None],
     ) -> None:
         self._worker = worker
+        self._clock = clock
         self._on_change = on_change
         self._on_gateway = on_gateway
         self._latest: dict[str, tuple[float, list[int]]] = {}
@@ -54,7 +62,7 @@ class Roster:
         """The last offset reported for each shard, which outlives its owner."""
         self._sent = self._read_back = 0
         """The numbers of this worker's last heartbeat, and of the last that it has read."""
-        self._last_tag = 0
+        self._read_until = self._last_tag = 0
 
     @property
     def peers(self) -> list[list[int]]:
@@ -74,11 +82,12 @@ class Roster:
             ConnectionLostError: If the connection closes.
         """
         while True:
-            self._read_back, self._last_tag = self._sent, 0
+            self._read_back, self._read_until, self._last_tag = self._sent, self._clock.now(), 0
             reader = await connection.read(HEARTBEATS, self._read, since="next", prefetch=PREFETCH)
             while self._sent - self._read_back < MAX_UNREAD:
                 self._sent += 1
-                body = msgspec.json.encode(Heartbeat(self._worker, live_shards(), self._sent))
+                heartbeat = Heartbeat(self._worker, live_shards(), self._sent, self._clock.now())
+                body = msgspec.json.encode(heartbeat)
                 await connection.publish(Message("", HEARTBEATS, body, "application/json"))
                 await asyncio.sleep(HEARTBEAT_SECONDS)
                 tag, self._last_tag = self._last_tag, 0
@@ -90,13 +99,13 @@ class Roster:
         self._last_tag = delivery.tag
         if delivery.exchange:  # Only the service may use the default exchange.
             if self._sent - self._read_back <= 1:  # A delayed heartbeat could hide a crash.
-                self._on_gateway(delivery)
+                self._on_gateway(delivery, self._read_until)
             return
         with suppress(ValueError, RecursionError):  # Not a heartbeat.
             heartbeat = msgspec.json.decode(delivery.body, type=Heartbeat)
             self.restore_offsets |= heartbeat.live
             if heartbeat.worker == self._worker:
-                self._read_back = heartbeat.number
+                self._read_back, self._read_until = heartbeat.number, heartbeat.time
             else:
                 now = asyncio.get_running_loop().time()
                 self._latest[heartbeat.worker] = now, [*heartbeat.live]

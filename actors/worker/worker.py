@@ -27,7 +27,6 @@ from actors.worker import layout
 from actors.worker.heartbeats import decode_heartbeat
 from actors.worker.layout import LayoutError
 from actors.worker.lease import ActivePolicies, Lease, WorkerContext
-from actors.worker.messages import sanitize
 from actors.worker.options import Options
 from actors.worker.replies import ReplyPublisher
 from actors.worker.roster import Roster
@@ -98,7 +97,7 @@ class Worker:
         self._options = options
         self._log = log
         self._name = name
-        self._roster = Roster(uuid4().hex, self._update_readiness, self._forward_heartbeat)
+        self._roster = Roster(uuid4().hex, clock, self._update_readiness, self._forward_heartbeat)
         self._layout: Layout | None = None
         """The layout, unless the broker has been unreachable since it was read."""
         self._exporter = exporter
@@ -273,11 +272,11 @@ class Worker:
                 self._log.error("topology_restored", problems=found)
             self._update_readiness()
 
-    def _forward_heartbeat(self, delivery: Delivery) -> None:
+    def _forward_heartbeat(self, delivery: Delivery, stored_after: int) -> None:
         """Pass a heartbeat to the leases. Until a shard is restored, no TTL is running in it."""
         if (leases := self.leases) and not is_probe(delivery):
-            publishers, now = self._options.publishers, self._clock.now()
-            heartbeat = decode_heartbeat(sanitize(delivery, publishers), publishers, now)
+            publishers = self._options.publishers
+            heartbeat = decode_heartbeat(delivery, publishers, stored_after, self._clock.now())
             for lease in leases:
                 lease.receive(heartbeat)
 

@@ -99,6 +99,8 @@ class Event(Struct, frozen=True, gc=False):
         trace: The `traceparent` and `tracestate` extension attributes.
         user: The broker user that published the event, if known. Never read from the body.
         permissions: That user's permissions, or None if publishers are not authorized.
+        stored_after: For an event that bypassed the shard's queue, a time before it reached the
+            broker, on the worker's clock.
     """
 
     id: str
@@ -112,6 +114,7 @@ class Event(Struct, frozen=True, gc=False):
     trace: TraceContext | None = None
     user: str | None = None
     permissions: frozenset[Permission] | None = None
+    stored_after: int | None = None
 
     def payload(self, model: type[PayloadT]) -> PayloadT:
         """Return the payload, typed as `model`.

@@ -13,6 +13,7 @@ from actors.broker.slots import BROADCAST_KEY, HEARTBEAT_KEY
 from actors.broker.topology import EVENTS, HEARTBEATS
 from actors.broker.transport import Delivery, Message
 from actors.worker.options import Options
+from actors.worker.outbox import Outbox
 from actors.worker.permissions import parse_publishers
 from statecharts.messages.payloads import Producer
 from tests.support.clients import until
@@ -99,32 +100,101 @@ async def test_gateway_that_lives_and_dies_without_a_worker_expires() -> None:
         assert [rule for _, _, rule, _ in harness.decisions()] == ["grace-expired"]
 
 
+class Stream:
+    """Holds back the deliveries from the heartbeat stream while `is_stalled`."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.is_stalled = False
+        self.delayed: list[Callable[[], None]] = []
+        read = MemoryConnection.read
+
+        async def read_late(
+            connection: MemoryConnection, name: str, deliver: Callable[[Delivery], None], **how: Any
+        ) -> MemoryConsumer:
+            def delay(delivery: Delivery) -> None:
+                if self.is_stalled and name == HEARTBEATS:
+                    self.delayed.append(lambda: deliver(delivery))
+                else:
+                    deliver(delivery)
+
+            return await read(connection, name, delay, **how)
+
+        monkeypatch.setattr(MemoryConnection, "read", read_late)
+
+    def resume(self) -> None:
+        self.is_stalled = False
+        for deliver in self.delayed:
+            deliver()
+
+
 async def test_delayed_heartbeats_do_not_hide_a_crash(monkeypatch: pytest.MonkeyPatch) -> None:
-    read, delayed = MemoryConnection.read, list[Callable[[], None]]()
-
-    async def read_late(
-        connection: MemoryConnection, stream: str, deliver: Callable[[Delivery], None], **how: Any
-    ) -> MemoryConsumer:
-        def delay(delivery: Delivery) -> None:
-            delayed.append(lambda: deliver(delivery))
-
-        return await read(connection, stream, delay if stream == HEARTBEATS else deliver, **how)
-
-    monkeypatch.setattr(MemoryConnection, "read", read_late)
+    stream = Stream(monkeypatch)
+    stream.is_stalled = True
     monkeypatch.setattr("actors.worker.roster.HEARTBEAT_SECONDS", 0.01)
     monkeypatch.setattr("actors.worker.roster.MAX_UNREAD", 10**6)
     async with running_worker() as harness:
         await start_gateway_and_turn(harness)
-        await until(lambda: len(delayed) >= 2)
+        await until(lambda: len(stream.delayed) >= 2)
         await send_heartbeats(harness, 1)
         await harness.advance(18)
-        for deliver in delayed:
-            deliver()
+        stream.resume()
         await harness.advance(20)
         assert harness.worker.counts["gateway_expiries"] == 1
         assert "gateway.heartbeat" not in {
             item["trigger"] for item in harness.payloads("seat.changed")
         }
+
+
+async def test_short_stall_of_the_stream_costs_no_grace_period(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    stream = Stream(monkeypatch)
+    monkeypatch.setattr("actors.worker.roster.HEARTBEAT_SECONDS", 3600)
+    async with running_worker() as harness:
+        await start_gateway_and_turn(harness)
+        await harness.advance(0.9)
+        await send_heartbeats(harness, 18)
+        stream.is_stalled = True
+        await send_heartbeats(harness, 1)  # The gateway then crashes, just before the turn ends.
+        await harness.advance(1.3)
+        stream.resume()
+        await harness.advance(20)
+        assert harness.decisions() == GRACE_EXPIRED
+
+
+async def test_gateway_with_a_slow_clock_does_not_expire(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("actors.worker.roster.HEARTBEAT_SECONDS", 0.01)
+    async with running_worker() as harness:
+
+        async def wait_for_worker_heartbeat() -> None:
+            count = len(harness.broker.messages(HEARTBEATS))
+            await until(lambda: len(harness.broker.messages(HEARTBEATS)) > count)
+
+        for second in range(8):
+            await wait_for_worker_heartbeat()
+            await send_heartbeats(harness, 1, ahead=second - 60)
+        assert harness.worker.counts["gateway_expiries"] == 0
+        await harness.advance(4)
+        assert harness.worker.counts["gateway_expiries"] == 1
+
+
+async def test_flood_of_other_messages_fills_no_commit(monkeypatch: pytest.MonkeyPatch) -> None:
+    add, sizes = Outbox.add, list[int]()
+
+    def count_and_add(outbox: Outbox, messages: list[Message]) -> object:
+        sizes.append(len(messages))
+        return add(outbox, messages)
+
+    monkeypatch.setattr(Outbox, "add", count_and_add)
+    monkeypatch.setattr("actors.worker.lease.MAX_STRAYS", 30)
+    async with running_worker(Options(commit_batch_size=10)) as harness:
+        await start_gateway_and_turn(harness)
+        for _ in range(100):
+            await harness.publish_raw(b"not an event", HEARTBEAT_KEY)
+        await send_heartbeats(harness, 25)
+        assert max(sizes) <= 3 * 10  # A refusal, a dead letter and an audit record for each.
+        assert (len(harness.dead_letters()), harness.worker.counts["dropped_messages"]) == (30, 70)
+        assert harness.decisions() == CONNECTED_TIMEOUT
 
 
 async def test_other_messages_are_refused_or_rerouted_once() -> None:
