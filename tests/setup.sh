@@ -47,7 +47,7 @@ try:
     found = find(*sys.argv[1:])
 except BrokerMissingError:
     sys.exit(1)
-print(f"Using RabbitMQ {found} in {found.root}")' "$@"
+print(f"Found RabbitMQ {found} in {found.root}")' "$@"
 }
 
 has_postgresql() {

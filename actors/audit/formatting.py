@@ -41,7 +41,7 @@ _LABEL_WIDTH = 9
 _RAW_INDENT = 14
 _STATE_LABELS: Mapping[str, str] = {
     State.ACTING: "Turn timer",
-    State.BUFFER: "Buffer time",
+    State.BUFFER: "Buffer",
     State.DISCONNECTION_GRACE: "Grace period",
     State.RETURNED: "Time to act",
     State.AUTO_ACTION: "Waiting for engine",

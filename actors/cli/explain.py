@@ -48,7 +48,7 @@ def explain(
         typer.Option("--unapplied", help="List only decisions that no engine has responded to."),
     ] = False,
     moved: Annotated[
-        bool, typer.Option("--moved", help="List the deadlines that outages postponed.")
+        bool, typer.Option("--moved", help="List the deadlines that outages moved.")
     ] = False,
     verbose: Annotated[
         bool,
@@ -127,7 +127,7 @@ def _list_decisions(
 
 def _list_moved(db: sa.Connection, turns: TurnFilter, limit: int, *, as_json: bool) -> None:
     found = queries.find_moved_deadlines(db, turns, limit + 1)
-    found = _latest(db, found, limit, "no postponed deadlines found")
+    found = _latest(db, found, limit, "no moved deadlines found")
     for change in found:
         typer.echo(json.dumps(change) if as_json else formatting.format_moved_deadline(change))
     typer.echo(formatting.summarize_moved_deadlines(found), err=True)

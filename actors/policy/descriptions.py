@@ -320,11 +320,11 @@ def _describe_storm(policy: Policy) -> Sentences:
         f"{_format_seconds(storm.within_seconds)} (counted per shard, in total and by gateway)."
     )
     yield Sentence(text, ("storm.share", "storm.within_seconds", "storm.at_least_players"))
-    text = "A mass disconnect does not change any deadline."
+    text = "A disconnect storm does not change any deadline."
     if storm.hold_seconds:
         text = (
             "Automatic actions for disconnected players are postponed until "
-            f"{_format_seconds(storm.hold_seconds)} after a mass disconnect, once per turn."
+            f"{_format_seconds(storm.hold_seconds)} after a disconnect storm, once per turn."
         )
     yield Sentence(text, ("storm.hold_seconds",))
 
@@ -355,6 +355,6 @@ HEADINGS: Mapping[str, Callable[[Policy], Sentences]] = {
     "Discards": _describe_discards,
     "Bring-ins and draws": _describe_bring_ins_and_draws,
     "Absent players": _describe_advice,
-    "Mass disconnects": _describe_storm,
+    "Disconnect storms": _describe_storm,
 }
 """The sections of a description, in display order."""

@@ -48,7 +48,7 @@ KEY_IMPACT: Mapping[str, tuple[str, tuple[Rule, ...]]] = {
     "away_status": ("Away status", tuple(Rule)),
     "on_connected_timeout": ("Connected timeout", (Rule.TURN_TIMEOUT, *_DISCARDS)),
     "advice": ("Absent players", ()),
-    "storm": ("Mass disconnects", (*_WITHOUT_GRACE, *_AFTER_GRACE)),
+    "storm": ("Disconnect storms", (*_WITHOUT_GRACE, *_AFTER_GRACE)),
 }
 """For each key, its heading in a policy description and the decision rules that it can affect."""
 

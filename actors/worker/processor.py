@@ -148,7 +148,7 @@ class DeliveryProcessor:
                 "outage_detected",
                 start=to_rfc3339(outage.start),
                 end=to_rfc3339(outage.end),
-                postponed=len(outputs),
+                moved=len(outputs),
             )
         return self._emit(outputs)
 

@@ -101,7 +101,7 @@ groups:
         expr: sum(increase(seatwarden_outages_total[10m])) > 0
         labels: {severity: ticket}
         annotations:
-          summary: Processing was interrupted, and any affected deadlines were postponed.
+          summary: The service had an outage, and moved the deadlines of open turns.
           runbook: deploy/runbooks.md#outagedetected
 
       - alert: GatewayExpired

@@ -197,7 +197,7 @@ class Policy(Section):
     possible and otherwise fold, or leave the turn to the `engine`."""
 
     storm: StormRule = StormRule()
-    """Detects mass disconnects and optionally postpones decisions during them."""
+    """Detects disconnect storms and optionally postpones decisions during them."""
 
     advice: tuple[Advice, ...] = ()
     """When to advise the engine to sit out or remove an absent player."""

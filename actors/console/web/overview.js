@@ -1,4 +1,4 @@
-/* The Overview page: status, waiting players, decisions, shards, outages and mass disconnects. */
+/* The Overview page: status, waiting players, decisions, shards, outages and storms. */
 
 import { DataTable, renderId, renderState, showStats } from "./components.js";
 import { DecisionsChart } from "./decisions.js";
@@ -49,7 +49,7 @@ const outageTable = new DataTable(byId("outages"), "Outages", [
   { label: "Duration", render: (outage) => formatDuration(1000 * outage.seconds) },
   { label: "Shards", render: (outage) => outage.shards.join(", ") },
   {
-    label: "Postponed turns",
+    label: "Turns with a moved deadline",
     tooltip: "Open turns whose clock was stopped",
     render: (outage) => formatNumber(outage.postponed_turns),
   },

@@ -73,12 +73,12 @@ class Metrics:
         self.leases_lost = counter("leases_lost", "Leases lost, excluding handovers", ["reason"])
         self.storms = counter("storms", "Disconnect storms detected")
         self.gateway_expiries = counter("gateway_expiries", "Gateway heartbeats that expired")
-        self.outages = counter("outages", "Outages, which postpone deadlines")
+        self.outages = counter("outages", "Outages, which move deadlines")
         self.queues_lost = counter("shard_queues_lost", "Shard queues found recreated or purged")
         self.redeliveries = counter("redeliveries", "Messages redelivered by the broker")
         self.batches = counter("batches", "Batch messages accepted")
         self.unroutable = counter("unroutable_decisions", "Decisions that matched no queue")
-        self.dropped = counter("dropped_messages", "Messages that a full queue kept rejecting")
+        self.dropped = counter("dropped_messages", "Messages dropped because a queue was full")
         self.internal_errors = counter(
             "internal_errors", "Unexpected exceptions while processing messages"
         )

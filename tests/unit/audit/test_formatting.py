@@ -50,7 +50,7 @@ def test_answer_precedes_timeline() -> None:
         ["20:15:00.262", "0.0 s", "Turn started"],
         ["20:15:00.262", "0.0 s", "Turn timer"],
         ["20:15:07.040", "6.8 s", "Player disconnected"],
-        ["20:15:20.250", "20.0 s", "Buffer time"],
+        ["20:15:20.250", "20.0 s", "Buffer"],
         ["20:15:23.250", "23.0 s", "Grace period"],
         ["20:15:48.250", "48.0 s", "Decision"],
         ["20:15:49.100", "48.9 s", "Player connected"],

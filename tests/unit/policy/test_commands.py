@@ -118,7 +118,7 @@ def test_explain_separates_assumptions(name: str) -> None:
     rules, assumptions = EXPLANATIONS[name]
     for fragment in rules:
         assert fragment in published
-    for fragment in (*assumptions, "Connected timeout", "Mass disconnects", "engine"):
+    for fragment in (*assumptions, "Connected timeout", "Disconnect storms", "engine"):
         assert fragment in assumed
         assert fragment not in published
     assert not [key for key in Policy.model_fields if "_" in key and key in output]
