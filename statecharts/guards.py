@@ -47,7 +47,8 @@ def _check_has_waited(step: Step) -> bool:
 def _exceeds_disconnect_limit(step: Step) -> bool:
     limit = step.turn.policy.grace_uses_per_turn
     is_known = step.seat.presence() is Presence.DISCONNECTED
-    return limit is not None and step.grace.uses >= limit and is_known
+    # A gateway's expiry also starts a grace period, but only a reconnect precedes a further use.
+    return limit is not None and min(step.grace.uses, step.turn.reconnects) >= limit and is_known
 
 
 def _always_buffers(policy: Policy) -> bool:

@@ -34,3 +34,11 @@ scenarios:
       - [19, player.connected, {arrives: 30}]
       - [40, table.resumed, {}]
     decisions: [[72, fold, {rule: turn-timeout}]]
+  - name: the first disconnect is covered even if the gateway's heartbeat resumed before its report
+    events:
+      - [0, player.connected, {session_id: s1, source: /gw}]
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
+      - [15, gateway.heartbeat, {ttl_seconds: 2.5, source: /gw}]
+      - [25, gateway.heartbeat, {ttl_seconds: 60, source: /gw}]
+      - [18, player.disconnected, {session_id: s1, source: /gw, arrives: 25.1}]
+    decisions: [[53, fold, {rule: grace-expired}]]
