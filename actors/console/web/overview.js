@@ -1,4 +1,4 @@
-/* The Overview page: status, waiting players, decisions, shards, outages and mass disconnects. */
+/* The Overview page: status, waiting players, decisions, shards, outages and storms. */
 
 import { DataTable, renderId, renderState, showStats } from "./components.js";
 import { DecisionsChart } from "./decisions.js";
