@@ -19,7 +19,7 @@ from uuid import uuid4
 import pydantic_core
 import yaml
 
-from actors.admin.formatting import abbreviate, pluralize
+from actors.admin.formatting import abbreviate
 from actors.broker.slots import BROADCAST_KEY, group_of, routing_key
 from actors.broker.streams import StreamTimeoutError, subscribe
 from actors.broker.topology import DEAD_LETTERS, EVENTS, shared_topology
@@ -36,7 +36,7 @@ from actors.shard import operations
 from actors.worker.messages import FIRST_REFUSED, PUBLISHER, REDRIVEN, TRUNCATED, relay_headers
 from actors.worker.permissions import SIGNATURE
 from statecharts.base.digests import digest128
-from statecharts.base.formatting import escape_unprintable
+from statecharts.base.formatting import escape_unprintable, pluralize
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
 from statecharts.messages import batches, events

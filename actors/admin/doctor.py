@@ -9,7 +9,6 @@ from uuid import uuid4
 from actors.admin import owners, topology
 from actors.admin.connection import BROKER_ERRORS, BrokerBlockedError, with_connection
 from actors.admin.findings import CheckContext, Finding, Level
-from actors.admin.formatting import pluralize
 from actors.admin.integration import check_integration
 from actors.admin.owners import Ownership, ShardStatus
 from actors.broker.failover import check_confirms
@@ -30,6 +29,7 @@ from actors.broker.transport import (
 )
 from actors.worker import layout
 from actors.worker.permissions import EXAMPLE
+from statecharts.base.formatting import pluralize
 
 MIN_VERSION = (3, 10)
 NODE_SHARE, SHARD_SHARE = 0.3, 0.6

@@ -5,11 +5,6 @@ from collections.abc import Sequence
 from actors.broker.topology import Layout
 
 
-def pluralize(count: int, noun: str) -> str:
-    """Return a count followed by a regular noun, such as `1 worker` or `2 workers`."""
-    return f"{count} {noun}{'' if count == 1 else 's'}"
-
-
 def abbreviate(items: Sequence[str], limit: int) -> list[str]:
     """Return up to `limit` items, followed by `and N more` if there are others."""
     return [*items[:limit], f"and {len(items) - limit} more"] if items[limit:] else [*items]

@@ -14,7 +14,6 @@ from functools import partial
 from actors.admin import topology
 from actors.admin.dead_letters import get_remedy
 from actors.admin.findings import CheckContext, Finding, Level
-from actors.admin.formatting import pluralize
 from actors.audit.facts import Event, find_decision, find_ending, has_no_session
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection
@@ -24,6 +23,7 @@ from actors.shard.shard import ENGINE_TIMEOUT, find_unapplied
 from actors.shard.timeline import EventEntry
 from actors.worker import layout
 from actors.worker.journal import JournalError, Record
+from statecharts.base.formatting import pluralize
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.messages.outputs import EventRefused
@@ -114,7 +114,7 @@ class Traffic:
         """Add a shard's committed state."""
         entries = [entry for entry in state.changes.seats.values() if entry]
         seats = [entry.value for entry in entries]
-        for engine, waiting in find_unapplied(seats, state.last_heartbeat or 0).items():
+        for engine, waiting in find_unapplied(seats, state.last_tick or 0).items():
             self.stuck[engine] += map(_subject, waiting)
         active = [entry for entry in entries if entry.last_arrival >= self.since]
         self.tables.append(len({entry.value.table_id for entry in active}))

@@ -24,18 +24,18 @@ class ShardStatus(NamedTuple):
     """The number of queued messages not yet delivered to a worker."""
     owner: Owner | None = None
     """The worker that last wrote to the journal. It may have stopped since."""
-    last_heartbeat: int | None = None
+    last_tick: int | None = None
     """When the shard last processed a clock tick."""
     error: str | None = None
     """Why the journal could not be read."""
 
     def lag(self, now: int) -> float | None:
-        """Return the seconds since the last heartbeat, or None if there is none."""
-        return round((now - self.last_heartbeat) / SECOND, 1) if self.last_heartbeat else None
+        """Return the seconds since the last tick, or None if there is none."""
+        return round((now - self.last_tick) / SECOND, 1) if self.last_tick else None
 
     def is_ahead(self, now: int) -> bool:
-        """Return whether the last heartbeat is in the future, which indicates clock skew."""
-        return self.last_heartbeat is not None and self.last_heartbeat > now + CLOCK_TOLERANCE
+        """Return whether the last tick is in the future, which indicates clock skew."""
+        return self.last_tick is not None and self.last_tick > now + CLOCK_TOLERANCE
 
 
 class Ownership(NamedTuple):
@@ -72,7 +72,7 @@ async def _read_status(connection: Connection, layout: Layout, shard: int) -> Sh
             return status._replace(error="journal empty")
         record = records.parse(last.body)
         owner = records.load_owner(record["owner"])
-        return status._replace(owner=owner, last_heartbeat=record["last_heartbeat"])
+        return status._replace(owner=owner, last_tick=record["last_tick"])
     except StreamMissingError:
         return status._replace(error="journal missing")
     except (SnapshotError, KeyError, TypeError):

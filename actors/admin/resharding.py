@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 
 from structlog.typing import FilteringBoundLogger
 
-from actors.admin.formatting import pluralize
 from actors.admin.owners import count_workers
 from actors.broker.clock import Clock
 from actors.broker.slots import GROUPS
@@ -34,6 +33,7 @@ from actors.worker.options import Options
 from actors.worker.processor import dedup_key
 from actors.worker.ticks import is_tick
 from actors.worker.worker import Worker
+from statecharts.base.formatting import pluralize
 from statecharts.model.clock import union
 from statecharts.policies.policy import Policies
 
@@ -227,7 +227,7 @@ def repartition(restored: Iterable[Record], new: Layout) -> list[Record]:
         ),
         dedup_keys=tuple(dict.fromkeys(key for record in old for key in record.dedup_keys)),
         dedup_window=sum(record.dedup_window for record in old),
-        last_heartbeat=min(record.last_heartbeat or 0 for record in old),
+        last_tick=min(record.last_tick or 0 for record in old),
         attempts={key: count for record in old for key, count in record.attempts.items()},
     )
     seats = [(key, entry) for snapshot in snapshots for key, entry in snapshot.seats.items()]

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Collection, Iterator
 from hashlib import sha256
 from typing import Any, NamedTuple
 
-from actors.admin.formatting import format_slots, pluralize
+from actors.admin.formatting import format_slots
 from actors.broker.slots import SLOTS
 from actors.broker.streams import StreamMissingError, find_end_offset, read_range
 from actors.broker.topology import (
@@ -33,7 +33,7 @@ from actors.worker import layout
 from actors.worker.journal import JournalError, Record, initialize_journal, reader
 from actors.worker.layout import LayoutError, declare_missing
 from actors.worker.options import Options
-from statecharts.base.formatting import escape_unprintable, format_time_of_day
+from statecharts.base.formatting import escape_unprintable, format_time_of_day, pluralize
 from statecharts.base.states import State
 from statecharts.base.time import SECOND, to_datetime
 from statecharts.messages.outputs import SeatChanged, countdown_key, routing_token
@@ -195,7 +195,7 @@ async def _unbind(connection: Connection, old: Layout) -> None:
 async def _recreate_journal(connection: Connection, active: Layout, shard: int, now: int) -> None:
     journals = active.journals()
     await declare_missing(connection, journals.only(active.journal(shard)))
-    empty = Record(ShardSnapshot({}, {}), last_heartbeat=now)
+    empty = Record(ShardSnapshot({}, {}), last_tick=now)
     await initialize_journal(connection, active.journal(shard), empty, overwrite=True)
 
 

@@ -30,6 +30,7 @@ from statecharts.base.formatting import (
     format_duration,
     format_lateness,
     format_time_of_day,
+    pluralize,
 )
 from statecharts.base.states import State
 from statecharts.base.time import MILLISECOND, SECOND
@@ -146,7 +147,9 @@ def _format_timeline(record: Event, *, verbose: bool) -> Iterator[Line]:
             yield from _format_raw_fields(entry)
     ignored = sum(entry.get("verdict") == "ignored" for entry in entries)
     if ignored and not verbose:
-        yield Line(f"{_count(ignored, 'ignored event')} hidden. Use --verbose to show all.", "dim")
+        yield Line(
+            f"{pluralize(ignored, 'ignored event')} hidden. Use --verbose to show all.", "dim"
+        )
     if omitted := data["omitted_entries"]:
         yield Line(f"The timeline was too long to keep in full. Entries dropped: {omitted}.", "dim")
 
@@ -260,7 +263,7 @@ def _add_allowances(details: str, entry: Entry) -> str:
     if "budget_left_ms" in entry:
         details += f", grace budget {format_duration(entry['budget_left_ms'] * MILLISECOND)}"
     if "protection_left" in entry:
-        details += f", {_count(entry['protection_left'], 'all-in protection')} left"
+        details += f", {pluralize(entry['protection_left'], 'all-in protection')} left"
     return details
 
 
@@ -269,7 +272,8 @@ def _format_advice(entry: Entry) -> str:
     when = " after this hand" if entry["when"] == "hand_end" else ""
     return (
         f"{advice.get(entry['advice'], entry['advice'])}{when}"
-        f" ({_count(entry['decisions'], 'automatic decision')} in {_count(entry['hands'], 'hand')})"
+        f" ({pluralize(entry['decisions'], 'automatic decision')}"
+        f" in {pluralize(entry['hands'], 'hand')})"
     )
 
 
@@ -302,7 +306,7 @@ def _format_response(decision: Decision) -> str:
 def summarize_decisions(decisions: list[Decision]) -> str:
     """Format the number of decisions, and how many no engine has responded to."""
     unapplied = sum(not decision.is_acknowledged for decision in decisions)
-    return f"{_count(len(decisions), 'decision')}, {unapplied} unapplied"
+    return f"{pluralize(len(decisions), 'decision')}, {unapplied} unapplied"
 
 
 def format_moved_deadline(change: Event) -> str:
@@ -315,7 +319,7 @@ def format_moved_deadline(change: Event) -> str:
 def summarize_moved_deadlines(changes: list[Event]) -> str:
     """Format the number of moved deadlines and of affected tables."""
     tables = {change["data"]["table_id"] for change in changes}
-    return f"{_count(len(changes), 'deadline')} moved at {_count(len(tables), 'table')}"
+    return f"{pluralize(len(changes), 'deadline')} moved at {pluralize(len(tables), 'table')}"
 
 
 def _format_list_item(time: str, data: Payload, summary: str, *notes: str) -> str:
@@ -337,7 +341,3 @@ def _format_new_deadline(until: str | None) -> str:
 
 def _humanize(name: str) -> str:
     return name.replace(".", " ").replace("_", " ").capitalize()
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number} {noun}{'' if number == 1 else 's'}"

@@ -15,7 +15,6 @@ from actors import policy as policies
 from actors.admin import owners, topology
 from actors.admin.doctor import check_journals, check_topology, run_checks
 from actors.admin.findings import TIMEOUT_SECONDS, CheckContext, Finding, Level
-from actors.admin.formatting import pluralize
 from actors.admin.resharding import Resharder
 from actors.broker.clock import SystemClock
 from actors.broker.topology import Layout
@@ -34,7 +33,7 @@ from actors.policy import PolicyError
 from actors.worker import layout
 from actors.worker.permissions import PERMISSIONS
 from actors.worker.telemetry.logs import create_logger
-from statecharts.base.formatting import escape_unprintable
+from statecharts.base.formatting import escape_unprintable, pluralize
 from statecharts.base.time import to_rfc3339
 from statecharts.messages.payloads import MAX_STRING_LENGTH, Producer
 from statecharts.policies.policy import Policies

@@ -12,7 +12,7 @@ import typer
 
 from actors.admin import dead_letters
 from actors.admin.dead_letters import DeadLetter, FetchResult, Filter, RedrivePlan
-from actors.admin.formatting import abbreviate, pluralize
+from actors.admin.formatting import abbreviate
 from actors.broker.clock import SystemClock
 from actors.broker.transport import Connection
 from actors.cli.common import (
@@ -28,6 +28,7 @@ from actors.cli.common import (
 )
 from actors.cli.connection import AmqpOption, JsonOption, run_on_broker
 from actors.cli.settings import Settings, load_settings
+from statecharts.base.formatting import pluralize
 
 T = TypeVar("T")
 MAX_LISTED = 10

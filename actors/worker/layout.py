@@ -204,7 +204,7 @@ async def create(connection: Connection, layout: Layout, audit: Retention, now: 
     await declare_missing(connection, shared_topology(audit))
     await declare_missing(connection, layout.journals())
     for shard in range(layout.shards):
-        first = Record(ShardSnapshot({}, {}), last_heartbeat=now)
+        first = Record(ShardSnapshot({}, {}), last_tick=now)
         await initialize_journal(connection, layout.journal(shard), first)
     await declare_missing(connection, layout.queues())
     await connection.declare(layout.bindings())

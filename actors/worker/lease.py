@@ -175,7 +175,7 @@ class Lease:
             f"{context.name}-{journal.epoch}-{clock.now()}",
             clock,
             from_seconds(options.outage_threshold_seconds),
-            None if is_new else restored.last_heartbeat,
+            None if is_new else restored.last_tick,
             restored.changes.watermark,
         )
         self._heartbeats = HeartbeatQueue(self._ticker)
@@ -231,7 +231,7 @@ class Lease:
     def unapplied(self) -> Mapping[str, int]:
         """The number of overdue decisions by engine."""
         # Use the shard's time: during a backlog, the engine's report may still be in the queue.
-        by_engine = self._processor.shard.unapplied(self._processor.last_heartbeat or 0)
+        by_engine = self._processor.shard.unapplied(self._processor.last_tick or 0)
         return {engine: len(seats) for engine, seats in by_engine.items()}
 
     @property
@@ -303,13 +303,7 @@ class Lease:
                 break
             for heartbeat in self._heartbeats.pop_before(delivery):
                 messages.extend(processor.process_heartbeat(heartbeat, now))
-            attempts = processor.attempt_count(delivery)
-            if attempts <= MAX_ATTEMPTS:
-                messages.extend(processor.process(delivery, now, self._ticker))
-            elif attempts == MAX_ATTEMPTS + 1 and is_batch(delivery.body):
-                messages.extend(processor.split_poison_batch(delivery, now))
-            else:
-                messages.extend(processor.dead_letter_poison(delivery, now))
+            messages.extend(self._process(delivery, now))
         while self._strays and not self._is_batch_full(now):
             messages.extend(processor.process_heartbeat(self._strays.popleft(), now))
         if self._mailbox:  # The batch was full, and a tick may be among the rest.
@@ -327,6 +321,15 @@ class Lease:
         while processor.unfinished_tick:
             await self._outbox.wait_for_capacity()
             await self._commit(processor.fire(processor.unfinished_tick, self._context.clock.now()))
+
+    def _process(self, delivery: Delivery, now: int) -> list[Message]:
+        """Process a delivery, unless it has crashed too many owners."""
+        attempts = self._processor.attempt_count(delivery)
+        if attempts <= MAX_ATTEMPTS:
+            return self._processor.process(delivery, now, self._ticker)
+        if attempts == MAX_ATTEMPTS + 1 and is_batch(delivery.body):
+            return self._processor.split_poison_batch(delivery, now)
+        return self._processor.dead_letter_poison(delivery, now)
 
     def _apply_outages(self, batch: list[Delivery]) -> tuple[int, list[Message]]:
         """Stop the clocks for any outage before a batch. Return the time and the messages."""
@@ -402,7 +405,7 @@ class Lease:
             self._outbox.sent_through,
             processor.drain_dedup_keys(),
             processor.dedup_window,
-            processor.last_heartbeat,
+            processor.last_tick,
             dict(processor.attempts),
             self._owner,
             processor.expects_redelivery,

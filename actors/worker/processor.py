@@ -106,7 +106,7 @@ class DeliveryProcessor:
         self.audit: list[AuditRecord | operations.Operation] = []
         """Audit records. The caller commits them and clears the list."""
         self._slots = slots
-        self.last_heartbeat = restored.last_heartbeat
+        self.last_tick = restored.last_tick
         """The send time of the last tick from any owner."""
         self.attempts = dict(restored.attempts)
         """Unfinished attempts at suspected poison messages, by deduplication key."""
@@ -139,7 +139,7 @@ class DeliveryProcessor:
         outputs, length = self.shard.apply_outage(outage, now), outage.end - outage.start
         is_long = length > from_seconds(self._options.outage_threshold_seconds)
         if length < 0:
-            self.last_heartbeat = self.last_heartbeat and self.last_heartbeat + length
+            self.last_tick = self.last_tick and self.last_tick + length
             self._log.warning("clock_set_back", seconds=-length / SECOND, hint="check NTP")
         else:
             if is_long:
@@ -161,7 +161,7 @@ class DeliveryProcessor:
         self.expects_redelivery = True
         if is_lost:
             self._count(self._metrics.queues_lost)
-            self._log.error("shard_queue_lost", since=to_rfc3339(self.last_heartbeat or 0))
+            self._log.error("shard_queue_lost", since=to_rfc3339(self.last_tick or 0))
         return is_lost
 
     def process(self, delivery: Delivery, now: int, ticker: ticks.Ticker) -> list[Message]:
@@ -171,7 +171,7 @@ class DeliveryProcessor:
         if ticks.is_tick(delivery):
             if (sent := ticker.receive(delivery)) is None:
                 return []
-            self.last_heartbeat = sent
+            self.last_tick = sent
             return self.fire(sent, now)
         if delivery.redelivered:
             self._count(self._metrics.redeliveries)

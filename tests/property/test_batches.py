@@ -117,9 +117,9 @@ class ShardOwner:
     def fail_over(self) -> None:
         snapshot = self.processor.shard.snapshot()
         loaded = load(json.loads(json.dumps(dump(snapshot))), POLICIES.by_digest)
-        heartbeat = self.processor.last_heartbeat
+        last_tick = self.processor.last_tick
         self.restore(
-            Record(loaded, dedup_keys=self.dedup_keys, dedup_window=1000, last_heartbeat=heartbeat)
+            Record(loaded, dedup_keys=self.dedup_keys, dedup_window=1000, last_tick=last_tick)
         )
 
     def output(self) -> list[tuple[str, str, str, bytes, dict[str, object]]]:

@@ -38,7 +38,7 @@ LOOKBACK_SECONDS = (15, 600, 86_400, None)
 """Where to look for a first record; None is the start. An owner writes at least once a second."""
 IDLE_SECONDS = 1.0
 CURRENT_SECONDS = 2
-"""A state is published as soon as its last heartbeat is this recent."""
+"""A state is published as soon as its last tick is this recent."""
 MAX_LOAD_SECONDS = 3.0
 """After this long a state is published anyway, because a lagging shard never becomes current."""
 RETRY_SECONDS = 5.0
@@ -53,7 +53,7 @@ class ShardState:
         self.by_state: dict[State, dict[SeatKey, Seat]] = {state: {} for state in State}
         self.tables: dict[str, Table] = {}
         self.owner: Owner | None = None
-        self.last_heartbeat: int | None = None
+        self.last_tick: int | None = None
         self._metadata = ShardSnapshot({}, {})
         self._local_policies = policies
         self.policies = dict(policies.by_digest)
@@ -74,7 +74,7 @@ class ShardState:
             if entry:
                 self.by_state[entry.value.state][key] = entry.value
         self.tables = {key: table.value for key, table in snapshot.tables.items() if table}
-        self.owner, self.last_heartbeat = record.owner, record.last_heartbeat
+        self.owner, self.last_tick = record.owner, record.last_tick
         self.policies, self._metadata = restored.policies, snapshot
 
     def apply(self, record: Mapping[str, Any]) -> None:
@@ -99,7 +99,7 @@ class ShardState:
         snapshots.merge_metadata(metadata, record["metadata"])
         self._metadata = snapshots.load_metadata(metadata, {}, {})
         self.owner = records.load_owner(record["owner"])
-        self.last_heartbeat = record["last_heartbeat"]
+        self.last_tick = record["last_tick"]
 
     def _remove_seat(self, table_id: str, number: int) -> None:
         for seats in self.by_state.values():
@@ -133,14 +133,14 @@ class JournalFollower:
 
     def read_lag(self, now: int) -> float | None:
         """Return how many seconds the console is behind the journal, if known."""
-        age = self._heartbeat_age(now)
+        age = self._tick_age(now)
         if self._reader is None or age is None:
             return None
         return min(self._reader.backlog_seconds, age)
 
     def owner_lag(self, now: int) -> float | None:
-        """Return the seconds since the owner's last heartbeat, excluding the console's own lag."""
-        age, read_lag = self._heartbeat_age(now), self.read_lag(now)
+        """Return the seconds since the owner's last tick, excluding the console's own lag."""
+        age, read_lag = self._tick_age(now), self.read_lag(now)
         return None if age is None or read_lag is None else age - read_lag
 
     async def run(self, connection: Connection) -> None:
@@ -163,10 +163,10 @@ class JournalFollower:
             self.state = None
             await asyncio.sleep(RETRY_SECONDS)
 
-    def _heartbeat_age(self, now: int) -> float | None:
-        if self.state is None or self.state.last_heartbeat is None:
+    def _tick_age(self, now: int) -> float | None:
+        if self.state is None or self.state.last_tick is None:
             return None
-        return max(0.0, (now - self.state.last_heartbeat) / SECOND)
+        return max(0.0, (now - self.state.last_tick) / SECOND)
 
     async def _follow(self, connection: Connection) -> None:
         """Find a recent committed record, and tail the journal from there."""
@@ -197,7 +197,7 @@ class JournalFollower:
         while True:
             for record in committed:
                 state.apply(records.parse(record.body))
-            is_current = self._clock.now() - (state.last_heartbeat or 0) < CURRENT_SECONDS * SECOND
+            is_current = self._clock.now() - (state.last_tick or 0) < CURRENT_SECONDS * SECOND
             if is_current or is_idle or loop.time() > deadline:
                 self.state, self.error, self._reader = state, None, reader
             delivery = await reader.next(math.inf if self.state is state else IDLE_SECONDS)

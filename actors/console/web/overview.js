@@ -37,7 +37,7 @@ const shardTable = new DataTable(byId("shards"), "Shards", [
   },
   {
     label: "Lag",
-    tooltip: "Time since the worker's last heartbeat",
+    tooltip: "Time since the worker's last tick",
     render: ({ lag }) => (lag === null ? NO_VALUE : formatDuration(1000 * lag)),
   },
   { label: "Slots", tooltip: "Each table id hashes to a slot", render: (shard) => shard.slots },

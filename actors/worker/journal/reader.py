@@ -304,7 +304,7 @@ class _StateBuilder:
             last["sent_through"],
             tuple(self._dedup_keys),
             last["dedup_window"],
-            last["last_heartbeat"],
+            last["last_tick"],
             last["attempts"],
             records.load_owner(last["owner"]),
             last["expects_redelivery"],

@@ -46,7 +46,7 @@ Entry = SeatKey | str
 """The key of a seat or the id of a table."""
 
 _FIELDS = (
-    "version", "restore_offset", "owner", "last_heartbeat", "metadata", "seats", "removed_seats",
+    "version", "restore_offset", "owner", "last_tick", "metadata", "seats", "removed_seats",
     "tables", "removed_tables", "policies", "outbox", "sent_through", "dedup_keys", "all_keys",
     "dedup_window", "attempts", "expects_redelivery",
 )  # fmt: skip
@@ -82,8 +82,8 @@ class Record:
     """Deduplication keys of the processed deliveries."""
     dedup_window: int = 0
     """The number of keys to retain, which is the number of possible redeliveries."""
-    last_heartbeat: int | None = None
-    """The send time of the last tick."""
+    last_tick: int | None = None
+    """The send time of the last tick or, before the first, when the journal was created."""
     attempts: Mapping[str, int] = field(default_factory=dict)
     """Attempt counts of suspected poison messages, by deduplication key."""
     owner: Owner | None = None
@@ -197,7 +197,7 @@ def encode(
         "version": VERSION,
         "restore_offset": restore_offset,
         "owner": record.owner,
-        "last_heartbeat": record.last_heartbeat,
+        "last_tick": record.last_tick,
         "metadata": snapshots.dump_metadata(snapshot, previous),
         "seats": [entry for entry in snapshot.seats.values() if entry],
         "removed_seats": [key for key, entry in snapshot.seats.items() if entry is None],

@@ -29,9 +29,9 @@ class Entry(NamedTuple):
         return str(self.record["owner"][0]) if self.record["owner"] else ""
 
     @property
-    def last_heartbeat(self) -> int:
+    def last_tick(self) -> int:
         """The send time of the last tick up to this record."""
-        return int(self.record["last_heartbeat"] or 0)
+        return int(self.record["last_tick"] or 0)
 
     def arrival(self, table: str) -> int:
         """Return the arrival time of a table's last event in this record, or 0."""
@@ -63,7 +63,7 @@ class Journals(NamedTuple):
             merge_metadata(metadata, entry.record["metadata"])
             outages = {(start, end) for start, end in metadata["outages"]}
             yield Step(fired_before, entry, outages - known)
-            known, fired_before = outages, entry.last_heartbeat
+            known, fired_before = outages, entry.last_tick
 
     def fencing_violations(self) -> Iterator[str]:
         """Yield any evidence that two workers processed a shard at the same time."""

@@ -180,7 +180,7 @@ def _possible_ticks(shard: Shard, step: Step, item: _Sent) -> Iterator[int]:
     If there are several, `shard` is changed and must not be used again.
     """
     yield step.fired_before
-    latest = min(item.confirmed, step.entry.last_heartbeat)
+    latest = min(item.confirmed, step.entry.last_tick)
     while earliest := shard.deadlines.next(latest):
         yield earliest[0] + 1
         shard.fire(earliest[0] + 1)
@@ -194,9 +194,7 @@ def _steps_without_faults(sent: Mapping[str, _Sent]) -> Iterator[Step]:
     Each event reaches the queue between its date and its confirm: the backend, too, can be slow.
     """
     for key, (event, confirmed) in sent.items():
-        yield Step(
-            event.timestamp, Entry(0, {"last_heartbeat": confirmed, "tables": {}}, (key,)), ()
-        )
+        yield Step(event.timestamp, Entry(0, {"last_tick": confirmed, "tables": {}}, (key,)), ())
 
 
 def _first_decision(outputs: Iterable[Output]) -> Decision | None:

@@ -40,7 +40,7 @@ def instant(seconds: float) -> int:
 
 
 def step(first_tick: float, last_tick: float, arrival: float, keys: list[str]) -> Step:
-    record = {"last_heartbeat": instant(last_tick), "tables": {"t": (None, instant(arrival))}}
+    record = {"last_tick": instant(last_tick), "tables": {"t": (None, instant(arrival))}}
     return Step(instant(first_tick), Entry(1, record, tuple(keys)), ())
 
 

@@ -220,6 +220,6 @@ async def test_read_lag_is_not_attributed_to_the_worker(
 ) -> None:
     await console.wait_for(is_loaded)
     monkeypatch.setattr(StreamReader, "backlog_seconds", 7.0)
-    console.monitor.shard_states[0].last_heartbeat = harness.clock.now() - 9 * SECOND
+    console.monitor.shard_states[0].last_tick = harness.clock.now() - 9 * SECOND
     overview = views.overview(console.monitor)
     assert (overview["read_lag_seconds"], overview["shards"][0]["lag_seconds"]) == (7, 2)

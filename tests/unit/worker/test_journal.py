@@ -41,7 +41,7 @@ from tests.support.broker import FaultyBroker
 
 STREAM = "journal"
 POLICIES = policies.load_bundled()
-EMPTY = Record(ShardSnapshot({}, {}), last_heartbeat=7)
+EMPTY = Record(ShardSnapshot({}, {}), last_tick=7)
 
 
 async def connect(broker: FaultyBroker | None = None) -> tuple[FaultyBroker, Connection]:
@@ -91,7 +91,7 @@ async def test_next_owner_restores_committed_state() -> None:
     _, connection = await connect()
     await initialize_journal(connection, STREAM, EMPTY)
     first = Journal(connection, STREAM, "first")
-    assert (await first.open(POLICIES)).last_heartbeat == 7
+    assert (await first.open(POLICIES)).last_tick == 7
     outgoing = OutboxEntry(1, Message("x", "k", b"\xff\x00{", headers={"n": 1, "s": "t"}, id="i"))
     record = Record(
         replace(snapshot([("t", 1, 5)]), outages=((1, 2),), watermark=9),
@@ -106,7 +106,7 @@ async def test_next_owner_restores_committed_state() -> None:
         ("a", "b"),
         {"c": 2},
     )
-    assert (restored.last_heartbeat, restored.dedup_window) == (8, 10)
+    assert (restored.last_tick, restored.dedup_window) == (8, 10)
 
 
 async def test_only_changed_gateways_are_written() -> None:
