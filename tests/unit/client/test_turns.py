@@ -122,3 +122,21 @@ def test_busy_service_gets_few_queries_until_the_fallbacks(monkeypatch: pytest.M
         loop.run_until_complete(start_turns())
     assert sum(second < 22 for second in asked) == _turns.MAX_QUERIES
     assert sum(second > 50 for second in asked) == 100
+
+
+def test_many_lost_decisions_are_recovered_promptly(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def query(_: str, timeout_seconds: float) -> Any:
+        await asyncio.sleep(timeout_seconds / 10)
+        return output("table.state", seats=[Mock(**IDS, decision=output("decision.made"))])
+
+    async def play_turns() -> list[Outcome]:
+        turns = _turns.OpenTurns(Mock(), query, allowance_seconds=30, shadow=False)
+        tables: Any = ({**IDS, **AMOUNTS, "table_id": f"t{number}"} for number in range(100))
+        started = (events.BettingTurn(**each, format="cash", turn_seconds=20) for each in tables)
+        async with asyncio.timeout(22):
+            return await asyncio.gather(*(turns.add(event).outcome for event in started))
+
+    ticks = count()
+    with closing(SimLoop(random.Random(0), fifo=True, max_steps=100_000)) as loop:
+        monkeypatch.setattr(_turns, "monotonic", lambda: loop.time() + next(ticks) * 1e-6)
+        assert {outcome.by for outcome in loop.run_until_complete(play_turns())} == {"decision"}

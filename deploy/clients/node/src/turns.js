@@ -71,6 +71,7 @@ export class OpenTurns {
   #policies;
   #client;
   #queries = 0;
+  #unqueried = new Set(); // The overdue turns that MAX_QUERIES has held back, oldest first.
   #options;
 
   constructor(client, options) {
@@ -181,7 +182,10 @@ export class OpenTurns {
 
   /** Query the table, in case a message was lost or went to another consumer. */
   async #catchUp(turn) {
-    if (this.#queries >= MAX_QUERIES && now() < turn.deadline) return;
+    if (this.#queries >= MAX_QUERIES && now() < turn.deadline) {
+      this.#unqueried.add(turn);
+      return;
+    }
     const { table_id, seat, turn_id } = turn.event;
     this.#queries++;
     // Without a reply, the fallback logs the problem.
@@ -190,7 +194,11 @@ export class OpenTurns {
     const state = reply?.data.seats.find((it) => it.seat === seat && it.turn_id === turn_id);
     if (!state) return;
     if (state.decision) {
-      this.end(turn, decided(state.decision.data));
+      if (!this.end(turn, decided(state.decision.data)) || !this.#unqueried.size) return;
+      const [waiting] = this.#unqueried; // One decision was missing, so others may be.
+      this.#unqueried.delete(waiting);
+      waiting.expected = -Infinity;
+      waiting.wake();
     } else if (reply.data.paused && turn.deadline < Infinity) {
       this.#client._log('warn', `Table ${table_id} is paused, but not by this engine: resume it`);
       turn.actBy = Math.max(turn.actBy, now() + turn.durationMs + turn.allowanceMs);
@@ -245,6 +253,7 @@ export class OpenTurns {
 
   #remove(turn) {
     turn.isOpen = false;
+    this.#unqueried.delete(turn);
     turn.table.turns.delete(turn.event.seat);
     turn.wake();
     this.#forgetIfIdle(turn.event.table_id);

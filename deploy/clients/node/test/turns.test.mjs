@@ -73,3 +73,18 @@ test('a busy service gets few queries until the fallbacks', async ({ mock }) => 
   assert.equal(asked.filter((time) => time < 22_000).length, 8);
   assert.equal(asked.filter((time) => time > 50_000).length, 100);
 });
+
+test('many lost decisions are recovered promptly', async ({ mock }) => {
+  mock.timers.enable({ apis: ['setTimeout', 'Date'] });
+  mock.method(performance, 'now', () => Date.now());
+  const reply = output('table.state', { seats: [{ ...IDS, decision: output('decision.made') }] });
+  const _query = () => new Promise((resolve) => setTimeout(resolve, 100, reply));
+  const reported = [];
+  const _queue = (_, { by }) => reported.push(by);
+  const turns = new OpenTurns({ _log() {}, _queue, _query }, { allowanceSeconds: 30 });
+  for (let number = 0; number < 100; number++) {
+    turns.add({ ...IDS, table_id: `t${number}`, turn_seconds: 20, to_call: 100 }, { id: 'start' });
+  }
+  for (; Date.now() < 22_000; mock.timers.tick(STEP_MS)) await new Promise(setImmediate);
+  assert.deepEqual(reported, Array(100).fill('decision'));
+});

@@ -138,6 +138,8 @@ class OpenTurns:
         self._policies: outputs.TableState | None = None
         self._tables: dict[str, _Table] = {}
         self._queries = 0
+        self._unqueried: dict[OpenTurn, None] = {}
+        """The overdue turns that `MAX_QUERIES` has held back, oldest first."""
         self._timers: set[asyncio.Task[None]] = set()
 
     def add(self, event: events.TurnStarted) -> OpenTurn:
@@ -258,6 +260,7 @@ class OpenTurns:
     async def _catch_up(self, turn: OpenTurn) -> None:
         """Query the table, in case a message was lost or went to another consumer."""
         if self._queries >= MAX_QUERIES and monotonic() < turn.deadline:
+            self._unqueried[turn] = None
             return
         table_id, ids = turn.event.table_id, (turn.event.seat, turn.event.turn_id)
         self._queries += 1
@@ -270,7 +273,11 @@ class OpenTurns:
             self._queries -= 1
         for state in (state for state in table.seats if (state.seat, state.turn_id) == ids):
             if state.decision:
-                self.end(turn, decided(state.decision))
+                if self.end(turn, decided(state.decision)) and self._unqueried:
+                    # One decision was missing, so others may be.
+                    del self._unqueried[waiting := next(iter(self._unqueried))]
+                    waiting.expected = -math.inf
+                    waiting.changed.set()
             elif table.paused and turn.paused_at is None:
                 log.warning("table %s is paused, but not by this engine; resume it", table_id)
                 turn.act_by = max(turn.act_by, monotonic() + turn.duration + turn.allowance)
@@ -313,6 +320,7 @@ class OpenTurns:
     def _remove(self, turn: OpenTurn, outcome: Outcome) -> None:
         del self._tables[turn.event.table_id].turns[turn.event.seat]
         self._forget_if_idle(turn.event.table_id)
+        self._unqueried.pop(turn, None)
         turn.outcome.set_result(outcome)
         turn.changed.set()
 
