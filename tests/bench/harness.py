@@ -93,10 +93,11 @@ class Service:
     workers: list[Worker] = field(default_factory=list)
     _pids: list[int] = field(default_factory=list)
 
-    def start_worker(self) -> Worker:
-        """Start a worker with default settings and a metrics endpoint."""
+    def start_worker(self, **settings: str) -> Worker:
+        """Start a worker with a metrics endpoint. `settings` are environment variables."""
         address = f"127.0.0.1:{free_ports(1)[0]}"
-        process = self._spawn(EXECUTABLE, "run", "--amqp", self.url, SEATWARDEN_HEALTH=address)
+        command = EXECUTABLE, "run", "--amqp", self.url
+        process = self._spawn(*command, SEATWARDEN_HEALTH=address, **settings)
         self.workers.append(Worker(process, address))
         return self.workers[-1]
 

@@ -151,7 +151,10 @@ class Benchmark:
 
     def throughput(self) -> Results:
         bare = asyncio.run(baselines.consume_rate(self.node, self.size.backlog_turns))
-        usage = self._run(self._drain)
+        late = self._run(self._drain)
+        yield Result("after an outage", late["play_events"] / late["seconds"], "events/s")
+        # A turn that starts late needs a countdown, which live traffic would not.
+        usage = self._run(partial(self._drain, SEATWARDEN_MAX_CLOCK_LAG="600"))
         events = usage["play_events"]
         yield Result("backlog", events, "events")
         yield Result("worker CPU", usage["process_cpu_seconds_total"] / events * 1e6, "µs/event")
@@ -274,7 +277,7 @@ class Benchmark:
         usage["turns"] = turns
         return backend, usage
 
-    async def _drain(self, service: Service) -> Counters:
+    async def _drain(self, service: Service, **settings: str) -> Counters:
         """Fill the queues, start a worker, and return the increase of its metrics as it drains."""
         async with open_backend(service) as backend:
             while backend.turns < self.size.backlog_turns:
@@ -283,7 +286,7 @@ class Benchmark:
                 await backend.flush()
                 await asyncio.sleep(0.1)
             await backend.finish()
-            worker, samples = service.start_worker(), []
+            worker, samples = service.start_worker(**settings), []
 
             def is_drained() -> bool:
                 samples.append(worker.metrics())
