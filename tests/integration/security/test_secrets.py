@@ -200,7 +200,7 @@ async def test_failed_login(canary_broker: TlsBroker, environment: dict[str, str
 
 CRASHES = {
     "in-the-worker": "import actors.worker.worker as m\nm.Worker._serve = broken",
-    "while-connecting": "import actors.broker.rabbitmq as m\nm.RabbitTransport._connect = broken",
+    "while-connecting": "import actors.broker.rabbitmq.session as m\nm.Session.open = broken",
     "in-the-library": "import aiormq.connection as m\nm.Connection.connect = broken",
     "in-a-task": "import actors.worker.lease as m\nm.Lease._process_next_batch = broken",
     "with-its-locals": "import actors.cli.run as m\nm.serve = broken",
