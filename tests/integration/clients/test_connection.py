@@ -31,12 +31,21 @@ async def test_closing_interrupts_no_request(
     await (await channel.declare_queue("events", durable=True)).bind(EVENTS, "#")
     proxy.delay(0.02)
 
+    connected = asyncio.Barrier(17)
+
     async def run(number: int) -> None:
         async with Gateway(url, f"/{number}"):
-            await asyncio.sleep(number / 100)
+            await connected.wait()
+            await asyncio.sleep((number + 1) / 100)
 
-    known, tasks = len(broker.node.log), asyncio.all_tasks()
-    await asyncio.gather(*map(run, range(16)))
+    tasks = asyncio.all_tasks()
+    async with asyncio.TaskGroup() as clients:
+        for number in range(16):
+            clients.create_task(run(number))
+        # On a slow machine, an attempt to connect can time out, which does cancel its requests.
+        await connected.wait()
+        known = len(broker.node.log)
+        caplog.clear()
     assert "channel_error" not in broker.node.log[known:].lower()
     assert [record.message for record in caplog.records if record.name.startswith("aio")] == []
     await until(lambda: asyncio.all_tasks() <= tasks)
