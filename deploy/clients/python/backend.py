@@ -122,7 +122,9 @@ def serve(url: str, listener: socket.socket) -> None:
                 table.players.remove(player)
 
     with sync.Engine(url, ENGINES) as engine, sync.Gateway(url, GATEWAYS) as gateway:
-        print(f"{engine.source} is listening on port {listener.getsockname()[1]}", flush=True)
+        # One write, newline included, so that the lines of forked workers cannot interleave.
+        sys.stdout.write(f"{engine.source} is listening on port {listener.getsockname()[1]}\n")
+        sys.stdout.flush()
         while True:
             threading.Thread(target=handle, args=[listener.accept()[0]], daemon=True).start()
 

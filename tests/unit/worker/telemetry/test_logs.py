@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import logging
+import sys
 from typing import Literal
+from unittest.mock import Mock
 
 import pytest
 
@@ -78,3 +80,11 @@ def test_json_preserves_values(
 def test_exception_message_is_escaped(capsys: pytest.CaptureFixture[str]) -> None:
     output = logged(capsys, "console", exc_info=OSError(UNPRINTABLE))
     assert output.splitlines()[-1] == f"OSError: {ESCAPED[1:-1]}"
+
+
+def test_a_line_is_one_write(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise the lines of workers that share an unbuffered pipe would interleave."""
+    stream = Mock(spec=sys.stderr)
+    monkeypatch.setattr(sys, "stderr", stream)
+    create_logger("json", "info").warning("test_event")
+    stream.write.assert_called_once()
