@@ -14,7 +14,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from actors.broker.transport import Delivery
-from actors.worker.messages import sanitize
 from actors.worker.permissions import Publishers, authorize
 from actors.worker.ticks import Ticker
 from statecharts.base.states import Trigger
@@ -22,29 +21,49 @@ from statecharts.messages.events import Event, decode
 
 MAX_WAITING = 10_000
 """In a longer backlog the oldest are dropped, and their gateways expire until the later ones."""
+MAX_SKEWS = 10_000
 
 
-class GatewayHeartbeat(NamedTuple):
-    """A message with the routing key of heartbeats."""
+class DecodedHeartbeat(NamedTuple):
+    """A valid heartbeat from an authorized publisher."""
 
     delivery: Delivery
-    event: Event | None
-    """None unless it is a valid heartbeat from an authorized publisher."""
+    event: Event
 
 
-def decode_heartbeat(
-    delivery: Delivery, publishers: Publishers | None, stored_after: int, now: int
-) -> GatewayHeartbeat:
-    """Decode and authorize a message that was read at `now`, in microseconds since the epoch."""
-    delivery = sanitize(delivery, publishers)
-    with suppress(Exception):  # The first shard decodes it again, and reports the error.
-        event = decode(delivery.body)
-        if event.name is Trigger.GATEWAY_HEARTBEAT:
-            event = authorize(event, delivery, publishers)
-            # A shard may apply it a second later, and would date it then if its clock is ahead.
-            event = replace(event, timestamp=min(event.timestamp, now), stored_after=stored_after)
-            return GatewayHeartbeat(delivery, event)
-    return GatewayHeartbeat(delivery, None)
+class HeartbeatDecoder:
+    """Decodes and authorizes heartbeats, and dates them on the worker's clock."""
+
+    def __init__(self, publishers: Publishers | None) -> None:
+        self._publishers = publishers
+        self._skews: dict[str, int] = {}
+        """How far each gateway's clock is known to be ahead, least recently seen first."""
+
+    def decode(self, delivery: Delivery, stored_after: int, now: int) -> Event | None:
+        """Return the event, or None unless it is a valid and authorized heartbeat.
+
+        Args:
+            delivery: A sanitized message from the stream.
+            stored_after: A time before the broker stored it, in microseconds since the epoch.
+            now: When it was read.
+        """
+        with suppress(Exception):  # The first shard decodes it again, and reports the error.
+            event = decode(delivery.body)
+            if event.name is Trigger.GATEWAY_HEARTBEAT:
+                event = authorize(event, delivery, self._publishers)
+                date = self._date(event, stored_after, now)
+                return replace(event, timestamp=date, stored_after=stored_after)
+        return None
+
+    def _date(self, event: Event, stored_after: int, now: int) -> int:
+        """Subtract a fast clock's skew. A cap at `now` would make a delayed heartbeat look new."""
+        skew = self._skews.pop(event.source, 0)
+        if event.timestamp - skew < stored_after:  # The gateway's clock was set back.
+            skew = 0
+        skew = self._skews[event.source] = max(skew, event.timestamp - now)
+        if len(self._skews) > MAX_SKEWS:
+            del self._skews[next(iter(self._skews))]
+        return event.timestamp - skew
 
 
 class HeartbeatQueue:
@@ -52,13 +71,13 @@ class HeartbeatQueue:
 
     def __init__(self, ticker: Ticker) -> None:
         self._ticker = ticker
-        self._waiting: deque[tuple[int, int, GatewayHeartbeat]] = deque(maxlen=MAX_WAITING)
+        self._waiting: deque[tuple[int, int, DecodedHeartbeat]] = deque(maxlen=MAX_WAITING)
 
-    def put(self, heartbeat: GatewayHeartbeat, last_tag: int) -> None:
+    def put(self, heartbeat: DecodedHeartbeat, last_tag: int) -> None:
         """Queue a heartbeat that arrived after the delivery with `last_tag`."""
         self._waiting.append((last_tag, self._ticker.confirmed, heartbeat))
 
-    def pop_before(self, delivery: Delivery) -> Iterator[GatewayHeartbeat]:
+    def pop_before(self, delivery: Delivery) -> Iterator[DecodedHeartbeat]:
         """Remove and yield the heartbeats that precede the shard's next delivery."""
         while self._waiting:
             tag, tick, heartbeat = self._waiting[0]

@@ -7,7 +7,7 @@ state outlives the lease: the next owner restores the shard from the journal.
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -25,7 +25,7 @@ from actors.broker.transport import (
 )
 from actors.shard import audit_messages
 from actors.shard.spans import Commit, Exporter, SpanCollector
-from actors.worker.heartbeats import GatewayHeartbeat, HeartbeatQueue
+from actors.worker.heartbeats import DecodedHeartbeat, HeartbeatQueue
 from actors.worker.journal import Journal, LeaseLossReason, LeaseLostError, Owner, Record
 from actors.worker.journal.records import policies_in_use
 from actors.worker.journal.writer import ELECTION_SECONDS
@@ -51,7 +51,7 @@ MAX_BATCH_TIME = 30 * MILLISECOND
 """It is also closed after this long. Ticks wait meanwhile, which must not look like an outage."""
 MIN_BATCH_EVENTS = 16
 """Fewer events are not worth a commit of their own, however slow the machine."""
-MAX_STRAYS = 256
+MAX_INVALID = 256
 """The most invalid or misrouted messages from the heartbeat stream that wait to be processed."""
 POISON_RETRY_SECONDS = 0.25
 """How long after a takeover a suspected poison message is retried. Doubles with each attempt."""
@@ -179,7 +179,8 @@ class Lease:
             restored.changes.watermark,
         )
         self._heartbeats = HeartbeatQueue(self._ticker)
-        self._strays: deque[GatewayHeartbeat] | None = deque() if 0 in slots else None
+        self._invalid: deque[Delivery] = deque()
+        self._invalid_dropped = 0
         self._owner = Owner(context.name, clock.now(), options.publishers is not None)
 
     async def hold(
@@ -239,14 +240,16 @@ class Lease:
         """The number of unconfirmed outbox messages."""
         return len(self._outbox)
 
-    def receive(self, heartbeat: GatewayHeartbeat) -> None:
-        """Queue a gateway's heartbeat. Only the first shard takes other messages with its key."""
-        if heartbeat.event is not None:
-            self._heartbeats.put(heartbeat, self._mailbox.last_tag)
-        elif self._strays is not None and len(self._strays) < MAX_STRAYS:
-            self._strays.append(heartbeat)
-        elif self._strays:
-            self._context.metrics.dropped.inc()
+    def receive_heartbeat(self, heartbeat: DecodedHeartbeat) -> None:
+        """Queue a gateway's heartbeat behind the deliveries that have arrived."""
+        self._heartbeats.put(heartbeat, self._mailbox.last_tag)
+
+    def receive_invalid(self, delivery: Delivery) -> None:
+        """Queue any other message with the key of heartbeats, to be refused or rerouted."""
+        if len(self._invalid) < MAX_INVALID:
+            self._invalid.append(delivery)
+        else:
+            self._invalid_dropped += 1
 
     async def _loop(self, release: asyncio.Event, on_live: Callable[[], None]) -> None:
         clock, mailbox, next_batch = self._context.clock, self._mailbox, 0
@@ -304,8 +307,7 @@ class Lease:
             for heartbeat in self._heartbeats.pop_before(delivery):
                 messages.extend(processor.process_heartbeat(heartbeat, now))
             messages.extend(self._process(delivery, now))
-        while self._strays and not self._is_batch_full(now):
-            messages.extend(processor.process_heartbeat(self._strays.popleft(), now))
+        messages.extend(self._process_invalid(now))
         if self._mailbox:  # The batch was full, and a tick may be among the rest.
             self._mailbox.urgent.set()
         self._uncommitted += batch
@@ -330,6 +332,15 @@ class Lease:
         if attempts == MAX_ATTEMPTS + 1 and is_batch(delivery.body):
             return self._processor.split_poison_batch(delivery, now)
         return self._processor.dead_letter_poison(delivery, now)
+
+    def _process_invalid(self, now: int) -> Iterator[Message]:
+        """Fill the rest of a batch with invalid heartbeats, and report any that were dropped."""
+        while self._invalid and not self._is_batch_full(now):
+            yield from self._processor.process_body(self._invalid.popleft(), now)
+        if count := self._invalid_dropped:
+            self._invalid_dropped = 0
+            self._context.log.error("invalid_heartbeats_dropped", count=count)
+            self._context.metrics.dropped.inc(count)
 
     def _apply_outages(self, batch: list[Delivery]) -> tuple[int, list[Message]]:
         """Stop the clocks for any outage before a batch. Return the time and the messages."""

@@ -35,7 +35,7 @@ from actors.shard.spans import SpanCollector
 from actors.shard.table_records import TAKEOVER, TableRecord
 from actors.shard.timeline import Timeline
 from actors.worker import messages, replies, ticks
-from actors.worker.heartbeats import GatewayHeartbeat
+from actors.worker.heartbeats import DecodedHeartbeat
 from actors.worker.journal import Record
 from actors.worker.options import Options
 from actors.worker.permissions import authorize
@@ -184,16 +184,14 @@ class DeliveryProcessor:
             return []
         if (owned := messages.select_owned(delivery, self._slots)) is None:
             return []
-        return self._process_body(owned, now)
+        return self.process_body(owned, now)
 
-    def process_heartbeat(self, heartbeat: GatewayHeartbeat, now: int) -> list[Message]:
-        """Apply a heartbeat, or refuse or reroute any other message with its routing key."""
-        delivery, event = heartbeat
-        if event is not None:
-            return self._apply(event, lambda: delivery, now)
-        return self._process_body(delivery, now)
+    def process_heartbeat(self, heartbeat: DecodedHeartbeat, now: int) -> list[Message]:
+        """Apply a heartbeat from the stream."""
+        return self._apply(heartbeat.event, lambda: heartbeat.delivery, now)
 
-    def _process_body(self, delivery: Delivery, now: int) -> list[Message]:
+    def process_body(self, delivery: Delivery, now: int) -> list[Message]:
+        """Apply, reroute or refuse the contents of a message, without deduplicating it."""
         if isinstance(size := delivery.headers.get(messages.TRUNCATED), int):
             self.events += 1
             limit = messages.size_limit(delivery.body)

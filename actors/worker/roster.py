@@ -26,7 +26,7 @@ PREFETCH = 5000
 """Enough for all gateways' heartbeats between two acknowledgements."""
 
 
-class Heartbeat(msgspec.Struct, frozen=True):
+class WorkerHeartbeat(msgspec.Struct, frozen=True):
     """A worker's report of its live shards."""
 
     worker: str
@@ -88,7 +88,9 @@ class Roster:
             )
             while self._sent - self._read_back < MAX_UNREAD:
                 self._sent += 1
-                heartbeat = Heartbeat(self._worker, live_shards(), self._sent, self._clock.now())
+                heartbeat = WorkerHeartbeat(
+                    self._worker, live_shards(), self._sent, self._clock.now()
+                )
                 body = msgspec.json.encode(heartbeat)
                 await connection.publish(Message("", HEARTBEATS, body, "application/json"))
                 await asyncio.sleep(HEARTBEAT_SECONDS)
@@ -104,7 +106,7 @@ class Roster:
                 self._on_gateway(delivery, self._read_until)
             return
         with suppress(ValueError, RecursionError):  # Not a heartbeat.
-            heartbeat = msgspec.json.decode(delivery.body, type=Heartbeat)
+            heartbeat = msgspec.json.decode(delivery.body, type=WorkerHeartbeat)
             self.restore_offsets |= heartbeat.live
             if heartbeat.worker == self._worker:
                 self._read_back, self._read_until = heartbeat.number, heartbeat.time

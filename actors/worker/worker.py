@@ -24,9 +24,10 @@ from actors.broker.transport import (
 )
 from actors.shard.spans import Exporter
 from actors.worker import layout
-from actors.worker.heartbeats import decode_heartbeat
+from actors.worker.heartbeats import DecodedHeartbeat, HeartbeatDecoder
 from actors.worker.layout import LayoutError
 from actors.worker.lease import ActivePolicies, Lease, WorkerContext
+from actors.worker.messages import sanitize
 from actors.worker.options import Options
 from actors.worker.replies import ReplyPublisher
 from actors.worker.roster import Roster
@@ -97,6 +98,7 @@ class Worker:
         self._options = options
         self._log = log
         self._name = name
+        self._heartbeats = HeartbeatDecoder(options.publishers)
         self._roster = Roster(uuid4().hex, clock, self._update_readiness, self._forward_heartbeat)
         self._layout: Layout | None = None
         """The layout, unless the broker has been unreachable since it was read."""
@@ -274,11 +276,15 @@ class Worker:
 
     def _forward_heartbeat(self, delivery: Delivery, stored_after: int) -> None:
         """Pass a heartbeat to the leases. Until a shard is restored, no TTL is running in it."""
-        if (leases := self.leases) and not is_probe(delivery):
-            publishers = self._options.publishers
-            heartbeat = decode_heartbeat(delivery, publishers, stored_after, self._clock.now())
-            for lease in leases:
-                lease.receive(heartbeat)
+        if is_probe(delivery):
+            return
+        delivery = sanitize(delivery, self._options.publishers)
+        event = self._heartbeats.decode(delivery, stored_after, self._clock.now())
+        for supervisor in self.supervisors:
+            if supervisor.lease and event:
+                supervisor.lease.receive_heartbeat(DecodedHeartbeat(delivery, event))
+            elif supervisor.lease and supervisor.shard == 0:  # So that it is refused only once.
+                supervisor.lease.receive_invalid(delivery)
 
     def set_policies(self, policies: Policies) -> None:
         """Apply these policies to new turns. Open turns keep their policy."""

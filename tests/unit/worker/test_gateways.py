@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from structlog.testing import capture_logs
 
 from actors.admin.topology import backend_queue, backend_topology
 from actors.broker.memory import MemoryConnection, MemoryConsumer, MemoryTransport
@@ -15,9 +16,10 @@ from actors.broker.transport import Delivery, Message
 from actors.worker.options import Options
 from actors.worker.outbox import Outbox
 from actors.worker.permissions import parse_publishers
+from statecharts.base.time import SECOND
 from statecharts.messages.payloads import Producer
 from tests.support.clients import until
-from tests.support.workers import WorkerHarness, encode_event, running_worker, settle
+from tests.support.workers import START, WorkerHarness, encode_event, running_worker, settle
 
 GATEWAY = {"source": "/gateway/1"}
 TTL = {"ttl_seconds": 2.5}
@@ -32,18 +34,25 @@ async def start_gateway_and_turn(harness: WorkerHarness) -> None:
     await harness.start_turn()
 
 
-async def send_heartbeats(harness: WorkerHarness, count: int, ahead: float | None = None) -> None:
+async def send_heartbeats(harness: WorkerHarness, count: int, ahead: float = 0) -> None:
+    """Send one heartbeat a second from a gateway whose clock is `ahead` by some seconds."""
     for _ in range(count):
         await harness.advance(1)
+        seconds = (harness.clock.now() - START) / SECOND + ahead
         await harness.publish(
-            "gateway.heartbeat", TTL, key=HEARTBEAT_KEY, attributes=GATEWAY, seconds=ahead
+            "gateway.heartbeat", TTL, key=HEARTBEAT_KEY, attributes=GATEWAY, seconds=seconds
         )
 
 
-@pytest.mark.parametrize("ahead", [None, 3600], ids=["right clock", "fast clock"])
+async def wait_for_worker_heartbeat(harness: WorkerHarness) -> None:
+    count = len(harness.broker.messages(HEARTBEATS))
+    await until(lambda: len(harness.broker.messages(HEARTBEATS)) > count)
+
+
+@pytest.mark.parametrize("ahead", [0, 3600], ids=["right clock", "fast clock"])
 @pytest.mark.parametrize(("seconds", "expected"), [(19, GRACE_EXPIRED), (25, CONNECTED_TIMEOUT)])
 async def test_one_heartbeat_serves_every_shard(
-    seconds: int, expected: object, ahead: float | None
+    seconds: int, expected: object, ahead: float
 ) -> None:
     async with running_worker(shards=4) as harness:
         await start_gateway_and_turn(harness)
@@ -145,7 +154,9 @@ async def test_delayed_heartbeats_do_not_hide_a_crash(monkeypatch: pytest.Monkey
         }
 
 
+@pytest.mark.parametrize("ahead", [0, 1, 3600])
 async def test_short_stall_of_the_stream_costs_no_grace_period(
+    ahead: float,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     stream = Stream(monkeypatch)
@@ -153,26 +164,24 @@ async def test_short_stall_of_the_stream_costs_no_grace_period(
     async with running_worker() as harness:
         await start_gateway_and_turn(harness)
         await harness.advance(0.9)
-        await send_heartbeats(harness, 18)
+        await send_heartbeats(harness, 18, ahead)
         stream.is_stalled = True
-        await send_heartbeats(harness, 1)  # The gateway then crashes, just before the turn ends.
+        await send_heartbeats(harness, 1, ahead)  # It then crashes, just before the turn ends.
         await harness.advance(1.3)
         stream.resume()
         await harness.advance(20)
         assert harness.decisions() == GRACE_EXPIRED
 
 
-async def test_gateway_with_a_slow_clock_does_not_expire(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("offsets", [[-60] * 8, [60] * 4 + [0] * 4], ids=["slow", "corrected"])
+async def test_gateway_with_a_wrong_clock_does_not_expire(
+    offsets: list[int], monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("actors.worker.roster.HEARTBEAT_SECONDS", 0.01)
     async with running_worker() as harness:
-
-        async def wait_for_worker_heartbeat() -> None:
-            count = len(harness.broker.messages(HEARTBEATS))
-            await until(lambda: len(harness.broker.messages(HEARTBEATS)) > count)
-
-        for second in range(8):
-            await wait_for_worker_heartbeat()
-            await send_heartbeats(harness, 1, ahead=second - 60)
+        for ahead in offsets:
+            await wait_for_worker_heartbeat(harness)
+            await send_heartbeats(harness, 1, ahead)
         assert harness.worker.counts["gateway_expiries"] == 0
         await harness.advance(4)
         assert harness.worker.counts["gateway_expiries"] == 1
@@ -186,12 +195,14 @@ async def test_flood_of_other_messages_fills_no_commit(monkeypatch: pytest.Monke
         return add(outbox, messages)
 
     monkeypatch.setattr(Outbox, "add", count_and_add)
-    monkeypatch.setattr("actors.worker.lease.MAX_STRAYS", 30)
+    monkeypatch.setattr("actors.worker.lease.MAX_INVALID", 30)
     async with running_worker(Options(commit_batch_size=10)) as harness:
         await start_gateway_and_turn(harness)
-        for _ in range(100):
-            await harness.publish_raw(b"not an event", HEARTBEAT_KEY)
-        await send_heartbeats(harness, 25)
+        with capture_logs() as log:
+            for _ in range(100):
+                await harness.publish_raw(b"not an event", HEARTBEAT_KEY)
+            await send_heartbeats(harness, 25)
+        assert [item["count"] for item in log if item["event"].endswith("_dropped")] == [70]
         assert max(sizes) <= 3 * 10  # A refusal, a dead letter and an audit record for each.
         assert (len(harness.dead_letters()), harness.worker.counts["dropped_messages"]) == (30, 70)
         assert harness.decisions() == CONNECTED_TIMEOUT
