@@ -1,6 +1,7 @@
 """Opening and closing the client's connection."""
 
 import asyncio
+import gc
 
 import pytest
 from aio_pika.abc import AbstractChannel
@@ -49,3 +50,5 @@ async def test_closing_interrupts_no_request(
     assert "channel_error" not in broker.node.log[known:].lower()
     assert [record.message for record in caplog.records if record.name.startswith("aio")] == []
     await until(lambda: asyncio.all_tasks() <= tasks)
+    gc.collect()  # asyncio logs an unretrieved exception, and its file, when the task is collected.
+    assert _subscription.__file__ not in caplog.text

@@ -18,7 +18,7 @@ from time import monotonic, time_ns
 from typing import Any
 
 from aio_pika.abc import AbstractChannel, AbstractIncomingMessage
-from aio_pika.exceptions import CONNECTION_EXCEPTIONS, ChannelNotFoundEntity
+from aio_pika.exceptions import ChannelNotFoundEntity
 from aiormq.exceptions import ChannelAccessRefused
 
 from seatwarden_client._connection import Link, log
@@ -108,12 +108,8 @@ class Subscription:
         """Report another process that uses the source, or that the broker would not reveal one."""
         times_shared = 0
         while not link.failed:
-            try:
-                # Cancelling a request is a protocol error. It ends when the connection closes.
-                count = await asyncio.shield(self._count_consumers(link, source))
-            except CONNECTION_EXCEPTIONS as error:
-                log.info("%s: cannot count the consumers of its queue: %r", source, error)
-                count = 0
+            # Cancelling a request is a protocol error. It ends when the connection closes.
+            count = await asyncio.shield(self._recount(link, source))
             if count is None:
                 log.warning("%s: %s", source, _UNCHECKED)
                 return
@@ -126,6 +122,14 @@ class Subscription:
                     _SHARING_FIX,
                 )
             await asyncio.sleep(RECOUNT_SECONDS)
+
+    async def _recount(self, link: Link, source: str) -> int | None:
+        """Count the consumers, and log a failure. The monitor may no longer be waiting for it."""
+        try:
+            return await self._count_consumers(link, source)
+        except Exception as error:  # noqa: BLE001 - aiormq raises a bare one for a closed socket
+            log.info("%s: cannot count the consumers of its queue: %r", source, error)
+            return 0
 
     async def _take_if_abandoned(self, link: Link, source: str) -> bool:
         """Subscribe if an output reaches a consumer that every working one would outrank."""
