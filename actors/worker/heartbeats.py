@@ -9,6 +9,7 @@ If the stream fails, gateways expire, which can only give their players more tim
 from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
+from statistics import median_low
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -21,7 +22,9 @@ from statecharts.messages.events import Event, decode
 
 MAX_WAITING = 10_000
 """In a longer backlog the oldest are dropped, and their gateways expire until the later ones."""
-MAX_SKEWS = 10_000
+SKEW_SAMPLES = 3
+"""Their median disregards one delayed or misdated heartbeat, and soon follows a corrected clock."""
+MAX_SOURCES = 10_000
 
 
 class DecodedHeartbeat(NamedTuple):
@@ -36,8 +39,8 @@ class HeartbeatDecoder:
 
     def __init__(self, publishers: Publishers | None) -> None:
         self._publishers = publishers
-        self._skews: dict[str, int] = {}
-        """How far each gateway's clock is known to be ahead, least recently seen first."""
+        self._skews: dict[str, tuple[int, ...]] = {}
+        """How far ahead each gateway's last heartbeats were dated, least recently seen first."""
 
     def decode(self, delivery: Delivery, stored_after: int, now: int) -> Event | None:
         """Return the event, or None unless it is a valid and authorized heartbeat.
@@ -57,13 +60,13 @@ class HeartbeatDecoder:
 
     def _date(self, event: Event, stored_after: int, now: int) -> int:
         """Subtract a fast clock's skew. A cap at `now` would make a delayed heartbeat look new."""
-        skew = self._skews.pop(event.source, 0)
-        if event.timestamp - skew < stored_after:  # The gateway's clock was set back.
-            skew = 0
-        skew = self._skews[event.source] = max(skew, event.timestamp - now)
-        if len(self._skews) > MAX_SKEWS:
+        recent = self._skews.pop(event.source, ())
+        self._skews[event.source] = (*recent, event.timestamp - now)[-SKEW_SAMPLES:]
+        if len(self._skews) > MAX_SOURCES:
             del self._skews[next(iter(self._skews))]
-        return event.timestamp - skew
+        estimate = event.timestamp - median_low(recent or (0,))
+        was_set_back = estimate < stored_after
+        return min(event.timestamp, now, now if was_set_back else estimate)
 
 
 class HeartbeatQueue:

@@ -13,10 +13,11 @@ from actors.broker.memory import MemoryConnection, MemoryConsumer, MemoryTranspo
 from actors.broker.slots import BROADCAST_KEY, HEARTBEAT_KEY
 from actors.broker.topology import EVENTS, HEARTBEATS
 from actors.broker.transport import Delivery, Message
+from actors.worker.heartbeats import HeartbeatDecoder
 from actors.worker.options import Options
 from actors.worker.outbox import Outbox
 from actors.worker.permissions import parse_publishers
-from statecharts.base.time import SECOND
+from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.payloads import Producer
 from tests.support.clients import until
 from tests.support.workers import START, WorkerHarness, encode_event, running_worker, settle
@@ -185,6 +186,26 @@ async def test_gateway_with_a_wrong_clock_does_not_expire(
         assert harness.worker.counts["gateway_expiries"] == 0
         await harness.advance(4)
         assert harness.worker.counts["gateway_expiries"] == 1
+
+
+@pytest.mark.parametrize(
+    ("skews", "delays"),
+    [
+        pytest.param([60] * 4, [0, 0, 1.9, 0.9], id="two delayed heartbeats"),
+        pytest.param([0, 0, 0.8, 0], [0] * 4, id="one heartbeat slightly ahead"),
+        pytest.param([60, 59.2, 59.2, 59.2], [0] * 4, id="small correction"),
+        pytest.param([60, 60, 60, 0], [0] * 4, id="large correction"),
+    ],
+)
+def test_last_heartbeat_is_dated_when_it_was_sent(skews: list[float], delays: list[float]) -> None:
+    decoder = HeartbeatDecoder(None)
+    for second, (skew, delay) in enumerate(zip(skews, delays, strict=True)):
+        sent = START + second * SECOND
+        body = encode_event("gateway.heartbeat", "h", TTL, "", sent + from_seconds(skew))
+        delivery = Delivery(second, EVENTS, HEARTBEAT_KEY, body)
+        event = decoder.decode(delivery, sent - SECOND, sent + from_seconds(delay))
+    assert event is not None
+    assert event.timestamp == sent
 
 
 async def test_flood_of_other_messages_fills_no_commit(monkeypatch: pytest.MonkeyPatch) -> None:
