@@ -25,7 +25,8 @@ SERVERS = {
     "gevent": (1, ["-c", f"{PATCH}; import backend, socket, sys; {SERVE}", "URL"]),
     "fork": (4, ["-c", f"import backend, os, socket, sys; os.fork(); os.fork(); {SERVE}", "URL"]),
 }
-TURN_SECONDS = 2
+TURN_SECONDS = 5
+"""Well over the 2.5 seconds in which the gateway reports a missed pong, which are not scaled."""
 TIME_SCALE = 5
 GRACE_SECONDS = (3 + 15) / TIME_SCALE
 ALLOWANCE_SECONDS = (3 + 25) / TIME_SCALE
