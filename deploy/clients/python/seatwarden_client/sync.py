@@ -77,7 +77,12 @@ class _Loop:
 
         def begin() -> None:
             tasks.append(asyncio.ensure_future(function()))
-            tasks[0].add_done_callback(lambda _: in_caller(done.set))
+            tasks[0].add_done_callback(finish)
+
+        def finish(task: asyncio.Future[_T]) -> None:
+            if not task.cancelled():
+                task.exception()  # If `stop` woke the caller first, nothing else retrieves it.
+            in_caller(done.set)
 
         self._waiters.add(done)
         try:
