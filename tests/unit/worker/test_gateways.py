@@ -193,7 +193,7 @@ async def test_gateway_with_a_wrong_clock_does_not_expire(
     [
         pytest.param([60] * 4, [0, 0, 1.9, 0.9], id="two delayed heartbeats"),
         pytest.param([0, 0, 0.8, 0], [0] * 4, id="one heartbeat slightly ahead"),
-        pytest.param([60, 59.2, 59.2, 59.2], [0] * 4, id="small correction"),
+        pytest.param([60] * 5 + [59.2] * 3, [0] * 8, id="small correction"),
         pytest.param([60, 60, 60, 0], [0] * 4, id="large correction"),
     ],
 )
