@@ -25,6 +25,7 @@ MAX_WAITING = 10_000
 SKEW_SAMPLES = 3
 """Their median disregards one delayed or misdated heartbeat, and soon follows a corrected clock."""
 MAX_SOURCES = 10_000
+"""The number of gateways whose skew is remembered. A publisher can invent any number of sources."""
 
 
 class DecodedHeartbeat(NamedTuple):
@@ -59,14 +60,18 @@ class HeartbeatDecoder:
         return None
 
     def _date(self, event: Event, stored_after: int, now: int) -> int:
-        """Subtract a fast clock's skew. A cap at `now` would make a delayed heartbeat look new."""
+        """Return when a heartbeat was sent, given how far ahead its gateway's clock has been.
+
+        Only capping the timestamp at `now` would make a delayed heartbeat look new, which could
+        hide a crash. An estimate before `stored_after` means that the clock has been set back.
+        """
         recent = self._skews.pop(event.source, ())
         self._skews[event.source] = (*recent, event.timestamp - now)[-SKEW_SAMPLES:]
         if len(self._skews) > MAX_SOURCES:
             del self._skews[next(iter(self._skews))]
         estimate = event.timestamp - median_low(recent or (0,))
-        was_set_back = estimate < stored_after
-        return min(event.timestamp, now, now if was_set_back else estimate)
+        latest = min(event.timestamp, now)
+        return latest if estimate < stored_after else min(estimate, latest)
 
 
 class HeartbeatQueue:

@@ -208,6 +208,22 @@ def test_last_heartbeat_is_dated_when_it_was_sent(skews: list[float], delays: li
     assert event.timestamp == sent
 
 
+def test_skews_of_the_least_recent_gateways_are_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("actors.worker.heartbeats.MAX_SOURCES", 2)
+    decoder = HeartbeatDecoder(None)
+
+    def date(source: str, delay: int = 0) -> int:
+        body = encode_event("gateway.heartbeat", "h", TTL, "", START + 60 * SECOND, source=source)
+        event = decoder.decode(Delivery(1, EVENTS, HEARTBEAT_KEY, body), START, START + delay)
+        assert event is not None
+        return event.timestamp
+
+    for source in ("/a", "/b", "/a", "/c"):
+        date(source)
+    assert date("/a", delay=SECOND) == START
+    assert date("/b", delay=SECOND) == START + SECOND
+
+
 async def test_flood_of_other_messages_fills_no_commit(monkeypatch: pytest.MonkeyPatch) -> None:
     add, sizes = Outbox.add, list[int]()
 
