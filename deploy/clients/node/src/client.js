@@ -69,6 +69,11 @@ export class Client {
     return performance.now() - this.#answeredAt < SILENCE_MS;
   }
 
+  /** For subclasses: the current connection, which may not be open. */
+  get _connection() {
+    return this.#connection;
+  }
+
   start() {
     return (this.#started ??= this.#start());
   }

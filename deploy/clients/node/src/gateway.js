@@ -6,12 +6,11 @@ import { ClientError } from './errors.js';
 const INTERVAL_MS = 1000;
 const TTL_MS = 2500;
 const SOCKET_OPEN = 1;
+const SYNC_MS = 60_000; // A broker has written to disk what it confirmed this long ago.
 
 /** One connection of one player, who may be seated at several tables. */
 class Session {
-  #seats = new Map();
-  // Each report has a new session id, so no disconnect can be confused with an earlier one.
-  #reported = new Map();
+  #seats = new Map(); // By table: the `ids` of the last connect, whether it `isOpen`, and its `end`.
   #abort = new AbortController();
   #playerId;
   #queue;
@@ -26,14 +25,13 @@ class Session {
 
   join(tableId, seat, { sole } = {}) {
     this.leave(tableId);
-    this.#connect(tableId, seat, sole && this.isAlive);
-    this.#seats.set(tableId, seat);
+    this.#connect(tableId, seat, { sole: sole && this.isAlive });
     if (!this.isAlive) this.#disconnect(tableId); // It may have died while the player was being seated.
   }
 
   leave(tableId) {
-    this.#seats.delete(tableId);
     this.#disconnect(tableId);
+    this.#seats.delete(tableId);
   }
 
   close(lastSeen) {
@@ -43,36 +41,49 @@ class Session {
 
   _lose(lastSeen, reason) {
     this.isAlive = false;
-    for (const tableId of this.#reported.keys()) this.#disconnect(tableId, lastSeen, reason);
+    for (const tableId of this.#seats.keys()) this.#disconnect(tableId, lastSeen, reason);
   }
 
   _restore() {
     this.isAlive = true;
-    for (const [tableId, seat] of this.#seats) {
-      if (!this.#reported.has(tableId)) this.#connect(tableId, seat);
+    for (const [tableId, { ids, isOpen }] of this.#seats) {
+      if (!isOpen) this.#connect(tableId, ids.seat);
     }
   }
 
-  #connect(table_id, seat, sole) {
-    const ids = { table_id, seat, player_id: this.#playerId, session_id: randomUUID() };
-    const { isDropped } = this.#queue('player.connected', { ...ids, sole });
-    if (!isDropped) this.#reported.set(table_id, ids); // Otherwise the next pong tries again.
+  /** Repeat what the service should know, after a reset. It would assume an unknown player present. */
+  _restate() {
+    for (const [tableId, { ids, end }] of this.#seats) {
+      if (this.isAlive) this.#connect(tableId, ids.seat, { force: true });
+      else if (end) this.#queue(...end);
+    }
   }
 
-  #disconnect(tableId, time, reason) {
-    const ids = this.#reported.get(tableId);
-    this.#reported.delete(tableId);
-    if (ids) this.#queue('player.disconnected', { ...ids, reason }, { time, force: true });
+  #connect(table_id, seat, { sole, force } = {}) {
+    // Each connect has a new session id, so no disconnect can be confused with an earlier one.
+    const ids = { table_id, seat, player_id: this.#playerId, session_id: randomUUID() };
+    const { isDropped } = this.#queue('player.connected', { ...ids, sole }, { force });
+    this.#seats.set(table_id, { ids, isOpen: !isDropped }); // Otherwise the next pong tries again.
+  }
+
+  #disconnect(tableId, time = new Date(), reason = undefined) {
+    const { ids, isOpen } = this.#seats.get(tableId) ?? {};
+    if (!isOpen) return;
+    const end = ['player.disconnected', { ...ids, reason }, { time, force: true }];
+    this.#seats.set(tableId, { ids, end });
+    this.#queue(...end);
   }
 }
 
 /** Reports the presence of players and receives their countdowns. */
 export class Gateway extends Client {
   #sessions = new Set();
+  #closedAt = new Map(); // The sessions whose disconnects a power cut could still undo.
   #isRunning = false;
   #isStopped = false;
   #isHeartbeatPending = false;
-  #heartbeatKey = 'all'; // The first waits in every shard's queue, even if no worker is running.
+  #heartbeatKey;
+  #confirmed = {}; // The connection and time of the last heartbeat or restatement.
   #intervalMs;
   #ttlMs;
   #heartbeats;
@@ -98,7 +109,10 @@ export class Gateway extends Client {
     const queue = (...event) => (this.#isRunning ? this._queue(...event) : { isDropped: true });
     const session = new Session(playerId, queue);
     this.#sessions.add(session);
-    session.signal.addEventListener('abort', () => this.#sessions.delete(session));
+    session.signal.addEventListener('abort', () => {
+      this.#sessions.delete(session);
+      this.#closedAt.set(session, performance.now());
+    });
     return session;
   }
 
@@ -136,12 +150,6 @@ export class Gateway extends Client {
 
   async _onConnect() {
     if (this.#isStopped) return;
-    this.#reset();
-    // The reset also ends the sessions that were opened while the broker was unreachable.
-    for (const session of [...this.#sessions].filter(({ isAlive }) => isAlive)) {
-      session._lose();
-      session._restore();
-    }
     this.#heartbeats = setInterval(() => this.#sendHeartbeat(), this.#intervalMs);
     await this.#sendHeartbeat();
   }
@@ -168,11 +176,32 @@ export class Gateway extends Client {
     if (this.#isHeartbeatPending) return;
     this.#isHeartbeatPending = true;
     await this._flush(); // A heartbeat keeps sessions open, so it must not overtake a disconnect.
+    if (!this.#isStopped && this._connection.isOpen && !this.#isContinuous) await this.#restate();
     const fields = { ttl_seconds: this.#ttlMs / 1000 };
-    const options = { routingKey: this.#heartbeatKey };
-    if (!this.#isStopped && (await this._publishOnce('gateway.heartbeat', fields, options))) {
+    const send = () => this._publishOnce('gateway.heartbeat', fields, { routingKey: this.#heartbeatKey });
+    if (!this.#isStopped && this.#isContinuous && (await send()) && this.#isContinuous) {
       this.#heartbeatKey = 'heartbeat';
+      this.#confirmed.at = performance.now();
+      for (const [session, at] of this.#closedAt) {
+        if (at + SYNC_MS > this.#confirmed.at) break;
+        this.#closedAt.delete(session);
+      }
     }
     this.#isHeartbeatPending = false;
+  }
+
+  get #isContinuous() {
+    const { connection, at } = this.#confirmed;
+    return connection === this._connection && performance.now() - at <= this.#ttlMs;
+  }
+
+  /** After any gap, the broker may have lost events, or the service may have ended the sessions. */
+  async #restate() {
+    const connection = this._connection;
+    this.#reset();
+    for (const session of [...this.#closedAt.keys(), ...this.#sessions]) session._restate();
+    await this._flush();
+    this.#confirmed = { connection, at: performance.now() };
+    this.#heartbeatKey = 'all'; // The first waits in every shard's queue, even if no worker is running.
   }
 }

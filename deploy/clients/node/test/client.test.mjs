@@ -38,6 +38,7 @@ afterEach(async () => {
 
 const sent = (type) => published.filter((event) => event.type === `seatwarden.${type}.v1`);
 const log = (line) => logged.push(line);
+const stall = (milliseconds) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, milliseconds);
 
 async function until(condition) {
   for (const end = Date.now() + 30_000; !condition(); await sleep(10)) {
@@ -264,14 +265,41 @@ test('an outage skips heartbeats, but keeps disconnects even with a full buffer'
   const heartbeats = () => sent('gateway.heartbeat').map(({ time }) => Date.parse(time));
   await until(() => heartbeats().at(-1) > to);
   await gateway.close();
-  await until(() => sent('gateway.reset').length === 2);
+  await until(() => sent('gateway.reset').length >= 3);
   assert.deepEqual(heartbeats().filter((time) => from < time && time < to), []);
   const names = published.map(({ type }) => type.split('.')[2]);
   assert.deepEqual(names.slice(0, 2), ['reset', 'heartbeat']);
-  assert.deepEqual([keys[1], keys[names.lastIndexOf('heartbeat')]], ['all', 'heartbeat']);
+  assert.equal(keys[1], 'all');
   const others = names.filter((name) => name !== 'heartbeat');
-  assert.deepEqual(others, ['reset', 'connected', 'disconnected', 'reset']);
+  assert.deepEqual(others.slice(0, 4), ['reset', 'connected', 'disconnected', 'reset']);
+  assert.equal(sent('player.connected').length, 1);
 });
+
+for (const gap of ['reconnect', 'stall']) {
+  test(`a gateway restates its sessions after a ${gap}`, async () => {
+    const proxy = await startProxy(GATEWAY_URL);
+    const gateway = await startGateway({ url: proxy.url });
+    const [present, absent, departed] = ['p0', 'p1', 'p2'].map((id) => gateway.session(id));
+    [present, absent, departed].forEach((session, seat) => session.join(table_id, seat, { sole: true }));
+    absent.close();
+    departed.leave(table_id);
+    await until(() => sent('player.disconnected').length === 2 && keys.at(-1) === 'heartbeat');
+    const [[connect], [disconnect]] = [sent('player.connected'), sent('player.disconnected')];
+    [published, keys] = [[], []];
+    if (gap === 'stall') stall(3000);
+    else proxy.cut();
+
+    const names = () => published.map(({ type }) => type.split('.')[2]);
+    const since = () => names().slice(names().indexOf('reset'));
+    await until(() => names().includes('reset') && since().includes('heartbeat'));
+    assert.deepEqual(since().slice(0, 4).sort(), ['connected', 'disconnected', 'heartbeat', 'reset']);
+    const [[reset], [again], [repeated]] = ['gateway.reset', 'player.connected', 'player.disconnected'].map(sent);
+    assert.deepEqual([again.data.player_id, again.data.sole, again.time > reset.time], ['p0', undefined, true]);
+    assert.notEqual(again.data.session_id, connect.data.session_id);
+    assert.deepEqual([repeated.time, repeated.data], [disconnect.time, disconnect.data]);
+    assert.equal(keys[names().indexOf('heartbeat', names().indexOf('reset'))], 'all');
+  });
+}
 
 test('a half-open socket is reported at every table, until it answers again', async () => {
   const gateway = await startGateway();
@@ -286,8 +314,11 @@ test('a half-open socket is reported at every table, until it answers again', as
 
   // The socket survives a stall of the gateway while a pong is waiting.
   await once(player, 'ping');
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3000);
+  stall(3000);
   await once(socket, 'pong');
+  await until(() => sent('player.connected').length === 4); // The stall causes a restatement.
+  assert.deepEqual(sent('player.disconnected'), []);
+  published = published.slice(published.indexOf(sent('player.connected')[2]));
   const before = Date.now();
   await once(socket, 'pong');
   const after = Date.now();
