@@ -80,7 +80,7 @@ audit: .venv/ready ## Check the locked dependencies for known vulnerabilities
 
 lock: .venv/created ## Update the lock files from pyproject.toml (ARGS=--upgrade for new releases)
 	$(COMPILE) --all-extras --group dev --output-file requirements.lock $(ARGS)
-	$(COMPILE) --extra http --extra postgres --extra traces --constraint requirements.lock \
+	$(COMPILE) --extra http --extra postgres --constraint requirements.lock \
 		--no-annotate --output-file deploy/requirements.lock
 
 diagrams: .venv/ready ## Regenerate the statechart diagrams

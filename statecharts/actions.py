@@ -59,6 +59,7 @@ def open_turn(step: Step) -> None:
         clock=clock,
         bank=from_seconds(start.time_bank_seconds) if isinstance(start, TimeBankTurn) else 0,
         is_shadow=bool(start.shadow),
+        trace=event.trace,
     )
     if outages := [outage for outage in context.outages if outage[1] > clock.started]:
         turn.clock, turn.had_outage = clock.stop(outages), True

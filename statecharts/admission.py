@@ -438,8 +438,8 @@ def _update_session(step: Step, data: payloads.SessionPayload) -> Sessions:
     known = next((item for item in named if ownership.is_own(item, step.event)), None)
     session = known or Session(id_, player, step.source, user=step.event.user)
     if isinstance(data, payloads.PlayerDisconnected):
-        reason, trace = data.reason if data.reason in DISCONNECT_REASONS else None, step.event.trace
-        end = SessionEnd(step.date, step.at, reason, trace.parent if trace else None)
+        reason = data.reason if data.reason in DISCONNECT_REASONS else None
+        end = SessionEnd(step.date, step.at, reason)
         session = presence.disconnect(session, end)
     else:
         session = presence.connect(session, step.source, step.date)

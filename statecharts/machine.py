@@ -1,7 +1,7 @@
 """Apply one input to one seat: admit it, then run the chart with `transitions`.
 
 A step works on a copy of the seat, so an exception leaves the caller's seat unchanged. It returns
-one record, the `Outcome`, from which messages, timelines, spans and metrics are derived. There is
+one record, the `Outcome`, from which messages, timelines and metrics are derived. There is
 no clock or I/O: times are arguments, in microseconds since the Unix epoch.
 """
 
@@ -81,17 +81,6 @@ class Outcome(Struct, frozen=True):
             return Trigger.AWAY_TIMER
         return Trigger.DEADLINE if isinstance(self.cause, TimerFired) else Trigger.OUTAGE
 
-    @property
-    def trace(self) -> TraceContext | None:
-        """The trace context of the event, or else that of the turn."""
-        return self.cause.trace or (self.before.turn.trace if self.before.turn else None)
-
-    @property
-    def span_id(self) -> str | None:
-        """The span id that the step's messages carry, or None if it has no effects."""
-        # It derives from the first message, so that a replay publishes the same bytes.
-        return self._to_message(self.effects[0], None).span_id if self.effects else None
-
     def is_routine(self, effect: Change | TurnOutput) -> bool:
         """Return whether an effect is a turn's punctual start, or its closing within the turn time.
 
@@ -118,16 +107,13 @@ class Outcome(Struct, frozen=True):
             return []
         act_by = forecast_deadline(self.seat, self.context)
         messages = [self._to_message(effect, act_by) for effect in effects]
-        if (trace := self.trace) is None or (span_id := self.span_id) is None:
-            return [*messages]
-        # An event's trace applies to all messages, and a turn's only to those about that turn.
-        traced = self.before.turn.turn_id if self.before.turn else None
-        return [
-            message.model_copy(update={"trace": trace.with_span(span_id)})
-            if self.cause.trace or message.turn_id == traced
-            else message
-            for message in messages
-        ]
+        return [message.with_trace(self._trace(message.turn_id)) for message in messages]
+
+    def _trace(self, turn_id: str | None) -> TraceContext | None:
+        """Return the trace context of a turn's `turn.started`."""
+        if (turn := self.before.turn) and turn.turn_id == turn_id:
+            return turn.trace
+        return self.cause.trace if isinstance(self.cause, Event) else None
 
     def _to_message(self, effect: Change | TurnOutput, act_by: int | None) -> TurnOutput:
         if not isinstance(effect, Change):
@@ -188,12 +174,7 @@ def step(seat: Seat, cause: Cause, at: int, policy: Policy, context: ShardContex
         forget_departed(draft, admission)
     if draft.table is not context.table:
         context = replace(context, table=draft.table)
-    outcome = Outcome(
-        seat, draft.seat, context, cause, at, draft.date, admission, (*draft.effects,)
-    )
-    if cause.trace and admission.signal is Signal.START and (turn := draft.seat.turn):
-        turn.trace = cause.trace.with_span(outcome.span_id or "")
-    return outcome
+    return Outcome(seat, draft.seat, context, cause, at, draft.date, admission, (*draft.effects,))
 
 
 def forecast_decision(seat: Seat, context: ShardContext) -> DecisionMade | None:

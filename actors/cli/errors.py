@@ -8,10 +8,9 @@ from actors.broker.node import NodeError
 from actors.cli.settings import SettingsError
 from actors.policy import PolicyError
 from actors.policy.diagrams import GraphvizError
-from actors.worker.telemetry import TracingError
 from actors.worker.telemetry.endpoint import ListenError
 
-INVALID_INPUT = (ArchiveError, PolicyError, SettingsError, TracingError)
+INVALID_INPUT = (ArchiveError, PolicyError, SettingsError)
 FAILURES = (
     *BROKER_ERRORS,
     GraphvizError,

@@ -25,7 +25,6 @@ from actors.cli.common import PolicyDirectoryOption, PolicyOption, exit_with_err
 from actors.cli.connection import AmqpOption, require_policies
 from actors.cli.settings import Settings, describe_unknown_variables, load_settings
 from actors.policy import PolicyError
-from actors.worker.telemetry import can_trace
 from actors.worker.telemetry.endpoint import can_serve_http, listen, parse_address
 from actors.worker.telemetry.logs import StructlogHandler, create_logger
 from actors.worker.worker import Worker
@@ -90,10 +89,6 @@ def require_service_settings(amqp_url: str | None = None, **flags: object) -> Se
     settings = load_settings(amqp_url, **flags)
     if settings.health and not can_serve_http():
         exit_with_error("SEATWARDEN_HEALTH needs an extra: pip install 'path/to/seatwarden[http]'")
-    if settings.traces and not can_trace():
-        exit_with_error(
-            "SEATWARDEN_TRACES needs an extra: pip install 'path/to/seatwarden[traces]'"
-        )
     return settings
 
 
@@ -105,7 +100,6 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
         WorkerAbortedError: If the broker stays unreachable.
         LayoutError: If the shard layout on the broker is unusable.
         ListenError: If the health endpoint cannot listen.
-        TracingError: If tracing is misconfigured.
     """
     stopping = stop_on_signal()
     for library in ("asyncio", "hypercorn"):
@@ -127,13 +121,8 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
         node_transports(settings.amqp_url, f"seatwarden {name}", settings.heartbeat_seconds)
     )
     async with AsyncExitStack() as stack:
-        exporter = None
-        if settings.traces is not None:
-            from actors.worker.telemetry import tracing  # noqa: PLC0415 - optional dependency
-
-            exporter = await stack.enter_async_context(tracing.export_traces(name, log))
         clock, options = SystemClock(), settings.options
-        worker = Worker(transport, active, clock, options, log, name, ready, exporter)
+        worker = Worker(transport, active, clock, options, log, name, ready)
         load = partial(policies.load_for_service, settings.policy, settings.policies)
         reload_task = asyncio.create_task(
             reload_policies(_on_sighup(), active, load, worker.set_policies, log)

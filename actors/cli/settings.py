@@ -136,8 +136,6 @@ class Settings(BaseSettings):
     """A file that exists while the worker is ready."""
     health: Annotated[str, checked_by(parse_address)] | None = None
     """The host:port that serves /live, /ready and /metrics. Requires the `http` extra."""
-    traces: Literal["otlp"] | None = None
-    """`otlp` exports traces as configured by `OTEL_EXPORTER_OTLP_*`. Needs the `traces` extra."""
     log_format: Literal["auto", "console", "json"] = "auto"
     """`auto` selects `console` on a terminal and `json` otherwise."""
     log_level: Literal["debug", "info", "warning", "error"] = "info"

@@ -67,7 +67,7 @@ outputs:
     - {<<: *p9, at: 2026-03-01T21:02:10Z, hand_id: h91, turn_id: h91-7, seq: 31, action: all_in,
       card: null, rule: all-in-protected, basis: ours, policy: *house, connected: false,
       to_call: "2.50", time_bank_used_ms: 4000, late_ms: 2, budget_left_ms: 61500,
-      protection_left: 0, trace: {parent: 00-4bf92f3577b34da6a3ce929d0e0e4736-ffffffffffffffff-01}}
+      protection_left: 0, trace: {parent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01}}
   seat.changed:
     - {<<: *p9, at: 2026-03-01T20:15:20.250Z, seq: 2, from_: acting, to: buffer, trigger: deadline,
       until: 2026-03-01T20:15:23.250Z, act_by: 2026-03-01T20:15:48.250Z, connected: false}

@@ -12,9 +12,9 @@ input_attributes:
     <<: &input_time {type: string, format: date-time, pattern: $TIME}
     description: When the event occurred, in RFC 3339 format with a UTC offset.
   traceparent:
-    description: W3C Trace Context, propagated to outputs. Ignored if invalid.
+    description: W3C Trace Context. That of `turn.started` is copied to the turn's outputs. Ignored if invalid.
   tracestate:
-    description: W3C Trace Context vendor data, propagated to outputs.
+    description: W3C Trace Context vendor data, copied with `traceparent`.
   arrival:
     anyOf: [*input_time, $BLANK]
     description: "The arrival time in simulations (default: `time`). Workers ignore it."
@@ -44,7 +44,7 @@ output_attributes:
   traceparent:
     type: string
     pattern: ^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$
-    description: W3C Trace Context of the event or turn that caused this message.
+    description: W3C Trace Context of the turn's `turn.started`, or of the refused event.
   tracestate: {type: string, description: W3C Trace Context vendor data.}
   datacontenttype: {const: application/json, description: The format of `data`.}
 

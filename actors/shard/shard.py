@@ -407,7 +407,7 @@ class Shard:
         admissions = [self._step(actor, event, at, outputs, policy) for actor in actors]
         is_new = any(admission is not Admission.DUPLICATE for admission in admissions)
         if is_new and event.name in DISCONNECT_TRIGGERS:
-            outputs += (storm.with_trace(event.trace) for storm in self.storms.detect(event, at))
+            outputs += self.storms.detect(event, at)
         return admissions
 
     def _step(

@@ -24,7 +24,6 @@ from actors.broker.transport import (
     PublishResult,
 )
 from actors.shard import audit_messages
-from actors.shard.spans import Commit, Exporter, SpanCollector
 from actors.worker.heartbeats import DecodedHeartbeat, HeartbeatQueue
 from actors.worker.journal import Journal, LeaseLossReason, LeaseLostError, Owner, Record
 from actors.worker.journal.records import policies_in_use
@@ -80,7 +79,6 @@ class WorkerContext:
     replies: ReplyPublisher
     poison_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Held while a shard processes suspected poison messages."""
-    exporter: Exporter | None = None
 
 
 class LeaseWatchdog:
@@ -161,7 +159,6 @@ class Lease:
             context.metrics,
             restored,
             slots,
-            None if context.exporter is None else SpanCollector(),
         )
         self._outbox = Outbox(context.log, context.metrics, clock)
         self._outbox.restore(restored.outbox, restored.sent_through)
@@ -422,8 +419,7 @@ class Lease:
             processor.expects_redelivery,
         )
         loop, metrics = asyncio.get_running_loop(), self._context.metrics
-        exporter, spans = self._context.exporter, processor.spans
-        started, start = loop.time(), self._context.clock.now()
+        started = loop.time()
         size = await self._journal.commit(
             self._journal.with_checkpoint(record, processor.shard.partial_snapshot)
         )
@@ -435,9 +431,6 @@ class Lease:
         self._outbox.mark_committed()
         self._context.replies.send(processor.replies)
         processor.replies.clear()
-        if exporter is not None and spans is not None and (finished := spans.drain()):
-            deliveries, end = len(record.dedup_keys), start + from_seconds(seconds)
-            exporter.committed(finished, Commit(self._queue, start, end, deliveries, size))
 
     async def _drain(self) -> None:
         """Wait for publisher confirms and journal them, so the next owner need not republish."""

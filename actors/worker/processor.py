@@ -24,14 +24,12 @@ from actors.shard.shadow import Comparison
 from actors.shard.shard import (
     FAILURE_REASON,
     AuditRecord,
-    EventResult,
     GatewayExpired,
     Observation,
     Shard,
     Verdict,
     build_refusal_notice,
 )
-from actors.shard.spans import SpanCollector
 from actors.shard.table_records import TAKEOVER, TableRecord
 from actors.shard.timeline import Timeline
 from actors.worker import messages, replies, ticks
@@ -44,7 +42,6 @@ from actors.worker.telemetry.metrics import UNDECODED, Metrics, SkipReason
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_seconds, to_rfc3339
-from statecharts.machine import Outcome
 from statecharts.messages.batches import Batch, is_batch, split
 from statecharts.messages.errors import EventRefusedError, RefusalCode, format_errors
 from statecharts.messages.events import Event, decode
@@ -81,7 +78,6 @@ class DeliveryProcessor:
         metrics: Updated by `report_committed`.
         restored: The state read from the journal.
         slots: The shard's slots.
-        spans: Collects tracing spans, if tracing is enabled.
     """
 
     def __init__(
@@ -92,7 +88,6 @@ class DeliveryProcessor:
         metrics: Metrics,
         restored: Record,
         slots: range = range(SLOTS),
-        spans: SpanCollector | None = None,
     ) -> None:
         self.shard = Shard(
             policies,
@@ -102,7 +97,6 @@ class DeliveryProcessor:
             observer=self._observe,
         )
         self.shard.restore(restored.changes)
-        self.spans = spans
         self.audit: list[AuditRecord | operations.Operation] = []
         """Audit records. The caller commits them and clears the list."""
         self._slots = slots
@@ -400,8 +394,6 @@ class DeliveryProcessor:
             if event.timestamp > now + MAX_CLOCK_SKEW:
                 self._report_clock_skew(event, now)
         result = self.shard.apply(event, arrival)
-        if self.spans is not None:
-            _trace_result(self.spans, event, result, arrival)
         if (refusal := result.refusal) is not None:
             if self._group(delivery := extract(), refusal):
                 return self._emit([o for o in result.outputs if not isinstance(o, EventRefused)])
@@ -455,8 +447,6 @@ class DeliveryProcessor:
         if source and self._publishers is not None and self._publishers.owner_of(source) != user:
             source = None  # Its owner would take the refusal for one of its own events.
         notice = notice.model_copy(update={"recipient": source, "refused_user": user})
-        if self.spans is not None:
-            self.spans.record_refusal(notice, refusal)
         if replies.can_reply(delivery):
             self.replies.append(replies.reply_message(delivery, notice))
         return [*self._emit([notice]), self._dead_letter(delivery, refusal, now, name, count)]
@@ -494,11 +484,8 @@ class DeliveryProcessor:
     # -- Outputs
 
     def _observe(self, observation: Observation) -> None:
-        """Derive spans, audit records, metrics and logs from what the shard has done."""
+        """Derive audit records, metrics and logs from what the shard has done."""
         match observation:
-            case Outcome():
-                if self.spans is not None:
-                    self.spans.record_step(observation)
             case Timeline() | Comparison():
                 self.audit.append(observation)
             case TableRecord():
@@ -531,17 +518,6 @@ class DeliveryProcessor:
 
     def _audience(self, output: Output) -> tuple[str, ...]:
         return self.shard.gateways_at(output.table_id) if isinstance(output, SeatChanged) else ()
-
-
-def _trace_result(spans: SpanCollector, event: Event, result: EventResult, at: int) -> None:
-    """Record the spans of an event that no step of a seat accounts for."""
-    for output in result.outputs:
-        if isinstance(output, ConnectionStorm):
-            spans.record_output(event, output)
-        elif isinstance(output, EventRefused) and result.refusal:
-            spans.record_refusal(output, result.refusal)
-    if result.refusal is None and event.name is not Trigger.GATEWAY_HEARTBEAT:
-        spans.record_event(event, result.verdict, at)
 
 
 def dedup_key(delivery: Delivery, principal: str | None = None) -> str:

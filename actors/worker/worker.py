@@ -22,7 +22,6 @@ from actors.broker.transport import (
     TransportError,
     UnavailableError,
 )
-from actors.shard.spans import Exporter
 from actors.worker import layout
 from actors.worker.heartbeats import DecodedHeartbeat, HeartbeatDecoder
 from actors.worker.layout import LayoutError
@@ -73,7 +72,6 @@ class Worker:
         log: The logger.
         name: Identifies the worker in journal records.
         ready: An event to use as the `ready` attribute.
-        exporter: Receives trace spans after each commit.
     """
 
     def __init__(
@@ -85,7 +83,6 @@ class Worker:
         log: FilteringBoundLogger,
         name: str = "worker",
         ready: asyncio.Event | None = None,
-        exporter: Exporter | None = None,
     ) -> None:
         self.ready = ready or asyncio.Event()
         """Set while every shard is live or on standby, and some worker has a live shard."""
@@ -102,7 +99,6 @@ class Worker:
         self._roster = Roster(uuid4().hex, clock, self._update_readiness, self._forward_heartbeat)
         self._layout: Layout | None = None
         """The layout, unless the broker has been unreachable since it was read."""
-        self._exporter = exporter
         self._since = clock.now()
         """When readiness last changed."""
         self._unready_since: float | None = None
@@ -208,7 +204,6 @@ class Worker:
             self.metrics,
             self._name,
             self._replies,
-            exporter=self._exporter,
         )
         self.supervisors = [
             ShardSupervisor(

@@ -121,16 +121,9 @@ class Output(_Model):
         words = map(routing_token, (self.table_id, self.seat, self.recipient))
         return ".".join((self.name, *words))
 
-    @property
-    def span_id(self) -> str:
-        """A deterministic span id. A step's outputs all use the span id of the first."""
-        return self.id()[:16]
-
     def with_trace(self, trace: TraceContext | None) -> Self:
-        """Return this message with a span of its own in `trace`, or unchanged if that is None."""
-        if trace is None:
-            return self
-        return self.model_copy(update={"trace": trace.with_span(self.span_id)})
+        """Return this message with a trace context, or unchanged if that is None."""
+        return self if trace is None else self.model_copy(update={"trace": trace})
 
     def id(self) -> str:
         """Return the CloudEvents id, which is the same each time this message is published."""

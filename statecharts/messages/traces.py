@@ -20,8 +20,6 @@ _KEY = r"[a-z0-9][a-z0-9_\-*/]{0,255}|[a-z0-9][a-z0-9_\-*/]{0,240}@[a-z][a-z0-9_
 _VALUE = r"[\x20-\x2b\x2d-\x3c\x3e-\x7e]{0,255}[\x21-\x2b\x2d-\x3c\x3e-\x7e]"
 _MEMBER = re.compile(rf"({_KEY})=({_VALUE})", re.ASCII)
 _SAMPLED, _RANDOM = 1, 2
-_TRACE, _SPAN = slice(3, 35), slice(36, 52)
-"""The positions of the trace id and span id within a `traceparent`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,30 +30,6 @@ class TraceContext:
     """The `traceparent`, normalized to version 00: `00-<trace id>-<span id>-<flags>`."""
     state: str = ""
     """The `tracestate`, or an empty string."""
-
-    @property
-    def trace_id(self) -> str:
-        """The trace id, as 32 hexadecimal digits."""
-        return self.parent[_TRACE]
-
-    @property
-    def span_id(self) -> str:
-        """The span id, as 16 hexadecimal digits."""
-        return self.parent[_SPAN]
-
-    @property
-    def is_sampled(self) -> bool:
-        """Whether the sender set the sampled flag."""
-        return bool(int(self.parent[-2:], 16) & _SAMPLED)
-
-    def with_span(self, span_id: str) -> TraceContext:
-        """Return the context of another span in the same trace.
-
-        >>> context = TraceContext("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01")
-        >>> context.with_span("f" * 16).parent
-        '00-4bf92f3577b34da6a3ce929d0e0e4736-ffffffffffffffff-01'
-        """
-        return TraceContext(f"{self.parent[:36]}{span_id}{self.parent[52:]}", self.state)
 
     def attributes(self) -> dict[str, str]:
         """Return this context as CloudEvents attributes."""

@@ -54,8 +54,6 @@ class SessionEnd(Stored, frozen=True):
     arrival: int
     reason: str | None = None
     """The gateway's reason if it is a recognized one, or `GATEWAY_RESET`."""
-    trace: str | None = None
-    """The `traceparent` of the disconnect, if any."""
 
     def counts_from(self, max_delay: int) -> int:
         """Return the date, but at most `max_delay` before the report.

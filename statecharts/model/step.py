@@ -1,7 +1,6 @@
 """The inputs and the working state of one step. `model.clock` explains instants and readings."""
 
 from dataclasses import dataclass
-from typing import ClassVar
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -10,7 +9,6 @@ from statecharts.base.states import State
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import TurnOutput
 from statecharts.messages.payloads import PayloadT
-from statecharts.messages.traces import TraceContext
 from statecharts.model import accounts
 from statecharts.model.accounts import Account
 from statecharts.model.context import ShardContext
@@ -27,7 +25,6 @@ class TimerFired:
 
     fired_at: int
     """When the timer actually fired. It is used only to report lateness."""
-    trace: ClassVar[TraceContext | None] = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +37,6 @@ class Outage:
 
     start: int
     end: int
-    trace: ClassVar[TraceContext | None] = None
 
 
 Cause = Event | TimerFired | Outage

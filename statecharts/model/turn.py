@@ -118,7 +118,7 @@ class Turn(Struct, array_like=True, gc=False):
     cards: tuple[str, ...] = ()
     choice: Choice | None = None
     trace: TraceContext | None = None
-    """Trace context of the step that opened the turn; timeouts continue it."""
+    """The trace context of `turn.started`, which the turn's outputs carry."""
 
     # Results
     bank_used: int = 0

@@ -1,4 +1,4 @@
-"""`seatwarden run` as a subprocess: signals, reconnection, policy reloads and tracing."""
+"""`seatwarden run` as a subprocess: signals, reconnection and policy reloads."""
 
 from __future__ import annotations
 
@@ -27,7 +27,6 @@ from actors.broker.transport import (
     Topology,
 )
 from tests.conftest import Broker
-from tests.support.otlp import otlp_collector, spans_of
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
 from tests.support.workers import TURN, encode_event
@@ -45,10 +44,10 @@ class Engine:
         self._connection = connection
         self._outcomes: dict[str, asyncio.Queue[dict[str, Any]]] = defaultdict(asyncio.Queue)
 
-    async def play(self, turn: str, policy: str, **attributes: str) -> dict[str, Any]:
+    async def play(self, turn: str, policy: str) -> dict[str, Any]:
         """Start a turn and return its decision or refusal."""
         data = {**TURN, "turn_id": turn, "turn_seconds": 1, "to_call": 0, "policy": policy}
-        body = encode_event("turn.started", turn, data, "t1/1", SystemClock().now(), **attributes)
+        body = encode_event("turn.started", turn, data, "t1/1", SystemClock().now())
         message = Message(EVENTS, routing_key("t1"), body)
         assert await self._connection.publish(message) is PublishResult.CONFIRMED
         return await asyncio.wait_for(self._outcomes[turn].get(), 60)
@@ -91,12 +90,8 @@ async def test_reconnects_and_handles_signals(broker: Broker) -> None:
             assert service.log_lines()[-1]["event"] == "stopped"
 
 
-async def test_exits_with_one_line_if_broker_and_collector_are_unreachable() -> None:
-    settings = {
-        "SEATWARDEN_RECONNECT_TIMEOUT_SECONDS": "0",
-        "SEATWARDEN_TRACES": "otlp",
-        "OTEL_EXPORTER_OTLP_ENDPOINT": "http://127.0.0.1:1",
-    }
+async def test_exits_with_one_line_if_the_broker_is_unreachable() -> None:
+    settings = {"SEATWARDEN_RECONNECT_TIMEOUT_SECONDS": "0"}
     async with Service("amqp://127.0.0.1:1/", settings, ["--log-level", "error"]) as service:
         assert await service.wait_for_exit() == 1
         [line] = service.log_lines()
@@ -132,21 +127,3 @@ async def test_sighup_reloads_policies_only_if_all_are_valid(
         assert reloaded["removed"] == {}
         assert (await engine.play("u3", "house"))["data"]["policy"]["digest"] == new
         assert (await engine.play("u4", "other"))["data"]["policy"]["digest"] == other
-
-
-async def test_decision_refers_to_the_exported_span(broker: Broker, engine: Engine) -> None:
-    trace_id, parent_id = "a" * 32, "1" * 16
-    with otlp_collector() as received:
-        async with Service(broker.url, {**ONE_SHARD, "SEATWARDEN_TRACES": "otlp"}) as service:
-            await service.wait_for("ready")
-            decision = await engine.play(
-                "u1", "adda52", traceparent=f"00-{trace_id}-{parent_id}-01", tracestate="a=1"
-            )
-            assert await service.stop() == 0
-    spans = {span.name: span for span in spans_of(received)}
-    start, deadline = spans["step turn.started"], spans["timer deadline"]
-    assert decision["traceparent"] == f"00-{trace_id}-{deadline.span_id.hex()}-01"
-    assert decision["tracestate"] == "a=1"
-    assert deadline.trace_id.hex() == trace_id
-    assert deadline.parent_span_id == start.span_id
-    assert start.parent_span_id.hex() == parent_id

@@ -9,9 +9,8 @@ from __future__ import annotations
 import asyncio
 import random
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass
-from functools import partial
 from typing import Any, cast
 
 from structlog.typing import FilteringBoundLogger
@@ -19,7 +18,6 @@ from structlog.typing import FilteringBoundLogger
 from actors.broker.memory import MemoryConnection
 from actors.broker.topology import PROBE_TYPE, Layout
 from actors.broker.transport import ConnectionLostError, Message
-from actors.shard.spans import Commit, SpanFactory
 from actors.worker.lease import Lease
 from actors.worker.ticks import TICK_TYPE
 from actors.worker.worker import Worker, WorkerAbortedError
@@ -66,22 +64,6 @@ class Log:
     def _write(self, level: str, event: str, values: dict[str, Any]) -> None:
         if self._verbose:
             self._world.log(f"{self._process} {level}: {event} {values or ''}")
-
-
-class CheckingExporter:
-    """A trace exporter that builds every span and reports invalid ones."""
-
-    def __init__(self, world: World) -> None:
-        self._world = world
-
-    def committed(self, spans: Sequence[SpanFactory], commit: Commit) -> None:
-        problems = self._world.problems
-        try:
-            for span in [build() for build in spans]:
-                if not (span.start <= span.end and commit.start <= commit.end and span.parent):
-                    problems.append(f"invalid span: {span}")
-        except Exception as error:  # noqa: BLE001 - reported as a failure
-            problems.append(f"building a span failed: {error!r}")
 
 
 @dataclass(slots=True)
@@ -203,9 +185,8 @@ class World:
         log = cast("FilteringBoundLogger", Log(self, name, verbose=self._verbose))
         context = process_context(name)
         worker = context.run(
-            partial(Worker, exporter=CheckingExporter(self)), transport, self.plan.policies, clock,
-            self.plan.options, log, name,
-        )  # fmt: skip
+            Worker, transport, self.plan.policies, clock, self.plan.options, log, name
+        )
         process = Process(name, worker, transport, clock, asyncio.Event())
         self.processes[index] = process
         self.log(f"{name} starts")

@@ -38,7 +38,6 @@ from tests.support.clock import SkewedClock, VirtualClock
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
 
-    from actors.shard.spans import Exporter
     from statecharts.policies.policy import Policies
 
 START = from_rfc3339("2026-03-01T12:00:00Z")
@@ -90,9 +89,7 @@ class WorkerHarness:
         *,
         shards: int = 1,
         policy_set: Policies | None = None,
-        exporter: Exporter | None = None,
     ) -> None:
-        self.exporter = exporter
         self.clock = VirtualClock(START)
         self.worker_clock = SkewedClock(self.clock)
         """The workers' clock, which is correct until a test changes it."""
@@ -152,10 +149,7 @@ class WorkerHarness:
     def create_worker(self, name: str) -> Worker:
         """Create a worker without starting it."""
         transport = MemoryTransport(self.broker)
-        return Worker(
-            transport, self.policies, self.worker_clock, self.options, self.log, name,
-            exporter=self.exporter,
-        )  # fmt: skip
+        return Worker(transport, self.policies, self.worker_clock, self.options, self.log, name)
 
     def _worker(self) -> Worker:
         return self.create_worker("worker")
@@ -216,10 +210,10 @@ class WorkerHarness:
             "turn.started", data, subject=subject, attributes=_trace_attributes(trace)
         )
 
-    async def disconnect_player(self, session_id: str = "s1", trace: str | None = None) -> None:
+    async def disconnect_player(self, session_id: str = "s1") -> None:
         """Report that a session of player p1 has disconnected."""
         data = {"player_id": "p1", "session_id": session_id}
-        await self.publish("player.disconnected", data, attributes=_trace_attributes(trace))
+        await self.publish("player.disconnected", data)
 
     async def connect_backend(self) -> None:
         """Connect the backend and collect everything the service publishes in `outputs`."""
@@ -279,10 +273,9 @@ async def running_worker(
     *,
     shards: int = 1,
     policy_set: Policies | None = None,
-    exporter: Exporter | None = None,
 ) -> AsyncIterator[WorkerHarness]:
     """Yield a harness whose worker is ready, and shut the worker down on exit."""
-    harness = WorkerHarness(options, shards=shards, policy_set=policy_set, exporter=exporter)
+    harness = WorkerHarness(options, shards=shards, policy_set=policy_set)
     await harness.connect_backend()
     harness.start()
     await harness.worker.ready.wait()

@@ -11,11 +11,9 @@ from tests.integration.security.conftest import KEY_PASSWORD
 
 PASSWORD = "s3cr3t/@:%#ärm"  # noqa: S105 - test value
 CONSOLE_TOKEN = "canary+console/token=0123"  # noqa: S105 - test value
-COLLECTOR_TOKEN = "canary-collector-key-77"  # noqa: S105 - test value
 SECRETS = {
     "the broker's password": PASSWORD,
     "the console's token": CONSOLE_TOKEN,
-    "the collector's key": COLLECTOR_TOKEN,
     "the client key's password": KEY_PASSWORD,
 }
 MIN_FRAGMENT_LENGTH = 6

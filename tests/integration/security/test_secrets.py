@@ -20,7 +20,6 @@ from actors.broker.transport import Message, PublishResult
 from actors.cli.console import ConsoleSettings
 from actors.cli.settings import load_settings
 from tests.integration.security.canaries import (
-    COLLECTOR_TOKEN,
     CONSOLE_TOKEN,
     PASSWORD,
     SECRETS,
@@ -28,7 +27,6 @@ from tests.integration.security.canaries import (
 )
 from tests.integration.security.conftest import KEY_PASSWORD, TlsBroker
 from tests.support.cli import invoke
-from tests.support.otlp import otlp_collector
 from tests.support.rabbitmq.certificates import CertificateAuthority, KeyPair
 from tests.support.service import Service
 from tests.support.workers import TURN, encode_event
@@ -84,9 +82,7 @@ def environment(
         "SEATWARDEN_HEALTH": f"{LOCALHOST}:0",
         "SEATWARDEN_CONSOLE": f"{LOCALHOST}:0",
         "SEATWARDEN_CONSOLE_TOKEN": CONSOLE_TOKEN,
-        "SEATWARDEN_TRACES": "otlp",
         "SEATWARDEN_SHARDS": "1",
-        "OTEL_EXPORTER_OTLP_HEADERS": f"authorization=Bearer%20{COLLECTOR_TOKEN}",
     }
 
 
@@ -110,9 +106,8 @@ async def publish_events(url: str, turn_id: str) -> None:
     """Publish one turn and two malformed events."""
     connection = await RabbitTransport(load_settings(amqp_url=url).amqp_url).connect()
     data = {**TURN, "turn_id": turn_id, "turn_seconds": 1, "to_call": 0, "connected": False}
-    trace = f"00-{'a' * 32}-{'1' * 16}-01"
     now = SystemClock().now()
-    turn = encode_event("turn.started", turn_id, data, "t1/1", now, traceparent=trace)
+    turn = encode_event("turn.started", turn_id, data, "t1/1", now)
     for body in (turn, b"{", b"[" * 300):
         message = Message(EVENTS, routing_key("t1"), body)
         assert await connection.publish(message) is PublishResult.CONFIRMED
@@ -136,7 +131,7 @@ async def running(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("log_format", ["json", "console"])
-async def test_logs_pages_and_traces(
+async def test_logs_and_pages(
     canary_broker: TlsBroker,
     environment: dict[str, str],
     log_format: str,
@@ -154,28 +149,25 @@ async def test_logs_pages_and_traces(
     for name, value in environment.items():
         if name.startswith("SEATWARDEN_AMQP"):
             monkeypatch.setenv(name, value)
-    with otlp_collector() as received:
-        async with (
-            Service(url, environment) as worker,
-            Service(url, environment, command="console") as console,
-        ):
-            await wait_for_page(health_port, "/ready", '"ready":true')
-            await wait_for_page(console_port, "/api/overview", "HTTP/1.1 401")
-            await publish_events(url, log_format)
-            await wait_for_page(health_port, "/metrics", "seatwarden_decisions_total{")
-            for path in HEALTH_PATHS:
-                assert_no_secrets(await fetch(health_port, path, None), path)
-            for path in CONSOLE_PATHS:
-                assert_no_secrets(await fetch(console_port, path, None), path)
-                assert_no_secrets(await fetch(console_port, path, CONSOLE_TOKEN), path)
-            assert_no_secrets(
-                await fetch(console_port, "/api/overview", CONSOLE_TOKEN + "x"), "wrong token"
-            )
-            for process in (worker, console):
-                assert await process.stop() == 0
-                assert_no_secrets(process.log.read_text(), "the log")
-        assert received
-        assert_no_secrets(repr([(path, request) for path, _, request in received]), "the traces")
+    async with (
+        Service(url, environment) as worker,
+        Service(url, environment, command="console") as console,
+    ):
+        await wait_for_page(health_port, "/ready", '"ready":true')
+        await wait_for_page(console_port, "/api/overview", "HTTP/1.1 401")
+        await publish_events(url, log_format)
+        await wait_for_page(health_port, "/metrics", "seatwarden_decisions_total{")
+        for path in HEALTH_PATHS:
+            assert_no_secrets(await fetch(health_port, path, None), path)
+        for path in CONSOLE_PATHS:
+            assert_no_secrets(await fetch(console_port, path, None), path)
+            assert_no_secrets(await fetch(console_port, path, CONSOLE_TOKEN), path)
+        assert_no_secrets(
+            await fetch(console_port, "/api/overview", CONSOLE_TOKEN + "x"), "wrong token"
+        )
+        for process in (worker, console):
+            assert await process.stop() == 0
+            assert_no_secrets(process.log.read_text(), "the log")
 
 
 async def wait_for_page(port: int, path: str, text: str) -> None:
@@ -236,7 +228,7 @@ async def test_crash_output(
     overrides = {
         "SEATWARDEN_LOG_LEVEL": "debug",
         "SEATWARDEN_RECONNECT_TIMEOUT_SECONDS": "1" if crash in RETRIED_CRASHES else "60",
-        "PYTHONASYNCIODEBUG": "1", "PYTHONDEVMODE": "1", "SEATWARDEN_TRACES": "",
+        "PYTHONASYNCIODEBUG": "1", "PYTHONDEVMODE": "1",
     }  # fmt: skip
     async with running(url, {**environment, **overrides}) as worker:
         if crash == NON_FATAL_CRASH:
@@ -298,7 +290,6 @@ def test_command_output(command: str, address: str) -> None:
             *COMMANDS[command], *flags,
             SEATWARDEN_AMQP_URL=ADDRESSES[address], SEATWARDEN_CONSOLE_TOKEN=CONSOLE_TOKEN,
             SEATWARDEN_RECONNECT_TIMEOUT_SECONDS="0", SEATWARDEN_LOG_LEVEL="debug",
-            OTEL_EXPORTER_OTLP_HEADERS=f"authorization={COLLECTOR_TOKEN}",
         )  # fmt: skip
         assert result.output
         assert_no_secrets(result.output + repr(result.exception), f"{command} with {address}")
@@ -311,7 +302,6 @@ def test_command_output(command: str, address: str) -> None:
         ("console", "CONSOLE_TOKEN", CONSOLE_TOKEN[:15]),
         ("config", "SHARDS", PASSWORD),
         ("config", "LOG_LEVEL", PASSWORD),
-        ("config", "TRACES", PASSWORD),
     ],
 )
 def test_invalid_setting_is_not_quoted(command: str, name: str, value: str) -> None:

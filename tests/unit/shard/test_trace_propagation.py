@@ -1,4 +1,4 @@
-"""Outputs continue the trace of the event or turn that caused them, also after a restart."""
+"""Outputs carry the trace context of their turn, also after a restart."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
 from statecharts.messages.traces import TraceContext
 from statecharts.model.seat import Seat
 from statecharts.model.step import Outage
-from statecharts.policies.policy import Policies, Policy
+from statecharts.policies.policy import Policies
 from tests.support.snapshots import dump, load
 
 POLICIES = policies.load_bundled()
@@ -115,35 +115,11 @@ def run_folded_turn(restart: Restart, state: str = "a=1") -> TraceDriver:
     return driver
 
 
-def test_decision_continues_turn_trace() -> None:
+def test_outputs_carry_the_turn_trace_unchanged() -> None:
     outputs = run_folded_turn(unchanged).outputs
-    [decision] = [output for output in outputs if isinstance(output, DecisionMade)]
-    assert decision.trace == TraceContext(TURN_TRACE, "a=1").with_span(decision.id()[:16])
-    event = json.loads(decision.encode())
-    assert event["traceparent"] == f"00-{'a' * 32}-{decision.id()[:16]}-01"
-    assert event["tracestate"] == "a=1"
-    changes = [output for output in outputs if isinstance(output, SeatChanged)]
-    traced = [(output.to, output.trace.trace_id[0]) for output in changes if output.trace]
-    assert traced == [
-        ("acting", "a"), ("buffer", "a"), ("disconnection_grace", "a"), ("auto_action", "a"),
-        ("idle", "c"),
-    ]  # fmt: skip
-    assert changes[-2].trace == decision.trace, "outputs of one step share a span"
-    assert len({output.trace.span_id for output in changes if output.trace}) == len(changes)
-    assert changes[-1].trace is not None
-    assert not changes[-1].trace.is_sampled, "the sampled flag comes from the event"
-
-
-def test_seat_stores_start_and_disconnect_traces() -> None:
-    driver = TraceDriver()
-    driver.start_turn(0, traceparent=TURN_TRACE)
-    driver.disconnect(5, traceparent=DISCONNECT_TRACE)
-    [started] = [output for output in driver.outputs if isinstance(output, SeatChanged)]
-    assert driver.seat.turn is not None
-    assert driver.seat.turn.trace == started.trace
-    assert [session.end and session.end.trace for session in driver.seat.sessions] == [
-        DISCONNECT_TRACE
-    ]
+    assert any(isinstance(output, DecisionMade) for output in outputs)
+    events = [json.loads(output.encode()) for output in outputs]
+    assert {(item["traceparent"], item["tracestate"]) for item in events} == {(TURN_TRACE, "a=1")}
 
 
 def test_restarts_do_not_change_outputs() -> None:
@@ -194,13 +170,6 @@ def test_duplicate_in_another_trace_is_ignored() -> None:
     assert driver.seat == seat
 
 
-def test_untraced_event_continues_turn_trace() -> None:
-    driver = TraceDriver()
-    driver.start_turn(0, traceparent=TURN_TRACE)
-    driver.send(3, "turn.acted", {"hand_id": "h1", "turn_id": "u1"})
-    assert [output.trace.trace_id[0] for output in driver.outputs if output.trace] == ["a", "a"]
-
-
 def test_superseding_turn_does_not_inherit_trace() -> None:
     driver = TraceDriver()
     driver.start_turn(0, "u1", traceparent=TURN_TRACE)
@@ -219,22 +188,10 @@ def test_superseding_turn_uses_its_own_trace() -> None:
     driver = TraceDriver()
     driver.start_turn(0, "u1", traceparent=TURN_TRACE)
     driver.start_turn(3, "u2", traceparent=DISCONNECT_TRACE)
-    assert [output.trace.trace_id[0] for output in driver.outputs if output.trace] == [
-        "a",
-        "b",
-        "b",
-    ]
+    parents = [output.trace.parent for output in driver.outputs if output.trace]
+    assert parents == [TURN_TRACE, TURN_TRACE, DISCONNECT_TRACE]
     assert driver.seat.turn is not None
     assert driver.seat.turn.trace == driver.outputs[-1].trace
-
-
-def test_reconnect_clears_disconnect_trace() -> None:
-    driver = TraceDriver()
-    driver.start_turn(0)
-    driver.disconnect(5, traceparent=DISCONNECT_TRACE)
-    data = {"player_id": "p1", "session_id": "s1"}
-    driver.send(6, "player.connected", data, traceparent=ACTION_TRACE)
-    assert [session.end for session in driver.seat.sessions] == [None]
 
 
 def test_refusal_and_uncovered_notices_use_event_trace() -> None:
@@ -246,20 +203,8 @@ def test_refusal_and_uncovered_notices_use_event_trace() -> None:
     empty = {**data, "turn_id": "u2", "format": "cash", **betting, "stack": 0}
     assert driver.send(1, "turn.started", empty, traceparent=DISCONNECT_TRACE) is Verdict.REFUSED
     uncovered, refusal = driver.outputs
-    assert uncovered.trace == TraceContext(TURN_TRACE).with_span(uncovered.span_id)
-    assert refusal.trace == TraceContext(DISCONNECT_TRACE).with_span(refusal.span_id)
-
-
-def test_storm_uses_disconnect_trace() -> None:
-    storm = {"at_least_players": 1, "share": 0.1, "hold_seconds": 0}
-    policy = Policy.model_validate({"name": "stormy", "grace": [{"seconds": 15}], "storm": storm})
-    driver = TraceDriver(available=Policies({"stormy": policy}, "stormy"))
-    driver.start_turn(0)
-    driver.disconnect(5, traceparent=DISCONNECT_TRACE)
-    outputs = [output for output in driver.outputs if output.name == "connection.storm"]
-    assert outputs
-    for output in outputs:
-        assert output.trace == TraceContext(DISCONNECT_TRACE).with_span(output.span_id)
+    assert uncovered.trace == TraceContext(TURN_TRACE)
+    assert refusal.trace == TraceContext(DISCONNECT_TRACE)
 
 
 def test_outage_uses_turn_trace() -> None:
@@ -267,4 +212,4 @@ def test_outage_uses_turn_trace() -> None:
     driver.start_turn(0, traceparent=TURN_TRACE)
     moved = driver.shard.apply_outage(Outage(START, START + 30 * SECOND), START + 27 * SECOND)
     [output] = moved
-    assert output.trace == TraceContext(TURN_TRACE).with_span(output.span_id)
+    assert output.trace == TraceContext(TURN_TRACE)

@@ -104,14 +104,6 @@ def test_parsing_is_idempotent(parent: str, state: str) -> None:
     assert traces.parse_trace_context(PARENT, kept.state) == kept
 
 
-def test_with_span_keeps_the_trace() -> None:
-    child = TraceContext(PARENT, "a=1").with_span("b" * 16)
-    assert (child.trace_id, child.span_id, child.state) == (TRACE, "b" * 16, "a=1")
-    assert traces.parse_trace_context(child.parent, child.state) == child
-    assert child.is_sampled
-    assert not TraceContext(f"00-{TRACE}-{SPAN}-02").is_sampled
-
-
 def message(**attributes: Any) -> bytes:
     event = {
         "specversion": "1.0", "id": "1", "source": "/engine", "time": "2026-03-01T12:00:00Z",
