@@ -97,6 +97,18 @@ services:
     shm_size: 256m
     mem_limit: 1g
 
+  # Creates or upgrades the archive's tables and exits. Also use it to prune or erase.
+  archive-owner:
+    <<: *worker
+    restart: on-failure
+    command: [archive, migrate]
+    environment:
+      SEATWARDEN_ARCHIVE_URL_FILE: /run/secrets/archive_owner
+    secrets: [archive_owner]
+    depends_on:
+      database: {condition: service_healthy}
+    networks: [inside]
+
   archiver:
     <<: *worker
     command: [archive, run]
@@ -207,5 +219,6 @@ secrets:
   archiver: {file: ./secrets/archiver}
   postgres: {file: ./secrets/postgres}
   archive_sql: {file: ./secrets/archive.sql}
+  archive_owner: {file: ./secrets/archive_owner}
   archive_writer: {file: ./secrets/archive_writer}
   archive_reader: {file: ./secrets/archive_reader}

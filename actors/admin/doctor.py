@@ -384,7 +384,7 @@ def _topology_remedy(line: str) -> str:
     if AUDIT in line:
         return (
             "Set SEATWARDEN_AUDIT_DAYS and SEATWARDEN_AUDIT_GIB to the values that the stream was"
-            " created with.\nDo not delete the stream: it holds the decision history."
+            " created with.\nDo not delete the stream: it holds the turns' timelines."
         )
     return (
         "RabbitMQ cannot change these properties in place.\n"

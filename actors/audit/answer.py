@@ -132,23 +132,9 @@ def explain_sentences(data: TurnData) -> list[str]:
         ]
     if has_no_session(data) and (decision or (ending and ending.by in {"engine", "fallback"})):
         sentences.append("No gateway had reported a connection for this player at this seat.")
-    sentences[1:1] = _describe_other_records(data)
+    others = data.get("same_ids", ())
+    sentences[1:1] = (f"Another turn with the same ids started at {start}." for start in others)
     return [escape_unprintable(sentence) for sentence in sentences]
-
-
-def describe_contradiction(item: Entry) -> str:
-    """State which records disagree, given a result of `Contradiction.as_json`."""
-    return f"record {item['record']} contradicts record {item['with']} about {item['subject']}"
-
-
-def _describe_other_records(data: TurnData) -> Iterator[str]:
-    for item in data.get("contradictions", ()):
-        yield (
-            f"Warning: the archive's {describe_contradiction(item)}, and is ignored here. One of"
-            " them may be forged; compare them with `seatwarden archive export`."
-        )
-    for start in data.get("same_ids", ()):
-        yield f"Another turn with the same ids started at {start}."
 
 
 def _describe_undecided(entries: list[Entry], ending: Ending | None) -> str:

@@ -26,6 +26,7 @@ from actors.audit.chain import Record, append
 from actors.audit.database import Archive, ArchiveError
 from actors.audit.records import MALFORMED, to_record
 from actors.audit.schema import Kind, records, state, unreadable
+from actors.audit.verification import Progress
 from actors.broker.clock import Clock, SystemClock
 from actors.broker.streams import StreamTimeoutError, find_end_offset, read_batches
 from actors.broker.topology import AUDIT
@@ -35,11 +36,12 @@ from statecharts.base.digests import digest128
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 
 T = TypeVar("T")
-Progress = Callable[[int, int], object]
 
 QUIET_SECONDS = 5.0
 """After this long without a message, the archiver is at the end of the stream."""
 RETRY_SECONDS = 1.0
+STALL_SECONDS = 15.0
+"""The archiver is not ready while a transaction has taken longer than this."""
 
 
 class _Position(NamedTuple):
@@ -61,7 +63,7 @@ class _OvertakenError(Exception):
 
 
 class Archiver:
-    """Archives the audit stream, creating or upgrading the tables first.
+    """Archives the audit stream, first creating or upgrading the tables if its role may.
 
     Args:
         archive: A writable archive.
@@ -145,22 +147,24 @@ class Archiver:
             TransportError: If reading fails.
         """
         while True:
-            position, started = await _in_thread(self._load), self._clock.now()
+            position, started = await self._in_thread(self._load), self._clock.now()
             end = await find_end_offset(connection, AUDIT)
             with suppress(_OvertakenError):
                 await self._copy(connection, position, started, end, progress)
                 return
-            offset = (await _in_thread(self._load)).stream_offset
+            offset = (await self._in_thread(self._load)).stream_offset
             if offset is not None and offset != position.stream_offset and offset >= end:
                 return  # Another archiver has done the work.
 
     async def _follow(self, transport: Transport) -> None:
-        await _in_thread(self._load)  # The lag must be known even if the broker is down.
+        await self._in_thread(self._load)  # The lag must be known even if the broker is down.
         connection = await transport.connect()
         try:
             while True:  # Subscribe again when quiet: RabbitMQ can drop a reader silently.
                 try:
-                    await self._copy(connection, await _in_thread(self._load), self._clock.now())
+                    await self._copy(
+                        connection, await self._in_thread(self._load), self._clock.now()
+                    )
                 except _OvertakenError:
                     self._succeed()
                     await asyncio.sleep(RETRY_SECONDS)
@@ -239,10 +243,23 @@ class Archiver:
         complete_at: int | None = None,
     ) -> _Position:
         store = partial(self._store, position, batch, gaps, complete_at, self._clock.now())
-        position = await _in_thread(store)
+        position = await self._in_thread(store)
         self._new_broker = False
         self._succeed()
         return position
+
+    async def _in_thread(self, function: Callable[[], T]) -> T:
+        """Call the database in a thread. If cancelled, let it finish, so that it can be closed."""
+        future = asyncio.get_running_loop().run_in_executor(None, function)
+        try:
+            # No connection timeout notices a frozen server, because its kernel still answers.
+            while not (await asyncio.wait([future], timeout=STALL_SECONDS))[0]:
+                stall = f"the archive {self._archive.name} has not responded in {STALL_SECONDS:g} s"
+                self._fail("database", ArchiveError("archive_unavailable", stall))
+        except asyncio.CancelledError:
+            await asyncio.gather(future, return_exceptions=True)
+            raise
+        return future.result()
 
     def _load(self) -> _Position:
         self._archive.migrate()
@@ -383,13 +400,3 @@ async def _find_expired(connection: Connection, offsets: list[int]) -> dict[int,
     if not (oldest := await _peek(connection, "first")):
         raise StreamTimeoutError(f"timed out reading the stream {AUDIT}")
     return {after: "retention" for before, after in jumps if before < (oldest[0].offset or 0)}
-
-
-async def _in_thread(function: Callable[[], T]) -> T:
-    """Call a function in a thread. If cancelled, let it finish, so the archive can be closed."""
-    future = asyncio.get_running_loop().run_in_executor(None, function)
-    try:
-        return await asyncio.shield(future)
-    except asyncio.CancelledError:
-        await asyncio.gather(future, return_exceptions=True)
-        raise

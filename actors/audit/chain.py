@@ -16,7 +16,7 @@ import pydantic_core
 import sqlalchemy as sa
 
 from actors.audit.database import ArchiveError
-from actors.audit.schema import Kind, players, records, state
+from actors.audit.schema import players, records, state
 
 Record = Mapping[str, Any]
 """A new record: `id`, `kind`, `time`, a JSON `body`, and any of `player_id` and other columns."""
@@ -25,8 +25,6 @@ GENESIS = bytes(32)
 """The `prev_hash` of the first record."""
 ERASED = "[erased]"
 """Shown in place of an erased player id."""
-SUPPORTING_KINDS = (Kind.POLICY, Kind.PRUNE, Kind.ERASURE)
-"""Other records depend on these, so a tombstone cannot replace them."""
 BATCH_SIZE = 500
 _EMPTY_ROW = dict.fromkeys(records.c.keys())
 _SCALARS = sorted(_EMPTY_ROW.keys() - {"body", "prev_hash", "hash"})
@@ -34,31 +32,11 @@ _SCALARS = sorted(_EMPTY_ROW.keys() - {"body", "prev_hash", "hash"})
 _PLAYER_ID = re.compile(rb'(?<=[{,]"player_id":)"(?:[^"\\]|\\.)*"')
 
 
-def content_digest(row: Mapping[Any, Any]) -> bytes:
-    """Return the SHA-256 of a record's content. Nulls are left out, so columns can be added."""
-    values = {name: row[name] for name in _SCALARS if row[name] is not None}
-    return hashlib.sha256(json.dumps(values, separators=(",", ":")).encode() + row["body"]).digest()
-
-
 def record_hash(row: Mapping[Any, Any]) -> bytes:
-    """Return the SHA-256 of the previous hash, the record's time and its content digest.
-
-    A tombstone keeps these three, which proves that the record was old enough to prune.
-    """
-    digest = row["body"] if row["kind"] == Kind.TOMBSTONE else content_digest(row)
-    time = None if row["kind"] in SUPPORTING_KINDS else row["time"]
-    return hashlib.sha256(row["prev_hash"] + f"{time}:".encode() + digest).digest()
-
-
-def tombstone(row: Mapping[Any, Any]) -> dict[str, Any]:
-    """Return the row that replaces a pruned record in the middle of the chain."""
-    return {
-        **_EMPTY_ROW,
-        **{name: row[name] for name in ("seq", "time", "prev_hash", "hash")},
-        "id": f"tombstone-{row['hash'].hex()}",
-        "kind": Kind.TOMBSTONE.value,
-        "body": row["body"] if row["kind"] == Kind.TOMBSTONE else content_digest(row),
-    }
+    """Return the SHA-256 of the previous hash and a record. Nulls are left out for new columns."""
+    values = {name: row[name] for name in _SCALARS if row[name] is not None}
+    columns = json.dumps(values, separators=(",", ":")).encode()
+    return hashlib.sha256(row["prev_hash"] + columns + row["body"]).digest()
 
 
 def scan(connection: sa.Connection, *conditions: sa.ColumnElement[bool]) -> sa.MappingResult:

@@ -18,9 +18,16 @@ from actors.audit.schema import REVISION
 
 TIMEOUT_SECONDS = 10
 """How long to wait for a connection or for the write lock."""
+WRITER_ROLE = "archive_writer"
+"""The archiver's PostgreSQL role, which deploy/postgresql/archive.sql creates."""
+_WRITER_RIGHTS = ("INSERT ON records, players, unreadable", "UPDATE ON state")
 _ADVISORY_LOCK = int.from_bytes(b"seatward")
 _INSUFFICIENT_PRIVILEGE = "42501"
 _MIGRATION_LOCK = threading.Lock()  # Alembic keeps its context in global variables.
+_ROLES = (
+    f"the archiver needs the role {WRITER_ROLE}, and the tables that `seatwarden archive migrate`"
+    " creates; that command, `prune` and `erase` need the role archive_owner"
+)
 _EXPECTED = "expected a file path or postgresql://user:password@host/database"
 
 
@@ -91,11 +98,14 @@ class Archive:
             raise ArchiveError(
                 "archive_missing",
                 f"there is no archive for this version of seatwarden at {self.name}; check"
-                " --archive, or create or upgrade it with `seatwarden archive run`",
+                " --archive, or create or upgrade it with `seatwarden archive migrate`",
             )
 
     def migrate(self) -> None:
-        """Create or upgrade the tables in one transaction, or raise `ArchiveError`."""
+        """Create or upgrade the tables in one transaction, or raise `ArchiveError`.
+
+        On PostgreSQL, this needs the database's owner unless the tables are up to date.
+        """
         if self._revision() == REVISION:
             return
         from alembic import command, config  # noqa: PLC0415 - slow import
@@ -104,6 +114,10 @@ class Archive:
             settings = config.Config(attributes={"connection": connection})
             settings.set_main_option("script_location", "actors.audit:migrations")
             command.upgrade(settings, "head")
+            # Default privileges, which give the roles SELECT, cannot differ from table to table.
+            if not self.path and connection.scalar(sa.select(sa.func.to_regrole(WRITER_ROLE))):
+                for rights in _WRITER_RIGHTS:
+                    connection.exec_driver_sql(f"GRANT {rights} TO {WRITER_ROLE}")
 
     def _revision(self) -> str:
         if self.path and not os.path.exists(self.path):  # noqa: PTH110 - Path.exists can raise
@@ -132,7 +146,7 @@ class Archive:
             original = getattr(error, "orig", error)
             cause = str(original).partition("\n")[0]  # Further lines may quote a row.
             if getattr(original, "sqlstate", None) == _INSUFFICIENT_PRIVILEGE:
-                cause += "; reading needs SELECT on all tables, and writing the archiver's role"
+                cause += f"; {_ROLES}"
             raise ArchiveError(
                 "archive_unavailable", f"cannot use the archive {self.name}: {cause}"
             ) from error

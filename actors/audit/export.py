@@ -14,7 +14,7 @@ from actors.audit import chain
 from actors.audit.database import ArchiveError
 from actors.audit.queries import hide_cards
 from actors.audit.records import MALFORMED
-from actors.audit.schema import Kind, records
+from actors.audit.schema import records
 from statecharts.base.time import to_rfc3339
 
 _COLUMNS = [column.name for column in records.c if column.name not in {"turn_key", "prev_hash"}]
@@ -41,7 +41,7 @@ def export(
     if format_ is Format.CSV:
         writer.writerow(_FIELDS)
     count = 0
-    with chain.scan(db, records.c.kind != Kind.TOMBSTONE, *where) as rows:
+    with chain.scan(db, *where) as rows:
         for batch in rows.partitions():
             bodies = chain.load_bodies(db, (row["body"] for row in batch))
             for row, body in zip(batch, bodies, strict=True):

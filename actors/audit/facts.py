@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from itertools import pairwise
 from typing import Any, NamedTuple
 
@@ -49,8 +49,6 @@ class Decision(NamedTuple):
     """None if the turn is not known to have closed."""
     late_disconnect: Event | None = None
     """A disconnect that was reported only after the decision."""
-    contradictions: Sequence[Event] = ()
-    """The contradictions among the records of its turn, from `Contradiction.as_json`."""
 
     @property
     def is_acknowledged(self) -> bool:

@@ -14,7 +14,6 @@ from actors.audit.answer import (
     UNCOVERED_REASONS,
     Entry,
     TurnData,
-    describe_contradiction,
     describe_late_disconnect,
     describe_outage,
     elapsed,
@@ -284,7 +283,6 @@ def format_decision(decision: Decision) -> str:
     notes = [f"policy {data['policy']['name']}", f"decided {format_lateness(data['late_ms'])}"]
     if decision.late_disconnect is not None:
         notes.append(describe_late_disconnect(decision.late_disconnect))
-    notes += map(describe_contradiction, decision.contradictions)
     return _format_list_item(data["deadline"], data, summary, *notes)
 
 

@@ -13,10 +13,9 @@ from typing import Any, NamedTuple
 import sqlalchemy as sa
 
 from actors.audit.chain import load_bodies
-from actors.audit.consistency import load_turns
-from actors.audit.facts import ACKNOWLEDGED, Decision, Event, find_ending
-from actors.audit.records import has_true_text
+from actors.audit.facts import ACKNOWLEDGED, Decision, Event, find_decision, find_ending
 from actors.audit.schema import Kind, players, records, state
+from actors.audit.turns import load_turns
 from actors.shard.late_disconnects import ENTRY_KIND
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
@@ -40,7 +39,7 @@ def _rank(table: sa.FromClause) -> sa.Tuple:
     return sa.tuple_(sa.case((is_final, 1), else_=revision), -table.c.seq)
 
 
-_HAS_KEY = records.c.turn_key != ""  # Only a forged record has none.
+_HAS_KEY = records.c.turn_key != ""  # Only a forged record lacks this, or a timeline its start.
 _SIBLING = _SAME_TURN & (_other.c.kind == records.c.kind)
 _IS_FIRST_RECORD = ~sa.exists().where(_SIBLING, _other.c.seq < records.c.seq)
 IS_BEST_RECORD = ~sa.exists().where(_SIBLING, _rank(_other) > _rank(records))
@@ -135,7 +134,7 @@ class Coverage(NamedTuple):
 def find_turns(
     db: sa.Connection, turns: TurnFilter, limit: int, before: Cursor | None = None
 ) -> Page:
-    """Return the combined record of each selected turn, as `TurnRecords.turn_of` describes.
+    """Return the combined record of each selected turn, as `load_turns` describes.
 
     Here and in `find_decisions`, cards are `HIDDEN_CARD` until the hand has ended.
 
@@ -146,21 +145,20 @@ def find_turns(
         limit: The page size.
         before: The `next` cursor of the previous page.
     """
-    query = _select(Kind.TURN).where(_HAS_KEY, _IS_FIRST_RECORD)
+    query = _select(Kind.TURN).where(_HAS_KEY, records.c.started_at.is_not(None), _IS_FIRST_RECORD)
     if before is not None:
         query = query.where(sa.tuple_(records.c.time, records.c.seq) < tuple(before))
     found = {
-        Cursor(row.time, row.seq): row.turn_key
+        Cursor(row.time, row.seq): row
         for alternative in _assign_ids(turns)
         for row in db.execute(query.where(*alternative.conditions()).limit(limit + 1))
     }
     page = sorted(found, reverse=True)[:limit]
-    loaded = load_turns(db, {found[cursor] for cursor in page})
-    combined = [(found[cursor], loaded[found[cursor]].turn_of(cursor.seq)) for cursor in page]
-    unique = {(key, turn["data"]["started_at"]): turn for key, turn in combined}
-    for turn in unique.values():
+    loaded = load_turns(db, {found[cursor].turn_key for cursor in page})
+    combined = [loaded[row.turn_key][row.started_at] for row in map(found.__getitem__, page)]
+    for turn in combined:
         hide_cards(db, turn["data"])
-    return Page([*unique.values()], page[-1] if len(found) > limit else None)
+    return Page(combined, page[-1] if len(found) > limit else None)
 
 
 def find_decisions(
@@ -181,13 +179,13 @@ def find_decisions(
     rows = db.execute(query.where(*turns.conditions()).limit(limit)).all()
     loaded, decisions = load_turns(db, {row.turn_key for row in rows}), []
     for row, event in zip(rows, load_bodies(db, (row.body for row in rows)), strict=True):
-        stored = loaded[row.turn_key]
-        turn = stored.decided_turn(event["data"]["deadline"])
-        entries = turn["data"]["entries"] if turn else []
+        timelines = (turn["data"]["entries"] for turn in loaded[row.turn_key].values())
+        deadline = event["data"]["deadline"]
+        decided = (t for t in timelines if (find_decision(t) or {}).get("deadline") == deadline)
+        entries = next(decided, [])
         late = next((entry for entry in entries if entry["kind"] == ENTRY_KIND), None)
-        contradictions = [item.as_json() for item in stored.contradictions]
         hide_cards(db, event["data"])
-        decisions.append(Decision(event, find_ending(entries), late, contradictions))
+        decisions.append(Decision(event, find_ending(entries), late))
     return decisions
 
 
@@ -215,11 +213,9 @@ def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
 
 
 def policy_text(db: sa.Connection, digest: str) -> str | None:
-    """Return the YAML text of the policy with this digest, or None if no stored text has it."""
-    for data in (event["data"] for event in _load(db, Kind.POLICY, records.c.id == digest)):
-        if data["digest"] == digest and has_true_text(data):
-            return str(data["text"])
-    return None
+    """Return the YAML text of the policy with this digest, if the archive has it."""
+    found = _load(db, Kind.POLICY, records.c.id == digest)
+    return str(found[0]["data"]["text"]) if found else None
 
 
 def coverage(db: sa.Connection) -> Coverage:
@@ -238,8 +234,9 @@ def _load(db: sa.Connection, kind: Kind, *where: Condition, limit: int | None = 
 
 
 def _select(kind: Kind) -> sa.Select[*tuple[Any, ...]]:
-    query = sa.select(records.c.time, records.c.seq, records.c.body, records.c.turn_key)
-    return query.where(records.c.kind == kind).order_by(records.c.time.desc(), records.c.seq.desc())
+    column = records.c
+    query = sa.select(column.time, column.seq, column.body, column.turn_key, column.started_at)
+    return query.where(column.kind == kind).order_by(column.time.desc(), column.seq.desc())
 
 
 def _assign_ids(turns: TurnFilter) -> Iterator[TurnFilter]:

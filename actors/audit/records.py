@@ -121,18 +121,11 @@ def turn_key(data: Event) -> str:
     return digest128(*map(data.get, ("table_id", "seat", "hand_id", "turn_id")))
 
 
-def has_true_text(data: Event) -> bool:
-    """Return whether the text in a policy record's data has the stated name and digest."""
-    return audit_messages.is_policy_text(data["text"], data["name"], data["digest"])
-
-
 def _own_columns(kind: Kind, data: Event) -> dict[str, Any]:
     """Return the columns that only some kinds of record have."""
     row: dict[str, Any] = {}
     if kind is Kind.POLICY:
-        # A false text is kept as evidence, and must not take the id of the true one.
-        is_true = has_true_text(data)
-        row["id"] = data["digest"] if is_true else digest128(data["digest"], data["text"])
+        row["id"] = data["digest"]
     if kind is Kind.DECISION:
         row |= {"time": from_rfc3339(data["deadline"]), "late_ms": data["late_ms"]}
     if kind is Kind.COMPARISON:

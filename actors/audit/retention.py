@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import time
 import uuid
-from collections import deque
-from itertools import takewhile
+from collections import Counter
+from typing import NamedTuple
 
 import sqlalchemy as sa
 import zstandard
@@ -14,7 +14,6 @@ import zstandard
 from actors.audit import chain
 from actors.audit.database import Archive, ArchiveError
 from actors.audit.schema import Kind, players, records, state, unreadable
-from actors.audit.verification import Head, find_pruned, is_expired
 from actors.shard.audit_messages import decompress
 from actors.shard.operations import Attribution
 
@@ -23,28 +22,49 @@ BATCH_SIZE = 5000
 _PAUSE_SECONDS = 0.1  # SQLite's writers do not queue for the lock, but poll at this interval.
 
 
-def count_expired(db: sa.Connection, before: int) -> int:
-    """Return the number of records that `prune` would delete."""
-    return db.scalar(sa.select(sa.func.count()).select_from(records).where(is_expired(before))) or 0
+class PrunePlan(NamedTuple):
+    """The start of the chain that is dated before the time `before`."""
+
+    before: int
+    through: int
+    """The number of its last record, or 0."""
+    removed: int
+    """How many records it has, without the policy texts, which are kept."""
+    spared: int
+    """How many later records in the chain are also dated before the cutoff."""
 
 
-def prune(archive: Archive, before: int, now: int, by: Attribution) -> None:
-    """Delete the records dated before a time, and the player ids that only they contain.
+def plan_prune(db: sa.Connection, before: int, now: int) -> PrunePlan:
+    """Find what a prune at the time `now` would delete. It stops at the first newer record."""
+    seq, is_dated = records.c.seq, records.c.kind.in_(set(Kind) - {Kind.POLICY})
+    is_old = is_dated & (records.c.time < before)
+    # A record dated in the future by a wrong clock must not hold up pruning until that day.
+    is_new = is_dated & records.c.time.between(before, now)
+    first_new = db.scalar(sa.select(seq).where(is_new).order_by(seq).limit(1))
+    is_at_start = sa.true() if first_new is None else seq < first_new
+    through = db.scalar(sa.select(sa.func.max(seq)).where(is_old, is_at_start)) or 0
+    removed, spared = (
+        db.execute(sa.select(sa.func.count()).where(condition)).scalar_one()
+        for condition in (is_dated & (seq <= through), is_old & (seq > through))
+    )
+    return PrunePlan(before, through, removed, spared)
 
-    Every transaction is a complete prune with an earlier cutoff. So an interrupted prune leaves a
-    valid chain and can be repeated, and a forged one cannot pose as an interrupted one.
+
+def prune(archive: Archive, plan: PrunePlan, now: int, by: Attribution) -> None:
+    """Delete the start of the chain, and the player ids that only it contains.
+
+    Every transaction is a complete prune, so an interrupted one leaves a valid chain.
 
     Args:
         archive: A writable archive.
-        before: The cutoff, which must not be later than `now`.
+        plan: The result of `plan_prune`.
         now: The time of the prune.
         by: Who prunes, and why.
     """
-    with archive.read() as db:
-        cutoffs = _plan_cutoffs(db, before)
-    for cutoff in cutoffs:
+    while True:
         with archive.write() as db:
-            _remove_expired(db, cutoff, now, by)
+            if not _delete_batch(db, plan, now, by):
+                break
         time.sleep(_PAUSE_SECONDS)
     delete_unused(archive)
 
@@ -102,54 +122,24 @@ def erase(archive: Archive, player_id: str, now: int, by: Attribution) -> bool:
     return found
 
 
-def _plan_cutoffs(db: sa.Connection, before: int) -> list[int]:
-    """Return increasing cutoffs that each expire about a batch of records."""
-    times = sa.select(records.c.time).where(is_expired(before)).order_by(records.c.time)
-    with db.execute(times.execution_options(stream_results=True)) as result:
-        steps = {batch[-1] + 1 for batch in result.scalars().partitions(BATCH_SIZE)}
-    return [*sorted(steps)[:-1], before]
-
-
-def _remove_expired(db: sa.Connection, before: int, now: int, by: Attribution) -> None:
-    """Remove all that is expired at a cutoff, and record it."""
-    count_by_kind = sa.select(records.c.kind, sa.func.count()).group_by(records.c.kind)
-    removed = {row[0]: row[1] for row in db.execute(count_by_kind.where(is_expired(before)))}
-    if not removed:
-        return
-    through = _delete_start(db, before) or find_pruned(db)
-    expired = records.select().where(is_expired(before)).limit(BATCH_SIZE)
-    while rows := db.execute(expired).mappings().all():
-        db.execute(records.delete().where(records.c.seq.in_(row["seq"] for row in rows)))
-        db.execute(records.insert(), [chain.tombstone(row) for row in rows])
-    body = {"removed": removed, "through": through.seq, "hash": through.hash.hex()}
-    chain.append(db, [{**_record(db, Kind.PRUNE, now, by, **body), "pruned_before": before}])
-    since = sa.case((state.c.covered_until < before, state.c.covered_until), else_=before)
-    db.execute(state.update().where(state.c.covered_since < before).values(covered_since=since))
-
-
-def _delete_start(db: sa.Connection, before: int) -> Head | None:
-    """Delete the start of the chain and move its policies to the end. Return the last deleted.
-
-    One expired record remains. Its tombstone proves that the deletion stopped before the cutoff.
-    """
-    removable = sa.or_(
-        is_expired(before),
-        records.c.kind == Kind.POLICY,
-        records.c.kind.in_([Kind.PRUNE, Kind.ERASURE, Kind.TOMBSTONE]) & (records.c.time < before),
-    )
-    query = sa.select(records.c.seq, records.c.kind, records.c.prev_hash, removable.label("is_old"))
-    with db.execute(query.order_by(records.c.seq).execution_options(stream_results=True)) as result:
-        start = takewhile(lambda row: row.is_old, result)
-        last = deque((row for row in start if row.kind not in chain.SUPPORTING_KINDS), maxlen=1)
-    if not last:
-        return None
-    is_deleted = records.c.seq < last[0].seq
-    is_text = (records.c.kind == Kind.POLICY) & (records.c.id == records.c.policy_digest)
-    policies = db.execute(records.select().where(is_deleted, is_text)).mappings().all()
+def _delete_batch(db: sa.Connection, plan: PrunePlan, now: int, by: Attribution) -> bool:
+    """Delete the first records and move their policy texts to the end. Return whether any were."""
+    column, before = records.c, plan.before
+    query = sa.select(column.seq, column.kind, column.hash).where(column.seq <= plan.through)
+    if not (rows := db.execute(query.order_by(column.seq).limit(BATCH_SIZE)).all()):
+        return False
+    is_deleted = column.seq <= rows[-1].seq
+    is_policy = column.kind == Kind.POLICY
+    policies = db.execute(records.select().where(is_deleted, is_policy)).mappings().all()
     db.execute(records.delete().where(is_deleted))
     bodies = chain.load_bodies(db, (row["body"] for row in policies))
     chain.append(db, ({**row, "body": body} for row, body in zip(policies, bodies, strict=True)))
-    return Head(last[0].seq - 1, last[0].prev_hash)
+    removed = Counter(row.kind for row in rows if row.kind != Kind.POLICY)
+    body = {"removed": removed, "through": rows[-1].seq, "hash": rows[-1].hash.hex()}
+    chain.append(db, [{**_record(db, Kind.PRUNE, now, by, **body), "pruned_before": before}])
+    since = sa.case((state.c.covered_until < before, state.c.covered_until), else_=before)
+    db.execute(state.update().where(state.c.covered_since < before).values(covered_since=since))
+    return True
 
 
 def _record(

@@ -31,7 +31,6 @@ class Kind(StrEnum):
     ERASURE = "erasure"
     REDRIVE = "redrive"
     DROP = "drop"
-    TOMBSTONE = "tombstone"
 
 
 class EscapedText(sa.TypeDecorator[str]):
@@ -90,7 +89,7 @@ records = sa.Table(
     ),
     sa.Index("records_by_kind", "kind", "time"),
 )
-"""The hash chain. `seq` counts from 1 without gaps. Only pruning changes or deletes rows."""
+"""The hash chain. `seq` has no gaps. Rows never change, and only pruning deletes the first ones."""
 
 players = sa.Table(
     "players",

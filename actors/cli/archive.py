@@ -5,6 +5,7 @@ import json
 import os
 import re
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import AsyncExitStack, contextmanager
 from dataclasses import asdict
@@ -53,6 +54,7 @@ from statecharts.base.digests import digest128
 from statecharts.base.formatting import escape_unprintable
 
 DEFAULT_ARCHIVE = "seatwarden-archive.db"
+PROGRESS_SECONDS = 5
 
 
 def _id_option(noun: str) -> object:
@@ -234,7 +236,7 @@ def run(
 ) -> None:
     """Copy the audit stream into the archive until SIGTERM or Ctrl-C.
 
-    Creates or upgrades the tables, and retries while the broker or the database is unavailable.
+    Retries while the broker or the database is unavailable, or needs `archive migrate`.
     """
     settings = require_service_settings(amqp_url, archive_url=url)
     with Archive(settings.archive_url or DEFAULT_ARCHIVE, writable=True) as archive:
@@ -270,35 +272,62 @@ async def _serve(archive: Archive, settings: Settings, *, once: bool, new_broker
 
 
 @archive_app.command()
+def migrate(*, url: ArchiveOption = None) -> None:
+    """Create or upgrade the tables. On PostgreSQL, this needs the role archive_owner."""
+    url = load_settings(archive_url=url).archive_url or DEFAULT_ARCHIVE
+    with Archive(url, writable=True) as archive:
+        archive.migrate()
+    typer.echo(f"The tables of {archive.name} are up to date.")
+
+
+def _show_progress() -> verification.Progress:
+    """Return a function that prints a line every few seconds and at the end, to suit a log."""
+    printed_at = time.monotonic()
+
+    def show(done: int, total: int) -> None:
+        nonlocal printed_at
+        if done == total or time.monotonic() >= printed_at + PROGRESS_SECONDS:
+            printed_at = time.monotonic()
+            typer.echo(f"Checked {done:,} of {total:,} records ({done / total:.0%}).", err=True)
+
+    return show
+
+
+@archive_app.command()
 def verify(
     *,
     url: ArchiveOption = None,
     head: Annotated[
         str | None,
-        typer.Option(metavar="HASH", help="An earlier head hash, which the chain must contain."),
+        typer.Option(metavar="HASH", help="An earlier head hash, from which to check onward."),
     ] = None,
+    full: Annotated[
+        bool, typer.Option("--full", help="Also check the records before --head.")
+    ] = False,
 ) -> None:
-    """Check the hash chain and look for contradictions. Print a head hash to keep elsewhere.
+    """Check the hash chain, and print a head hash to keep elsewhere.
 
     Exit status: 0 if intact, 1 if the check fails, 2 for invalid input or a database error.
     """
     saved = None
     if head is not None:
-        if not (match := re.fullmatch(r"(\d{1,19}):([0-9a-fA-F]{64})", head.strip())):
+        if not (match := re.fullmatch(r"(\d{1,18}):([0-9a-fA-F]{64})", head.strip())):
             exit_with_error("--head: must be NUMBER:HASH, exactly as this command printed it")
         saved = verification.Head(int(match[1]), bytes.fromhex(match[2]))
     with require_archive(url) as archive, archive.read() as db:
         try:
-            current = verification.verify(db, saved)
+            current = verification.verify(db, saved, full=full, progress=_show_progress())
         except verification.VerificationError as error:
             exit_with_error(f"verification failed: {error}", EXIT_FAILURE)
-        forgeries = verification.find_forgeries(db)
         typer.echo(f"{verification.summarize(db)}\n{coverage(db).describe_period()}", err=True)
-    result = "The saved hash matches." if saved else "Only --head can detect a rewritten chain."
-    typer.echo(f"{result} Keep this head hash outside the database:", err=True)
-    typer.echo(str(current))  # The chain is intact, and its head also preserves the evidence.
-    if forgeries:
-        exit_with_error("\n  ".join(["verification failed:", *map(str, forgeries)]), EXIT_FAILURE)
+    if saved is None:
+        result = "The chain is intact, but only --head can detect a rewritten one."
+    elif full:
+        result = "The saved hash matches, and the whole chain is intact."
+    else:
+        result = "The saved hash matches, and later records are intact; --full checks earlier ones."
+    typer.echo(f"{result}\nKeep this head hash outside the database:", err=True)
+    typer.echo(str(current))
 
 
 @archive_app.command("export")
@@ -328,14 +357,14 @@ def prune(
         str, typer.Option(metavar="TIME", help="The cutoff, such as 2016-01-01T00:00:00Z.")
     ],
     check: Annotated[
-        bool, typer.Option("--verify/--no-verify", help="Refuse to prune a damaged chain.")
+        bool, typer.Option("--verify/--no-verify", help="Refuse to prune damaged records.")
     ] = True,
     reason: ReasonOption = None,
     user: UserOption = None,
     yes: YesOption = False,
     url: ArchiveOption = None,
 ) -> None:
-    """Permanently delete the records dated before a time. The chain stays verifiable."""
+    """Permanently delete the start of the chain, up to a time. The rest stays verifiable."""
     cutoff, now = parse_time("--before", before) or 0, SystemClock().now()
     if cutoff > now:
         exit_with_error("--before: must not be in the future")
@@ -343,22 +372,21 @@ def prune(
     with require_archive(url, writable=True) as archive:
         try:
             with archive.read() as db:
-                if (count := retention.count_expired(db, cutoff)) and check:
-                    verification.verify(db)
-                    if forgeries := verification.find_forgeries(db):
-                        raise forgeries[0]
+                plan = retention.plan_prune(db, cutoff, now)
+                if check:
+                    start = verification.find_pruned(db)
+                    verification.check_records(db, start, plan.through, _show_progress())
         except verification.VerificationError as error:
             exit_with_error(
                 f"{error}. Pruning could destroy the evidence; --no-verify prunes anyway",
                 EXIT_FAILURE,
             )
-        if count:
-            if not yes:
-                confirm_or_exit(f"Permanently delete {count} records from {archive.name}?")
-            retention.prune(archive, cutoff, now, by)
-        else:
-            retention.delete_unused(archive)  # An earlier prune may have been interrupted.
-    typer.echo(f"Records pruned: {count}. Save a new head hash with `seatwarden archive verify`.")
+        if plan.removed and not yes:
+            confirm_or_exit(f"Permanently delete {plan.removed} records from {archive.name}?")
+        retention.prune(archive, plan, now, by)
+    typer.echo(f"Records pruned: {plan.removed}.")
+    if plan.spared:
+        typer.echo(f"Older records kept, because they follow newer ones: {plan.spared}.")
 
 
 @archive_app.command()

@@ -26,7 +26,7 @@ from urllib.parse import unquote, urlsplit
 DEFINITIONS = Path(__file__).with_name("definitions.json")
 ARCHIVE_SQL = Path(__file__).resolve().parents[1] / "postgresql" / "archive.sql"
 OTHER_SECRETS = ("console_token", "grafana", "postgres")
-ARCHIVE_ROLES = ("archive_writer", "archive_reader")
+ARCHIVE_ROLES = ("archive_owner", "archive_writer", "archive_reader")
 SALT_BYTES = 4
 READ_ONLY = 0o444
 

@@ -3,12 +3,13 @@
 import csv
 import io
 import json
+import re
 import zlib
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import Mock, call
 
 import pytest
 import sqlalchemy as sa
@@ -56,6 +57,12 @@ def archive(archive_url: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[Archi
 def head_of(archive: Archive, saved: Head | None = None) -> Head:
     with archive.read() as db:
         return verify(db, saved)
+
+
+def prune(archive: Archive, before: int, now: int = NOW) -> None:
+    with archive.read() as db:
+        plan = retention.plan_prune(db, before, now)
+    retention.prune(archive, plan, now, BY)
 
 
 def failure(archive: Archive, *edits: sa.Executable, saved: Head | None = None) -> tuple[str, int]:
@@ -108,8 +115,10 @@ def test_deleted_records_and_changed_players_are_named(archive: Archive) -> None
     assert failure(archive, delete(1)) == ("record_missing", 1)
     assert failure(archive, delete(3, 4), edit(6, rule="x")) == ("record_missing", 3)
     assert failure(archive, delete(6)) == ("tail_truncated", 6)
-    assert failure(archive, edit(3, **chain.tombstone(rows(archive)[3]))) == ("record_missing", 3)
     retention.erase(archive, "ann", NOW, BY)
+    impostor = players.insert().values(ref=rows(archive)[2]["player_ref"], player_id="e", salt=b"")
+    assert failure(archive, impostor) == ("player_altered", 2)
+    assert failure(archive, impostor, saved=head_of(archive)) == ("player_altered", 7)
     for change in (players.delete(), players.update().values(player_id="eve")):
         assert failure(archive, change.where(players.c.player_id == "bob")) == ("player_altered", 3)
 
@@ -132,8 +141,29 @@ def test_verify_sees_one_snapshot(archive: Archive) -> None:
     with archive.read() as db:
         head = verify(db)
         append(archive, turn(70))
-        retention.prune(archive, 40, NOW, BY)
+        prune(archive, 40)
         assert verify(db) == head
+
+
+def test_a_saved_head_is_checked_onward_with_progress(archive: Archive) -> None:
+    saved = head_of(archive)
+    append(archive, *map(turn, range(100, 100 + chain.BATCH_SIZE + 1)))
+    calls = Mock()
+    with archive.read() as db:
+        assert verify(db, saved, progress=calls) == verify(db)
+    total = chain.BATCH_SIZE + 1
+    assert calls.mock_calls == [call(chain.BATCH_SIZE, total), call(total, total)]
+    for seq in (6, 7, 6 + total):
+        assert failure(archive, edit(seq, rule="x"), saved=saved) == ("record_altered", seq)
+    assert failure(archive, delete(7), saved=saved) == ("record_missing", 7)
+    assert failure(archive, delete(1), saved=saved) == ("record_missing", 1)
+
+    with archive.write() as db:
+        db.execute(edit(3, rule="x"))
+    result = invoke("archive", "verify", "--head", str(saved))
+    assert (result.exit_code, f"{total} of {total}" in result.stderr) == (0, True)
+    result = invoke("archive", "verify", "--head", str(saved), "--full")
+    assert (result.exit_code, "record_altered" in result.stderr) == (1, True)
 
 
 def test_a_saved_head_is_valid_until_pruned(
@@ -141,101 +171,64 @@ def test_a_saved_head_is_valid_until_pruned(
 ) -> None:
     monkeypatch.setattr(retention, "BATCH_SIZE", 2)
     saved = head_of(archive)
-    retention.erase(archive, "bob", NOW, BY)
-    append(archive, turn(70), turn(31), turn(32))
+    append(archive, turn(70))
     for before, remaining in (
-        (40, ["r50", "r60", "r70"]),
+        (40, ["r50", "r30", "r60", "r70"]),
         (60, ["r60", "r70"]),
         (5, ["r60", "r70"]),
+        (61, ["r70"]),
     ):
-        retention.prune(archive, before, NOW, BY)
-        head_of(archive, saved)
+        prune(archive, before)
+        assert head_of(archive, saved) == head_of(archive)
         assert [row["id"] for row in exported("--kind", "turn")] == remaining
-    retention.prune(archive, NOW + 1, NOW + 1, BY)
+    assert failure(archive, saved=Head(6, chain.GENESIS)) == ("head_mismatch", 6)
+    prune(archive, NOW + 1, NOW + 1)
     assert failure(archive, saved=saved) == ("head_pruned", 6)
     assert [row["body"] for row in exported() if row["kind"] != "prune"] == [POLICY["body"]]
+    head_of(archive)
 
 
 def test_a_prune_does_not_excuse_other_deletions(archive: Archive) -> None:
-    retention.prune(archive, 40, NOW, BY)
-    newer, policy = (chain.tombstone(rows(archive)[seq]) for seq in (6, 7))
+    prune(archive, 40)
+    assert [*rows(archive)] == [4, 5, 6, 7, 8]
     assert failure(archive, delete(4)) == ("record_missing", 4)
     assert failure(archive, delete(5)) == ("record_missing", 5)
-    assert failure(archive, edit(5, turn_id="x")) == ("record_altered", 5)
-    assert failure(archive, edit(6, **newer)) == ("record_missing", 6)
-    assert failure(archive, edit(6, **newer | {"time": 39})) == ("record_altered", 6)
-    assert failure(archive, edit(7, **policy)) == ("record_altered", 7)
     assert failure(archive, edit(8, body=b"x")) == ("record_altered", 8)
 
 
-def forge_prune(archive: Archive, before: int, through: int = 0, now: int = NOW) -> None:
-    digest = rows(archive)[through]["hash"] if through else chain.GENESIS
-    body = {"data": {"through": through, "hash": digest.hex()}}
-    append(
-        archive, {"id": "x", "kind": "prune", "time": now, "pruned_before": before, "body": body}
-    )
-
-
-@pytest.mark.parametrize("others", ["left", "continued", "put back"])
-def test_a_forged_prune_cannot_remove_a_chosen_turn(archive: Archive, others: str) -> None:
-    saved, older = head_of(archive), [turn(10, "ann"), turn(20), turn(30)]
-    if others == "continued":  # so that they seem to span the cutoff
-        append(archive, *({**item, "id": f"{item['id']}+", "time": 70} for item in older))
-    forge_prune(archive, 51)
-    prune = max(rows(archive))
-    with archive.write() as db:
-        for seq in (2, 3, 4, 5) if others == "put back" else (4,):
-            db.execute(edit(seq, **chain.tombstone(rows(archive)[seq])))
-    if others == "put back":
-        append(archive, *older)
-    assert failure(archive, saved=saved) == ("prune_selective", prune)
-    assert invoke("archive", "verify", "--head", str(saved)).exit_code == 1
-    result = invoke("explain", "--turn", "u50")
-    assert (result.exit_code, to_rfc3339(51) in result.stderr) == (1, True)
-
-
-def test_a_forged_prune_cannot_understate_its_cutoff(archive: Archive) -> None:
-    forge_prune(archive, 5, through=2)
-    assert failure(archive, delete(1, 2)) == ("record_missing", 2)
-    tombstone = edit(3, **chain.tombstone(rows(archive)[3]))
-    assert failure(archive, delete(1, 2), tombstone) == ("record_missing", 3)
-
-
-def test_a_prune_does_not_cover_records_archived_after_it(archive: Archive) -> None:
-    retention.prune(archive, 40, NOW, BY)
-    append(archive, turn(35))
-    retention.prune(archive, 15, NOW, BY)
-    seq = head_of(archive).seq
-    tombstone = edit(seq, **chain.tombstone(rows(archive)[seq]))
-    assert failure(archive, tombstone) == ("record_missing", seq)
+def test_a_record_dated_in_the_future_does_not_hold_up_pruning(archive: Archive) -> None:
+    append(archive, turn(NOW + 1), turn(61), turn(NOW + 2), turn(90))
+    prune(archive, 80)
+    assert [row["id"] for row in exported("--kind", "turn")] == [f"r{NOW + 2}", "r90"]
 
 
 def test_an_interrupted_prune_verifies(archive: Archive, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(retention, "BATCH_SIZE", 1)
     heads = set()
     monkeypatch.setattr(retention, "time", Mock(sleep=lambda _: heads.add(head_of(archive))))
-    retention.prune(archive, 55, NOW, BY)
-    assert len(heads) == 4
+    prune(archive, 55)
+    assert len(heads) == 5
 
 
 def test_prunes_and_erasures_name_the_user_and_the_reason(archive: Archive) -> None:
     for command in (("erase", "--player", "bob"), ("prune", "--before", to_rfc3339(40))):
         assert invoke("archive", *command, "--yes", *REASON).exit_code == 0
-    erasure, prune = exported("--kind", "prune", "--kind", "erasure")
+    erasure, pruned = exported("--kind", "prune", "--kind", "erasure")
     by = {**BY.model_dump(), "login": archive.engine.url.username}
     assert erasure["body"]["data"] == {**by, "records": 3, "unreadable": []}
-    assert prune["body"]["data"].items() >= {**by, "removed": {"turn": 3}}.items()
-    assert prune["pruned_before"] == to_rfc3339(40)
+    assert pruned["body"]["data"].items() >= {**by, "removed": {"turn": 2}}.items()
+    assert pruned["pruned_before"] == to_rfc3339(40)
 
 
 def test_prune_keeps_the_players_of_remaining_records(archive: Archive) -> None:
-    append(archive, turn(39), turn(41, body={"entries": [{"player_id": "successor"}]}))
+    append(archive, turn(61, body={"entries": [{"player_id": "successor"}]}))
     with archive.write() as db:
         db.execute(state.update().values(covered_since=10, covered_until=60))
-        db.execute(unreadable.insert(), [{"id": id_, "content": b""} for id_ in ("r30", "r50")])
+        db.execute(unreadable.insert(), [{"id": id_, "content": b""} for id_ in ("r20", "r50")])
     options = "--before", to_rfc3339(40), "--no-verify", *REASON
-    assert invoke("archive", "prune", *options, stdin="y\n").exit_code == 0
-    assert [row["id"] for row in exported("--player", "bob")] == ["r50", "r41"]
+    result = invoke("archive", "prune", *options, stdin="y\n")
+    assert re.findall(r": (\d+)\.", result.stdout) == ["2", "1"]  # pruned, and kept
+    assert [row["id"] for row in exported("--player", "bob")] == ["r50", "r30", "r61"]
     with archive.read() as db:
         verify(db)
         assert set(db.scalars(sa.select(players.c.player_id))) == {"bob", "cy", "successor"}
@@ -246,16 +239,16 @@ def test_prune_keeps_the_players_of_remaining_records(archive: Archive) -> None:
 def test_a_turn_that_spans_the_cutoff_keeps_its_complete_timeline(archive: Archive) -> None:
     append(archive, *filter(None, map(to_record, play(*FOLDED).records)))
     explained, cutoff = invoke("explain", "--turn", "h77-12").stdout, START + 49 * SECOND
-    retention.prune(archive, cutoff, cutoff, BY)
+    prune(archive, cutoff, cutoff + 60 * SECOND)
     assert len(exported("--turn", "h77-12")) == 1
     assert invoke("explain", "--turn", "h77-12").stdout == explained
     assert invoke("archive", "verify").exit_code == 0
 
 
 def test_refused_commands_change_nothing(archive: Archive) -> None:
-    prune, original = f"prune --reason=test --before {to_rfc3339(40)}", rows(archive)
+    pruning, original = f"prune --reason=test --before {to_rfc3339(40)}", rows(archive)
     for command, status in {
-        prune: 1,
+        pruning: 1,
         "prune --before 2100-01-01T00:00:00Z --yes": 2,
         f"prune --before {to_rfc3339(40)} --yes": 2,
         "erase --player bob --yes": 2,
@@ -269,9 +262,9 @@ def test_refused_commands_change_nothing(archive: Archive) -> None:
     assert rows(archive) == original
     with archive.write() as db:
         db.execute(edit(2, rule="x"))
-    assert invoke("archive", *prune.split(), "--yes").exit_code == 1
+    assert invoke("archive", *pruning.split(), "--yes").exit_code == 1
     assert failure(archive) == ("record_altered", 2)
-    assert invoke("archive", *prune.split(), "--yes", "--no-verify").exit_code == 0
+    assert invoke("archive", *pruning.split(), "--yes", "--no-verify").exit_code == 0
 
 
 def test_an_erased_id_is_nowhere_in_the_database(archive: Archive, tmp_path: Path) -> None:

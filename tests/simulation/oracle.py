@@ -41,7 +41,7 @@ from tests.simulation.recorder import (
 )
 from tests.simulation.replay import Arrival, Replay, TurnKey, end_without_faults
 from tests.simulation.world import BACKEND, World
-from tests.support.audit import audit_records, find_contradictions
+from tests.support.audit import audit_records, find_retold_turns
 
 TRACE_ATTRIBUTES = ("traceparent", "tracestate")
 _JSON = json.JSONDecoder()
@@ -144,8 +144,8 @@ class Oracle:
         }
         if audited != expected:
             self._report(f"the audit stream and the journals differ in {audited ^ expected}")
-        for contradiction in find_contradictions(audit):
-            self._report(f"the audit records contradict each other: {contradiction}")
+        if retold := find_retold_turns(audit):
+            self._report(f"the audit records of these turns differ: {retold}")
         dead = {message.body for message in outbox if message.exchange == DEAD_LETTER_EXCHANGE}
         dead_lettered = {entry.message.body for entry in self._world.broker.history[DEAD_LETTERS]}
         if dead != dead_lettered:

@@ -10,9 +10,10 @@ from typing import Any
 import sqlalchemy as sa
 
 from actors.audit.archiver import Archiver
-from actors.audit.consistency import KINDS, Contradiction, Stored, TurnRecords
 from actors.audit.database import Archive
+from actors.audit.facts import find_decision, find_ending
 from actors.audit.records import to_record
+from actors.audit.schema import Kind
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.topology import shared_topology
 from actors.broker.transport import Connection, Message
@@ -34,18 +35,23 @@ def audit_records(messages: Iterable[Message], name: str = "") -> list[Any]:
     return [item for body in bodies for item in audit_messages.decode(body) if name in item["type"]]
 
 
-def group_turns(events: Iterable[Any]) -> list[list[Stored]]:
-    """Group audit records by their turn's ids, numbered and deduplicated as in an archive."""
-    groups = defaultdict[str, list[Stored]](list)
-    for seq, event in enumerate({event["id"]: event for event in events}.values()):
-        if (record := to_record(event)) and record["kind"] in KINDS:
-            groups[record["turn_key"]].append(Stored(seq, record["kind"], event))
+def group_timelines(events: Iterable[Any]) -> list[list[Any]]:
+    """Group the timelines among audit records by turn, deduplicated as in an archive."""
+    groups = defaultdict[tuple[str, int], list[Any]](list)
+    for event in {event["id"]: event for event in events}.values():
+        if (record := to_record(event)) and record["kind"] == Kind.TURN:
+            groups[record["turn_key"], record["started_at"]].append(event)
     return [*groups.values()]
 
 
-def find_contradictions(events: Iterable[Any]) -> list[Contradiction]:
-    """Return the contradictions that `archive verify` would find among audit records."""
-    return [item for group in group_turns(events) for item in TurnRecords(group).contradictions]
+def find_retold_turns(events: Iterable[Any]) -> list[str]:
+    """Return the ids of the turns that have two different decisions or endings."""
+    return [
+        group[0]["data"]["turn_id"]
+        for group in group_timelines(events)
+        for find in (find_decision, find_ending)
+        if len({str(found) for item in group if (found := find(item["data"]["entries"]))}) > 1
+    ]
 
 
 async def audit_with(*contents: ShardDriver | Message) -> Connection:

@@ -87,6 +87,21 @@ class Postgres:
             process.leader.wait(TIMEOUT_SECONDS)
             process.kill()
 
+    @contextmanager
+    def frozen(self) -> Iterator[None]:
+        """Suspend the server's processes. Its connections stay open, and nothing is answered."""
+        assert self._process is not None
+        os.kill(leader := self._process.leader.pid, signal.SIGSTOP)
+        # Each child has a process group of its own.
+        children = [*map(int, Path(f"/proc/{leader}/task/{leader}/children").read_text().split())]
+        try:
+            for pid in children:
+                os.kill(pid, signal.SIGSTOP)
+            yield
+        finally:
+            for pid in (*children, leader):
+                os.kill(pid, signal.SIGCONT)
+
     def _initialize(self) -> None:
         password = self._directory / "password"
         password.write_text(self._password)

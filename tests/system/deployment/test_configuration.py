@@ -98,7 +98,8 @@ def test_passwords_are_unique_private_and_preserved(tmp_path: Path) -> None:
     files = {file.name: file.read_text() for file in folder.iterdir() if not file.suffix}
     passwords = {name: urlsplit(text).password or text for name, text in files.items()}
     users = {user["name"] for user in read_definitions()["users"]}
-    others = {"console_token", "grafana", "postgres", "archive_reader", "archive_writer"}
+    others = {"console_token", "grafana", "postgres"}
+    others |= {"archive_owner", "archive_reader", "archive_writer"}
     assert set(passwords) == users | others
     assert len(set(passwords.values())) == len(passwords)
     assert all(len(password.strip()) == 43 for password in passwords.values())

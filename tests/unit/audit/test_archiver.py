@@ -19,6 +19,7 @@ from actors.shard import audit_messages, late_disconnects
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.broker import FaultyBroker
 from tests.support.clock import VirtualClock
+from tests.support.postgres import Postgres
 
 
 def report(number: int, **changes: Any) -> dict[str, Any]:
@@ -161,6 +162,21 @@ async def test_outages_are_visible_and_lose_nothing(setup: Setup) -> None:
         setup.broker.start()
         await until(lambda: setup.metric("ready") and setup.metric("lag_seconds") == 0)
     assert (setup.stored(), setup.metric("unreadable_records")) == ([1, 2], 1)
+
+
+@pytest.mark.parametrize("archive_url", ["postgresql"], indirect=True)
+async def test_a_frozen_database_ends_readiness_until_it_responds(
+    setup: Setup, postgres: Postgres, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("actors.audit.archiver.STALL_SECONDS", 0.2)
+    await setup.create_stream()
+    await setup.catch_up(1)
+    async with setup.running():
+        with postgres.frozen():
+            await setup.publish(2)
+            await until(lambda: not setup.metric("ready"))
+            assert "archive_unavailable" in str(setup.archiver.problem)
+        await until(lambda: setup.metric("ready") and setup.stored() == [1, 2])
 
 
 @pytest.mark.parametrize("numbers", [(), (1,)])

@@ -6,6 +6,19 @@ from alembic import op
 revision = "0001"
 down_revision = None
 
+# A turn's first record stands, so inserting before it would be as good as changing it. A prune
+# leaves numbers free for that.
+_APPEND_ONLY = """
+CREATE FUNCTION check_append() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
+BEGIN
+    IF NEW.seq <= (SELECT coalesce(max(seq), 0) FROM records) THEN
+        RAISE 'record % is not after the last one; run `seatwarden archive verify`', NEW.seq;
+    END IF;
+    RETURN NEW;
+END $$;
+CREATE TRIGGER append_only BEFORE INSERT ON records FOR EACH ROW EXECUTE FUNCTION check_append()
+"""
+
 
 def upgrade() -> None:
     """Create the tables and an empty chain."""
@@ -49,6 +62,8 @@ def upgrade() -> None:
         ),
         sa.Index("records_by_kind", "kind", "time"),
     )
+    if op.get_bind().dialect.name == "postgresql":
+        op.execute(_APPEND_ONLY)
     op.create_table(
         "players",
         sa.Column("ref", sa.Text, primary_key=True),

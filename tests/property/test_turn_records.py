@@ -1,4 +1,4 @@
-"""The records that a shard writes never contradict each other, in any order."""
+"""The records that a shard writes for a turn agree, and combine in any order."""
 
 import json
 from random import Random
@@ -8,10 +8,8 @@ from unittest.mock import patch
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.audit.consistency import TurnRecords
 from actors.audit.facts import find_ending
-from actors.audit.records import has_true_text
-from actors.audit.schema import Kind
+from actors.audit.turns import combine
 from actors.shard import audit_messages, timeline
 from actors.shard.late_disconnects import LateDisconnect
 from actors.shard.shadow import Comparison
@@ -23,7 +21,7 @@ from statecharts.model.step import Outage
 from tests.property.harness import START, apply_event, build_policies, decisions_in
 from tests.property.model import ModelEvent
 from tests.property.strategies import KEY_VALUES, SEAT_EVENTS, policy_configs
-from tests.support.audit import group_turns
+from tests.support.audit import find_retold_turns, group_timelines
 
 Step = tuple[str, dict[str, Any], int, int]
 OTHER_STEPS = st.tuples(
@@ -67,16 +65,16 @@ def run(config: dict[str, Any], steps: list[Step]) -> list[Any]:
     limit=st.sampled_from([12, timeline.MAX_ENTRIES]),
     random=st.randoms(),
 )
-def test_true_records_are_consistent(
+def test_later_records_only_add(
     config: dict[str, Any], steps: list[Step], limit: int, random: Random
 ) -> None:
     with patch.multiple(timeline, MAX_ENTRIES=limit, PROTECTED_ENTRIES=limit // 2):
         events = run(config, steps)
     random.shuffle(events)
-    assert all(has_true_text(e["data"]) for e in events if e["type"] == audit_messages.POLICY_TYPE)
-    for stored in group_turns(events):
-        turn = TurnRecords(stored)
-        assert turn.contradictions == []
-        for item in stored:
-            if item.kind == Kind.TURN and (ending := find_ending(item.data["entries"])):
-                assert find_ending(turn.turn_of(item.seq)["data"]["entries"]) == ending
+    assert find_retold_turns(events) == []
+    for group in group_timelines(events):
+        combined = combine(group)["data"]
+        longest = max(group, key=timeline.entry_count)["data"]
+        assert find_ending(combined["entries"]) == find_ending(longest["entries"])
+        if not longest["omitted_entries"]:
+            assert combined == longest
