@@ -4,6 +4,8 @@ import asyncio
 import json
 from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
+from itertools import chain, repeat
+from typing import Any
 from unittest.mock import patch
 from urllib.parse import urlsplit
 
@@ -84,13 +86,61 @@ async def assert_complete_and_ordered(queue: AbstractQueue, ids: list[str]) -> N
         assert received == ids[index :: len(TABLES)]
 
 
+@pytest.fixture(autouse=True)
+def _tolerate_stalls(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep a busy machine from making a gateway restate its sessions."""
+    monkeypatch.setattr("seatwarden_client.gateway.LATE_SECONDS", 600)
+
+
+@pytest.mark.parametrize("failure", ["reconnect", "gap"])
+async def test_gateway_restates_its_sessions(
+    url: str, proxy: Proxy, queue: AbstractQueue, monkeypatch: pytest.MonkeyPatch, failure: str
+) -> None:
+    async def read_until_heartbeat_for_all() -> list[dict[str, Any]]:
+        messages = await receive(queue, 1)
+        while ("heartbeat", "all") not in [(*names([m]), m.routing_key) for m in messages]:
+            messages += await receive(queue, 1)
+        events = map(json.loads, dict.fromkeys(bodies(messages)))
+        return [event for event in events if "heartbeat" not in event["type"]]
+
+    async with Gateway(url, "/gateway/1", heartbeat_seconds=0.2) as gateway:
+        sessions = {name: gateway.session(name) for name in ("alive", "closed", "left")}
+        sessions["lost"] = gateway.watch("lost", lambda: None)
+        for seat, session in enumerate(sessions.values()):
+            session.join("t1", seat, sole=True)
+        sessions["closed"].close()
+        sessions["left"].leave("t1")
+        await until(lambda: not sessions["lost"].is_alive)
+        await gateway.flush()
+        before = await read_until_heartbeat_for_all()
+        if failure == "reconnect":
+            proxy.cut()
+        else:
+            monkeypatch.setattr("seatwarden_client.gateway.LATE_SECONDS", 0.5)
+            await queue.unbind(EVENTS, "#")
+            await asyncio.sleep(1)
+            await queue.bind(EVENTS, "#")
+        after = await read_until_heartbeat_for_all()
+    reset = next(event for event in after if "reset" in event["type"])
+    last = {event["data"].get("player_id"): event for event in before}
+    restated = {event["data"].get("player_id"): event for event in after}
+    assert restated.keys() == {None, "alive", "closed", "lost"}
+    assert {e["type"] for e in after if e["data"].get("player_id") == "alive"} == {
+        "seatwarden.player.connected.v1"
+    }
+    assert restated["alive"]["time"] > reset["time"]
+    assert restated["alive"]["data"].keys() == {"player_id", "session_id"}
+    for name in ("closed", "lost"):
+        assert {**restated[name], "id": ""} == {**last[name], "id": ""}
+
+
 async def test_gateway_lifecycle(url: str, queue: AbstractQueue) -> None:
     async with Gateway(url, "/gateway/1", heartbeat_seconds=100, max_pending=2) as gateway:
         sessions = [gateway.session("p1") for _ in range(3)]
         for session in sessions:
             session.join("t1", 1)  # The third is dropped, so it needs no disconnect.
         sessions[2].close()
-        with patch("seatwarden_client.gateway.monotonic", side_effect=[0, 3600]):
+        with patch("seatwarden_client.gateway.monotonic", side_effect=chain([0], repeat(3600))):
             sessions[0].pong()
             sessions[0].close("")  # Although the buffer is full.
             sessions[0].close()

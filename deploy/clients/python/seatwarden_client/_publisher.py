@@ -140,6 +140,7 @@ class Publisher:
         self._buffers: dict[str, deque[_PendingEvent]] = {}
         self._replies: dict[str, asyncio.Queue[OutputEvent]] = {}
         self._link: Link | None = None
+        self._attached = asyncio.Event()
         self._senders: set[asyncio.Task[None]] = set()
 
     async def attach(self, link: Link, source: str) -> None:
@@ -154,12 +155,14 @@ class Publisher:
         replies = await link.channel.get_queue(REPLY_QUEUE, ensure=False)
         await replies.consume(self._receive_reply, no_ack=True)
         self._link = link
+        self._attached.set()
         for group in list(self._buffers):
             self._start_sender(link, group)
 
     async def detach(self) -> None:
         """Stop sending. Unconfirmed events wait for the next link."""
         self._link = None
+        self._attached.clear()
         await cancel_all(self._senders)
 
     def publish(
@@ -177,7 +180,7 @@ class Publisher:
         """
         if event_id is None:
             event_id = uuid4().hex
-        body = encode(event, self._source, event_id, time or self._now())
+        body = encode(event, self._source, event_id, time or self.now())
         confirmation: asyncio.Future[str] = asyncio.Future()
         if self.pending >= self._max_pending and not force:
             error = BufferFullError(
@@ -204,6 +207,12 @@ class Publisher:
         for event in [buffer[-1] for buffer in self._buffers.values()]:
             await event.settled.wait()
 
+    async def wait_for_link(self) -> Link:
+        """Return the current link, once there is one."""
+        while self._link is None:
+            await self._attached.wait()
+        return self._link
+
     async def send_once(
         self, event: InputEvent, correlation_id: str | None = None, *, key: str | None = None
     ) -> bool:
@@ -211,7 +220,7 @@ class Publisher:
         if (link := self._link) is None:
             return False
         message = Message(
-            encode(event, self._source, uuid4().hex, self._now()),
+            encode(event, self._source, uuid4().hex, self.now()),
             content_type=CONTENT_TYPE,
             correlation_id=correlation_id,
             reply_to=REPLY_QUEUE if correlation_id else None,
@@ -227,7 +236,7 @@ class Publisher:
     async def request_refusal(self, link: Link, source: str) -> None:
         """Send a query without a reply address, which the service refuses to `source`."""
         query = TableQuery(table_id="probe")
-        body = encode(query, source, f"{SOURCE_CHECK}-{uuid4().hex}", self._now())
+        body = encode(query, source, f"{SOURCE_CHECK}-{uuid4().hex}", self.now())
         message = Message(body, content_type=CONTENT_TYPE)
         await self._send(link, message, routing_key(query.table_id, self._role))
 
@@ -252,7 +261,8 @@ class Publisher:
         if replies := self._replies.get(message.correlation_id or ""):
             replies.put_nowait(reply)
 
-    def _now(self) -> datetime:
+    def now(self) -> datetime:
+        """Return the time for an event."""
         # The service orders a source's events by time, so a small backward step is smoothed over.
         # A larger one is followed, or a corrected clock would leave events dated in the future.
         now = datetime.now(UTC)

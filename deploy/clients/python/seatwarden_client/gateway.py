@@ -1,9 +1,10 @@
 """The gateway's side of a backend: sessions, pings and heartbeats."""
 
 import asyncio
+import math
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from inspect import isawaitable
 from time import monotonic
 from typing import Self, Unpack
@@ -19,23 +20,27 @@ HEARTBEAT_KEY = "heartbeat"
 HEARTBEAT_TTL = 2.5
 PONG_TIMEOUTS = (1.4, 0.1)
 """The second wait lets a gateway that was stalled during the first read the waiting pongs."""
+LATE_SECONDS = 1.5
+"""A heartbeat that is confirmed this much later than it was due leaves a gap."""
+ROLLBACK_SECONDS = 60
+"""Twice the time for which a broker's disk can hold back the service's journal."""
 
 
 class Session:
     """One connection of one player, at any number of tables. A `with` block closes it."""
 
-    def __init__(self, publisher: Publisher, player_id: str, sessions: set["Session"]) -> None:
+    def __init__(self, publisher: Publisher, player_id: str) -> None:
         self._publisher = publisher
         self._player_id = player_id
-        self._sessions = sessions
         self._seats: dict[str, int] = {}
         # Each report has a new session id, so no disconnect can be confused with an earlier one.
         self._reported: dict[str, events.PlayerConnected] = {}
+        self._ended: dict[str, tuple[events.PlayerDisconnected, datetime]] = {}
+        self._closed_at = math.inf
         self._last_pong: float | None = None
         self._ponged = asyncio.Event()
         self._is_alive = True
         self._watcher: asyncio.Task[None] | None = None
-        sessions.add(self)
 
     def __enter__(self) -> Self:
         return self
@@ -63,19 +68,20 @@ class Session:
         """End the session at one table."""
         self._seats.pop(table_id, None)
         self._disconnect(table_id)
+        self._ended.pop(table_id, None)
 
     def pong(self) -> None:
         """Record that the socket is alive, and report the player as back if it was lost."""
         self._last_pong = monotonic()
         self._ponged.set()
-        if self in self._sessions:
+        if self._closed_at == math.inf:
             self._is_alive = True
             for table_id in self._seats.keys() - self._reported.keys():
                 self._connect(table_id, self._seats[table_id])
 
     def close(self, reason: str | None = None) -> None:
         """End the session at all its tables, as of the last pong if there was one."""
-        self._sessions.discard(self)
+        self._closed_at = min(self._closed_at, monotonic())
         if self._watcher:
             self._watcher.cancel()
         self._lose(reason[: events.MAX_STRING_LENGTH] if reason else None)
@@ -93,22 +99,28 @@ class Session:
 
     def _disconnect(self, table_id: str, reason: str | None = None) -> None:
         if connected := self._reported.pop(table_id, None):
-            time = None
+            time = self._publisher.now()
             if not self._is_alive and self._last_pong is not None:
-                time = datetime.now(UTC) - timedelta(seconds=monotonic() - self._last_pong)
+                time -= timedelta(seconds=monotonic() - self._last_pong)
             event = events.PlayerDisconnected(
                 **connected.model_dump(exclude={"sole"}), reason=reason
             )
             self._publisher.publish(event, time=time, force=True)
+            self._ended[table_id] = event, time
 
     def _lose(self, reason: str | None) -> None:
         self._is_alive = False
         for table_id in list(self._reported):
             self._disconnect(table_id, reason)
 
-    def _report_again(self) -> None:
-        for table_id in list(self._reported):
-            self.join(table_id, self._seats[table_id])
+    def _restate(self) -> None:
+        self._reported.clear()  # The reset has ended them, and a disconnect would blame the player.
+        if self._is_alive:
+            for table_id, seat in self._seats.items():
+                self._connect(table_id, seat)
+        else:  # A service that knows of no session assumes that the player is connected.
+            for event, time in self._ended.values():
+                self._publisher.publish(event, time=time, force=True)
 
     def _watch(self, ping: Callable[[], object], interval: float) -> None:
         self._last_pong = monotonic()
@@ -177,7 +189,8 @@ class Gateway(Client):
             ClientClosedError: If the client is not open.
         """
         self._check_open()
-        return Session(self._publisher, player_id, self._sessions)
+        self._sessions.add(session := Session(self._publisher, player_id))
+        return session
 
     def watch(self, player_id: str, ping: Callable[[], object]) -> Session:
         """Open a session that is lost when a pong is overdue, and is back with the next pong.
@@ -197,22 +210,34 @@ class Gateway(Client):
         return session
 
     async def _run_role(self, source: str, ready: asyncio.Event) -> None:
-        self._publisher.publish(events.GatewayReset(gateway=source), force=True)
-        # The reset also ends the sessions that were opened while the broker was unreachable.
-        for session in self._sessions:
-            session._report_again()  # noqa: SLF001 - same module
-        # The first heartbeat waits in every shard's queue, even if no worker is running.
-        key, backoff = "all", Backoff(max_seconds=self._interval)
+        stated_on, confirmed_at, key = None, -math.inf, HEARTBEAT_KEY
+        backoff = Backoff(max_seconds=self._interval)
+
+        def has_gap() -> bool:
+            return monotonic() - confirmed_at > self._interval + LATE_SECONDS
+
         while True:
             # A heartbeat keeps every session open, so it must not overtake a stuck disconnect.
             await self._publisher.flush()
+            link = await self._publisher.wait_for_link()
+            if link is not stated_on or has_gap():
+                # A broker that lost power has lost the service's record of the latest events.
+                self._publisher.publish(events.GatewayReset(gateway=source), force=True)
+                for session in self._sessions:
+                    session._restate()  # noqa: SLF001 - same module
+                await self._publisher.flush()
+                # This heartbeat waits in every shard's queue, even if no worker is running.
+                stated_on, confirmed_at, key = link, monotonic(), "all"
             sent_at = monotonic()
-            if await self._publisher.send_once(self._heartbeat, key=key):
-                key = HEARTBEAT_KEY
-                ready.set()  # The service cannot detect a crash until it has received a heartbeat.
-                await asyncio.sleep(sent_at + self._interval - monotonic())
-            else:
+            if not await self._publisher.send_once(self._heartbeat, key=key):
                 await backoff.sleep()
+                continue
+            ready.set()  # The service cannot detect a crash until it has received a heartbeat.
+            if not has_gap():
+                confirmed_at, key = monotonic(), HEARTBEAT_KEY
+                saved = confirmed_at - ROLLBACK_SECONDS
+                self._sessions = {s for s in self._sessions if s._closed_at > saved}  # noqa: SLF001
+            await asyncio.sleep(sent_at + self._interval - monotonic())
 
     def _stop_role(self) -> None:
         for session in list(self._sessions):
