@@ -13,7 +13,6 @@ from actors.audit.schema import Kind, records
 from actors.shard import (
     audit_messages,
     late_disconnects,
-    operations,
     shadow,
     table_records,
     timeline,
@@ -30,8 +29,6 @@ _KINDS = {
     table_records.TAKEOVER: Kind.TAKEOVER,
     table_records.HAND_END: Kind.HAND_END,
     audit_messages.POLICY_TYPE: Kind.POLICY,
-    operations.REDRIVE_TYPE: Kind.REDRIVE,
-    operations.DROP_TYPE: Kind.DROP,
     "seatwarden.decision.made.v1": Kind.DECISION,
     "seatwarden.seat.changed.v1": Kind.MOVED_DEADLINE,
     "seatwarden.connection.storm.v1": Kind.STORM,
@@ -70,8 +67,6 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
     Kind.REFUSAL: {"turn_id": str, "code": str, "detail": str},
     Kind.POLICY: {"name": str, "digest": str, "text": str},
     Kind.STORM: {"policy": dict, "one_of_them": str},
-    Kind.REDRIVE: {"user": str, "reason": str, "dead_letters": list},
-    Kind.DROP: {"user": str, "reason": str, "dead_letters": list},
     Kind.TAKEOVER: {"table_id": str, "user": str, "previous_user": str, "source": str},
     Kind.HAND_END: {"table_id": str, "hand_id": str},
 }

@@ -7,20 +7,32 @@ import time
 import uuid
 from collections import deque
 from itertools import takewhile
+from typing import Annotated
 
 import sqlalchemy as sa
 import zstandard
+from pydantic import BaseModel, StringConstraints
 
 from actors.audit import chain
 from actors.audit.database import Archive, ArchiveError
 from actors.audit.schema import Kind, players, records, state, unreadable
 from actors.audit.verification import Head, find_pruned, is_expired
 from actors.shard.audit_messages import decompress
-from actors.shard.operations import Attribution
 
 BATCH_SIZE = 5000
 """The records pruned per transaction. The archiver can write between transactions."""
 _PAUSE_SECONDS = 0.1  # SQLite's writers do not queue for the lock, but poll at this interval.
+MAX_TEXT_LENGTH = 256
+_Text = Annotated[
+    str, StringConstraints(strip_whitespace=True, min_length=1, max_length=MAX_TEXT_LENGTH)
+]
+
+
+class Attribution(BaseModel, frozen=True):
+    """The person who asked for a prune or an erasure, and why."""
+
+    user: _Text
+    reason: _Text
 
 
 def count_expired(db: sa.Connection, before: int) -> int:

@@ -29,8 +29,6 @@ class Kind(StrEnum):
     UNREADABLE = "unreadable"
     PRUNE = "prune"
     ERASURE = "erasure"
-    REDRIVE = "redrive"
-    DROP = "drop"
     TOMBSTONE = "tombstone"
 
 

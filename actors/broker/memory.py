@@ -127,8 +127,9 @@ class MessageQueue:
         if limit is not None and sum(len(entry.message.body) for entry in self.ready()) >= limit:
             return False
         entry = Entry(next(self._positions), message)
-        if message.expires is not None:
-            entry.expires = self._clock.now() + round(message.expires * 1_000_000)
+        days = self.properties.max_days
+        if ttls := [ttl for ttl in (message.expires, days and days * 86_400) if ttl is not None]:
+            entry.expires = self._clock.now() + round(min(ttls) * 1_000_000)
         self._ready.append(entry)
         self.dispatch()
         return True

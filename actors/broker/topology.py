@@ -24,6 +24,7 @@ MAX_MESSAGE_BYTES = 256 << 10
 """The largest journal or audit message, and `max_message_size` in the bundled rabbitmq.conf."""
 GIB = 1 << 30
 SEGMENT_BYTES = 32 << 20
+DEAD_LETTER_DAYS = 7
 
 
 def is_probe(delivery: Delivery) -> bool:
@@ -121,7 +122,7 @@ def shared_topology(audit: Retention = DEFAULT_RETENTION) -> Topology:
     return Topology(
         exchanges=(Exchange(EVENTS), Exchange(DECISIONS), Exchange(DEAD_LETTER_EXCHANGE)),
         queues=(
-            Queue(DEAD_LETTERS, max_bytes=GIB),
+            Queue(DEAD_LETTERS, max_bytes=GIB, max_days=DEAD_LETTER_DAYS),
             Queue(WORKERS),
             Queue(HEARTBEATS, "stream", max_bytes=SEGMENT_BYTES, segment_bytes=SEGMENT_BYTES // 8),
             Queue(LAYOUT, "stream", max_bytes=GIB, segment_bytes=SEGMENT_BYTES),

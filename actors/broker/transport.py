@@ -74,7 +74,7 @@ class Queue:
             and auto-deleted. A `stream` keeps its messages after they are read.
         single_active: Deliver to one consumer while the others stand by.
         max_bytes: The size at which a queue nacks publishers or a stream drops old segments.
-        max_days: The age at which a stream drops segments.
+        max_days: The age at which a queue drops messages or a stream drops segments.
         segment_bytes: The size of a stream segment. RabbitMQ's default is 500 MB.
     """
 

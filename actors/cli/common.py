@@ -14,7 +14,7 @@ from typing import Annotated, NoReturn
 import typer
 from pydantic import ValidationError
 
-from actors.shard.operations import MAX_TEXT_LENGTH, Attribution
+from actors.audit.retention import MAX_TEXT_LENGTH, Attribution
 from statecharts.base.time import from_rfc3339
 
 EXIT_FAILURE = 1

@@ -96,21 +96,17 @@ class ConsoleSettings(BaseSettings):
     """The header in which an authenticating proxy names the user."""
     console_viewers: str = ""
     """The comma-separated users who may view the console, or `*` for all."""
-    console_redrivers: str = ""
-    """The comma-separated users who may also redrive, or `*` for all."""
 
     @model_validator(mode="after")
     def _validate_proxy(self) -> Self:
-        has_users = _split(self.console_viewers) or _split(self.console_redrivers)
         if self.console_user_header and self.token is None:
             raise ValueError(
                 f"console_user_header: set {TOKEN_VARIABLES} too. The proxy must send that token,"
                 " or any client could name a user"
             )
-        if bool(self.console_user_header) != bool(has_users):
+        if bool(self.console_user_header) != bool(_split(self.console_viewers)):
             raise ValueError(
-                f"console_user_header: set it together with {PREFIX}CONSOLE_VIEWERS or"
-                f" {PREFIX}CONSOLE_REDRIVERS, or set none of them"
+                f"console_user_header: set it together with {PREFIX}CONSOLE_VIEWERS, or set neither"
             )
         return self
 
@@ -135,8 +131,8 @@ class ConsoleSettings(BaseSettings):
     @property
     def access(self) -> Access:
         """The access rules that these settings describe."""
-        header, users = self.console_user_header, (self.console_viewers, self.console_redrivers)
-        proxy = Proxy(header, *(frozenset(_split(names)) for names in users)) if header else None
+        header = self.console_user_header
+        proxy = Proxy(header, frozenset(_split(self.console_viewers))) if header else None
         host, _ = parse_address(self.console)
         return Access(host, self.token, _split(self.console_origin.lower()), proxy)
 

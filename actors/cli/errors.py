@@ -1,7 +1,7 @@
 """The errors whose messages are written for the user, by exit status. Any other is a bug."""
 
 from actors.admin.connection import BROKER_ERRORS
-from actors.admin.dead_letters import QueueUnavailableError, RedriveError
+from actors.admin.dead_letters import QueueUnavailableError
 from actors.admin.resharding import ReshardError
 from actors.audit.database import ArchiveError
 from actors.broker.node import NodeError
@@ -17,6 +17,5 @@ FAILURES = (
     ListenError,
     NodeError,
     QueueUnavailableError,
-    RedriveError,
     ReshardError,
 )

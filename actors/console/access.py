@@ -27,32 +27,20 @@ FAILURE_WINDOW_SECONDS = 60.0
 MAX_ADDRESSES = 1_000
 WILDCARD_HOSTS = ("0.0.0.0", "::")  # noqa: S104 - compared with, not bound to
 EVERYONE = "*"
-
-
-class User(NamedTuple):
-    """An authenticated user and their rights."""
-
-    name: str
-    can_view: bool = True
-    can_redrive: bool = False
-
-
-ANONYMOUS = User("[anonymous]")
+ANONYMOUS = "[anonymous]"
 """The user of a console that has no token."""
-TOKEN_HOLDER = User("[token]", can_redrive=True)
+TOKEN_HOLDER = "[token]"  # noqa: S105 - a user's name
 
 
 class Proxy(NamedTuple):
-    """The header in which a proxy names the user, and the names that have each right."""
+    """The header in which a proxy names the user, and the users who may view the console."""
 
     header: str
     viewers: frozenset[str]
-    redrivers: frozenset[str]
 
-    def user(self, name: str) -> User:
-        """Return a user's rights. The right to redrive includes the right to view."""
-        can_redrive = bool({name, EVERYONE} & self.redrivers)
-        return User(name, can_redrive or bool({name, EVERYONE} & self.viewers), can_redrive)
+    def allows(self, user: str) -> bool:
+        """Return whether a user may view the console."""
+        return bool({user, EVERYONE} & self.viewers)
 
 
 class Access:
@@ -69,7 +57,7 @@ class Access:
 
         Args:
             host: The host that the console listens on.
-            token: The access token, or None for unauthenticated read-only access.
+            token: The access token, or None for unauthenticated access.
             origins: Additional origins under which the console is reachable.
             proxy: The authenticating proxy, if any. It needs a token.
         """

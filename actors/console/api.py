@@ -21,7 +21,7 @@ from actors.console.archive import query
 from actors.console.dead_letters import DeadLetters
 from actors.console.errors import ApiError
 from actors.console.projections.monitor import Monitor
-from actors.console.security import COOKIE, client_address, read_body, require_action_header
+from actors.console.security import COOKIE, client_address, read_body
 from actors.console.views import Json
 from statecharts.base.states import State
 from statecharts.base.time import from_rfc3339
@@ -29,7 +29,6 @@ from statecharts.policies.policy import Policy
 
 MAX_ID_LENGTH = 256
 MAX_SIMULATION_BYTES = 64 * 1024
-MAX_REDRIVE_BYTES = 256 * 1024
 MAX_STREAMS = 40
 """Well below the server's connection limit, to leave room for other requests."""
 STREAM_SECONDS = 3600.0
@@ -48,7 +47,7 @@ class Api:
         """Create the endpoints. Lookups of players, turns and dead letters are logged."""
         self._monitor = monitor
         self._access = access
-        self._dead_letters = DeadLetters(monitor.transport, monitor.clock, monitor.log)
+        self._dead_letters = DeadLetters(monitor.transport)
         self._scenario_lock = asyncio.Lock()
         self._simulated_policies: deque[Policy] = deque(maxlen=diagrams.CACHE_SIZE)
         self._diagram_lock = asyncio.Lock()
@@ -71,7 +70,6 @@ class Api:
             Route("/api/policies", self._policies),
             Route("/api/simulate", self._simulate, methods=["POST"]),
             Route("/api/dead-letters", self._logged(self._list_dead_letters)),
-            Route("/api/dead-letters/redrive", self._redrive, methods=["POST"]),
             Route("/api/live", self._logged(self._live)),
         ]
 
@@ -83,7 +81,7 @@ class Api:
         async def log_and_handle(request: Request) -> Response:
             self._monitor.log.info(
                 "console_lookup",
-                user=request.user.name,
+                user=request.user,
                 address=client_address(request),
                 path=request["path"],
                 query=dict(request.query_params),
@@ -98,9 +96,8 @@ class Api:
                 "version": version("seatwarden"),
                 "policy": self._monitor.policies.default.name,
                 "has_broker": self._monitor.transport is not None,
-                "can_redrive": request.user.can_redrive,
                 "requires_token": self._access.requires_token,
-                "user": request.user.name if self._access.proxy else None,
+                "user": request.user if self._access.proxy else None,
             }
         )
 
@@ -174,24 +171,6 @@ class Api:
 
     async def _list_dead_letters(self, _: Request) -> Response:
         return JSONResponse(await self._dead_letters.summary())
-
-    async def _redrive(self, request: Request) -> Response:
-        if not self._access.requires_token:
-            raise ApiError(
-                403,
-                "read-only",
-                "the console is read-only because it has no access token",
-                "Set SEATWARDEN_CONSOLE_TOKEN or SEATWARDEN_CONSOLE_TOKEN_FILE and restart it.",
-            )
-        if not (user := request.user).can_redrive:
-            self._monitor.log.warning("console_access_denied", user=user.name, right="redrive")
-            advice = "Ask an administrator to add you to SEATWARDEN_CONSOLE_REDRIVERS."
-            raise ApiError(403, "forbidden", f"{user.name} may not redrive", advice)
-        require_action_header(request, "redrive")
-        body = await read_body(request, MAX_REDRIVE_BYTES)
-        return JSONResponse(
-            await self._dead_letters.redrive(body, user.name, client_address(request))
-        )
 
     async def _live(self, request: Request) -> Response:
         if request.method == "HEAD":

@@ -18,10 +18,8 @@ from actors.console.access import (
     Access,
     Proxy,
     RateLimiter,
-    User,
 )
 from actors.console.errors import ApiError
-from actors.shard.operations import MAX_TEXT_LENGTH
 
 HOME = "/overview"
 PAGES = (HOME, "/chart", "/turn", "/report", "/simulator", "/dead-letters")
@@ -30,6 +28,7 @@ COOKIE = "seatwarden-console"
 BODY_SECONDS = 30.0
 MAX_FORM_BYTES = 4_096
 MAX_QUERY_LENGTH = 2_000
+MAX_USER_LENGTH = 256
 SECURITY_HEADERS = {
     "content-security-policy": (
         "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self';"
@@ -54,7 +53,7 @@ class Authenticator:
         self._log = log
         self._limiter = RateLimiter(log)
 
-    def identify(self, request: Request) -> User | None:
+    def identify(self, request: Request) -> str | None:
         """Return the user of a request, or None if it lacks a valid session or bearer token.
 
         Raises:
@@ -71,12 +70,12 @@ class Authenticator:
             return TOKEN_HOLDER if has_token else None
         # A second header would be the client's own, which the proxy has failed to replace.
         names = [_decode(name).strip() for name in request.headers.getlist(proxy.header)]
-        if not has_token or len(names) != 1 or not 0 < len(names[0]) <= MAX_TEXT_LENGTH:
+        if not has_token or len(names) != 1 or not 0 < len(names[0]) <= MAX_USER_LENGTH:
             raise _proxy_required(proxy)
-        if not (user := proxy.user(names[0])).can_view:
-            self._log.warning("console_access_denied", user=user.name, right="view")
+        if not proxy.allows(user := names[0]):
+            self._log.warning("console_access_denied", user=user)
             advice = "Ask an administrator to add you to SEATWARDEN_CONSOLE_VIEWERS."
-            raise ApiError(403, "forbidden", f"{user.name} may not view the console", advice)
+            raise ApiError(403, "forbidden", f"{user} may not view the console", advice)
         return user
 
     async def sign_in(self, request: Request) -> Response:
@@ -106,7 +105,14 @@ class Authenticator:
 
     async def sign_out(self, request: Request) -> Response:
         """End the session, and delete the browser's cookie."""
-        require_action_header(request, "sign-out")
+        # A page on another origin cannot send a custom header.
+        if request.headers.get("x-seatwarden-console") != "sign-out":
+            raise ApiError(
+                403,
+                "missing-header",
+                "the header X-Seatwarden-Console: sign-out is missing",
+                "Use the console's own page, or send the header.",
+            )
         self.access.end_session(request.cookies.get(COOKIE, ""))
         self._log.info("console_signed_out", address=client_address(request))
         response = JSONResponse({"signed_out": True})
@@ -201,21 +207,6 @@ async def read_body(request: Request, max_bytes: int) -> bytes:
             400, "incomplete-request", "the request is incomplete", "Send it again."
         ) from None
     return bytes(body)
-
-
-def require_action_header(request: Request, action: str) -> None:
-    """Require a custom header, which a page on another origin cannot send.
-
-    Raises:
-        ApiError: If the header does not name `action`.
-    """
-    if request.headers.get("x-seatwarden-console") != action:
-        raise ApiError(
-            403,
-            "missing-header",
-            f"the header X-Seatwarden-Console: {action} is missing",
-            "Use the console's own page, or send the header.",
-        )
 
 
 def client_address(request: Request) -> str:

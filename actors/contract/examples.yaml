@@ -113,4 +113,3 @@ dead_letter:
   code: invalid
   detail: *detail
   received: "2026-03-01T20:15:00.262000Z"
-  seatwarden-redriven: 1

@@ -71,7 +71,3 @@ dead_letter:
     code: {description: The machine-readable reason., enum: $CODES, type: string}
     detail: {type: string, description: A description of the problem.}
     received: {<<: *output_time, description: When the message was refused.}
-    seatwarden-redriven:
-      type: integer
-      minimum: 1
-      description: How many times it was redriven from the dead-letter queue.

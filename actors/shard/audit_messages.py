@@ -17,7 +17,6 @@ import zstandard
 
 from actors.broker.topology import AUDIT, DECISIONS, MAX_MESSAGE_BYTES
 from actors.broker.transport import Message
-from actors.shard.operations import Operation
 from actors.shard.shard import AuditRecord
 from statecharts.messages.outputs import SOURCE
 from statecharts.policies.policy import Policy
@@ -29,7 +28,7 @@ MAX_BYTES = 4 << 20
 """The limit on a message's uncompressed size."""
 
 
-def collect(outgoing: Iterable[Message], turns: Iterable[AuditRecord | Operation]) -> list[Any]:
+def collect(outgoing: Iterable[Message], turns: Iterable[AuditRecord]) -> list[Any]:
     """Return a commit's CloudEvents. A decision is included even if its timeline was lost."""
     # Binding the stream to the exchange instead of copying the outputs would make every decision
     # routable, and so hide a missing engine queue.

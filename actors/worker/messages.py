@@ -11,7 +11,7 @@ from pydantic_core import to_json
 from actors.broker.slots import BROADCAST_KEY, GROUPS, SLOTS, routing_key, slot_of
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Headers, Message
-from actors.worker.permissions import SIGNATURE, Publishers
+from actors.worker.permissions import Publishers
 from statecharts.base.time import to_rfc3339
 from statecharts.messages import batches, events
 from statecharts.messages.errors import EventRefusedError
@@ -19,18 +19,12 @@ from statecharts.messages.outputs import Output, SeatChanged, countdown_key
 
 REROUTED = "seatwarden-rerouted"
 """Header that marks a rerouted event, which is refused if it reaches the wrong shard again."""
-REDRIVEN = "seatwarden-redriven"
-"""Header with the number of times an event was redriven from the dead-letter queue."""
-FIRST_REFUSED = "seatwarden-first-refused"
-"""Header with the RFC 3339 time at which a redriven event was first refused."""
 TRUNCATED = "seatwarden-truncated"
 """Header with the original size of a body that was cut to `TRUNCATED_BYTES`."""
 TRUNCATED_BYTES = 4096
 _SENDER = "seatwarden-sender"
 """Header with the `source` of a truncated body, which may have been in the discarded part."""
 
-MAX_TIMESTAMP_LENGTH = 64
-"""A longer `FIRST_REFUSED` header is dropped, because any publisher can set it."""
 PUBLISHER = "publisher"
 """Dead-letter header with the authenticated broker user that published the event."""
 
@@ -85,7 +79,6 @@ def dead_letter(
     refusal: EventRefusedError,
     received: int,
     principal: str | None = None,
-    signature: str | None = None,
 ) -> Message:
     """Return a dead letter with the body, truncated if oversized, and the refusal.
 
@@ -94,15 +87,12 @@ def dead_letter(
         refusal: The error code and details.
         received: When the worker processed the delivery, in microseconds since the epoch.
         principal: The broker user that originally published the event, if known.
-        signature: The proof of that, if publishers are authorized.
     """
-    headers = {
+    headers: dict[str, str | int] = {
         "code": refusal.code.value,
         "detail": refusal.detail,
         "received": to_rfc3339(received),
         **({} if principal is None else {PUBLISHER: principal}),
-        **({} if signature is None else {SIGNATURE: signature}),
-        **_redrive_headers(delivery),
     }
     delivery = truncate_oversized(delivery)  # An element of a batch is still complete.
     if isinstance(size := delivery.headers.get(TRUNCATED), int):
@@ -141,7 +131,7 @@ def _slot_in_group(body: bytes, group: range) -> int:
 
 def unbatch(delivery: Delivery, element: bytes, principal: str | None = None) -> Message:
     """Return a message that republishes one element of a batch to its slot or slot group."""
-    headers = {**relay_headers(principal), **_redrive_headers(delivery)}
+    headers = relay_headers(principal)
     # Keep only the slot: replacing invalid UTF-8 may have made the rest of the key too long.
     # A batch routed by a CC header can have an unbound key, which would be retried forever.
     slot = delivery.routing_key.partition(".")[0]
@@ -155,20 +145,10 @@ def reroute(delivery: Delivery, table_id: str, principal: str | None = None) -> 
     An empty `table_id` addresses all shards.
     """
     key = routing_key(table_id) if table_id else BROADCAST_KEY
-    headers = {REROUTED: 1, **relay_headers(principal), **_redrive_headers(delivery)}
+    headers = {REROUTED: 1, **relay_headers(principal)}
     return Message(EVENTS, key, delivery.body, headers=headers)
 
 
 def relay_headers(principal: str | None) -> Headers:
     """Return the headers that identify the original publisher of a republished event."""
     return {} if principal is None else {ORIGINAL_PUBLISHER_HEADER: principal}
-
-
-def _redrive_headers(delivery: Delivery) -> Headers:
-    """Copy the redrive count and first refusal time, so repeated redrives can be detected."""
-    count, first = delivery.headers.get(REDRIVEN), delivery.headers.get(FIRST_REFUSED)
-    if not isinstance(count, int):
-        return {}
-    if not isinstance(first, str) or len(first) > MAX_TIMESTAMP_LENGTH:
-        return {REDRIVEN: count}
-    return {REDRIVEN: count, FIRST_REFUSED: first}

@@ -12,13 +12,11 @@ from hashlib import blake2b
 
 from msgspec import structs
 from prometheus_client import Counter
-from pydantic import ValidationError
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.slots import BROADCAST_KEY, SLOTS, is_routed_correctly, slot_of
 from actors.broker.topology import is_probe
 from actors.broker.transport import Delivery, Message
-from actors.shard import operations
 from actors.shard.late_disconnects import LateDisconnect
 from actors.shard.shadow import Comparison
 from actors.shard.shard import (
@@ -43,7 +41,7 @@ from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_seconds, to_rfc3339
 from statecharts.messages.batches import Batch, is_batch, split
-from statecharts.messages.errors import EventRefusedError, RefusalCode, format_errors
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import (
     ConnectionStorm,
@@ -97,7 +95,7 @@ class DeliveryProcessor:
             observer=self._observe,
         )
         self.shard.restore(restored.changes)
-        self.audit: list[AuditRecord | operations.Operation] = []
+        self.audit: list[AuditRecord] = []
         """Audit records. The caller commits them and clears the list."""
         self._slots = slots
         self.last_tick = restored.last_tick
@@ -194,24 +192,7 @@ class DeliveryProcessor:
         if is_batch(delivery.body):
             return self._process_batch(delivery, now)
         self.events += 1
-        if delivery.kind == operations.KIND:
-            return self._record_operation(delivery, now)
         return self._process_event(partial(decode, delivery.body), delivery, lambda: delivery, now)
-
-    def _record_operation(self, delivery: Delivery, now: int) -> list[Message]:
-        """Write the audit record of a redrive or a drop."""
-        user = self._user(delivery)
-        if self._publishers is not None and not self._publishers.may_redrive(user):
-            detail = f"user {user!r} needs the permission redrives to record an operation"
-            refusal = EventRefusedError(RefusalCode.FORBIDDEN_PUBLISHER, detail)
-            return self._refuse(delivery, refusal, now)
-        try:
-            request = operations.Request.model_validate_json(delivery.body)
-        except ValidationError as error:
-            refusal = EventRefusedError(RefusalCode.INVALID, format_errors(error, "body")[0])
-            return self._refuse(delivery, refusal, now)
-        self.audit.append(operations.Operation(request, user, now))
-        return []
 
     def fire(self, before: int, now: int) -> list[Message]:
         """Fire one batch of a tick's deadlines, and return the messages to publish."""
@@ -464,14 +445,12 @@ class DeliveryProcessor:
             id=refusal.identity.id,
             user=self._user(delivery),
         )
-        user, publishers = self._user(delivery), self._publishers
-        signature = publishers.sign(user, delivery.body) if publishers and user else None
-        return messages.dead_letter(delivery, refusal, now, user, signature)
+        return messages.dead_letter(delivery, refusal, now, self._user(delivery))
 
     # -- Publisher identity
 
     def _user(self, delivery: Delivery) -> str | None:
-        """Return the user to name in records. A redrive publishes on that user's behalf."""
+        """Return the user to name in records."""
         return delivery.user if self._publishers is None else self._principal(delivery)
 
     def _principal(self, delivery: Delivery) -> str | None:

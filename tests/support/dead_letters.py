@@ -6,12 +6,12 @@ import json
 from collections.abc import Iterable
 from typing import Any
 
+from actors.audit.retention import Attribution
 from actors.broker.slots import routing_key
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DEFAULT_RETENTION, EVENTS
 from actors.broker.transport import Connection, Delivery, Message
-from actors.shard.operations import Attribution
 from actors.worker import layout
-from actors.worker.messages import FIRST_REFUSED, REDRIVEN, dead_letter
+from actors.worker.messages import dead_letter
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 
@@ -36,36 +36,13 @@ def make_event(
     ).encode()
 
 
-def make_turn_started(at: int, id_: str = "e1") -> bytes:
-    """Return an encoded `turn.started` event with the timestamp `at`."""
-    turn: dict[str, Any] = {
-        "hand_id": "h1",
-        "turn_id": id_,
-        "turn_seconds": 20,
-        "format": "cash",
-        "to_call": 100,
-        "contributed": 50,
-        "pots": [150],
-        "big_blind": 100,
-    }
-    return make_event("turn.started", id_=id_, at=at, **turn)
-
-
 def make_dead_letter(
     body: bytes,
     code: RefusalCode | str = RefusalCode.FAILED,
     seconds: float = 0,
-    redriven: int = 0,
-    first: str | None = None,
 ) -> Message:
-    """Return a dead letter as a worker would publish it, refused `seconds` after `NOW`.
-
-    For a redriven message, `first` is the time of its first refusal.
-    """
-    headers: dict[str, str | int] = {REDRIVEN: redriven} if redriven else {}
-    if first is not None:
-        headers[FIRST_REFUSED] = first
-    delivery = Delivery(1, EVENTS, routing_key("t1"), body, headers=headers)
+    """Return a dead letter as a worker would publish it, refused `seconds` after `NOW`."""
+    delivery = Delivery(1, EVENTS, routing_key("t1"), body)
     received = NOW + round(seconds * SECOND)
     if code not in set(RefusalCode):
         return Message(DEAD_LETTER_EXCHANGE, str(code), body, headers={"code": str(code)})

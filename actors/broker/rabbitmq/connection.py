@@ -264,6 +264,8 @@ def queue_arguments(queue: Queue, version: str) -> FieldTable:
     {'x-queue-type': 'quorum'}
     >>> queue_arguments(Queue("shard"), "4.0.5")
     {'x-queue-type': 'quorum', 'x-delivery-limit': -1}
+    >>> queue_arguments(Queue("dead-letters", max_days=1), "3.10.8")
+    {'x-queue-type': 'quorum', 'x-message-ttl': 86400000}
     >>> queue_arguments(Queue("journal", kind="stream", max_bytes=10**9, max_days=365), "4.0.5")
     {'x-queue-type': 'stream', 'x-max-length-bytes': 1000000000, 'x-max-age': '365D'}
     """
@@ -273,7 +275,8 @@ def queue_arguments(queue: Queue, version: str) -> FieldTable:
         "x-single-active-consumer": queue.single_active,
         "x-max-length-bytes": queue.max_bytes,
         "x-overflow": "reject-publish" if queue.kind != "stream" and queue.max_bytes else None,
-        "x-max-age": queue.max_days and f"{queue.max_days}D",
+        "x-max-age": queue.kind == "stream" and queue.max_days and f"{queue.max_days}D",
+        "x-message-ttl": queue.kind != "stream" and queue.max_days and queue.max_days * 86_400_000,
         "x-stream-max-segment-size-bytes": queue.segment_bytes,
     }
     return {name: value for name, value in arguments.items() if value}

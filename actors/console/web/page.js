@@ -19,7 +19,6 @@ export async function initPage() {
       el("bdi", {}, printable(info.policy)),
       " · Times in UTC",
       info.user && [" · Signed in as ", el("bdi", {}, printable(info.user))],
-      !info.can_redrive && " · Read-only",
       !info.has_broker && " · Archive only: live pages need a broker URL",
     );
     if (!info.has_broker) hideLivePages();

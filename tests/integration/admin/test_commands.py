@@ -88,8 +88,6 @@ async def test_shards_and_reshard(
         ("shards",),
         ("reshard", "2"),
         ("dead-letters", "list"),
-        ("dead-letters", "redrive", "--reason=test"),
-        ("dead-letters", "drop", "--all", "--reason=test"),
     ],
 )
 def test_unreachable_broker_is_a_one_line_error(arguments: tuple[str, ...]) -> None:

@@ -11,11 +11,11 @@ from urllib.parse import urlsplit
 import pytest
 from typer.testing import CliRunner, Result
 
-from actors.admin.dead_letters import Filter, fetch_dead_letters, get_remedy
+from actors.admin.dead_letters import PREFETCH, get_remedy
 from actors.broker.rabbitmq import RabbitTransport
-from actors.broker.topology import DEAD_LETTERS, Layout
+from actors.broker.streams import subscribe
+from actors.broker.topology import DEAD_LETTERS
 from actors.broker.transport import Connection, Delivery, Message
-from actors.worker.messages import REDRIVEN
 from statecharts.messages.errors import RefusalCode
 from tests.conftest import Broker
 from tests.support.cli import app
@@ -23,11 +23,9 @@ from tests.support.dead_letters import make_dead_letter, make_event, populate_br
 from tests.support.rabbitmq.proxy import Proxy
 
 
-def run_command(broker: Broker, *arguments: str, stdin: str | None = None) -> Result:
+def run_command(broker: Broker, *arguments: str) -> Result:
     command = ["dead-letters", *arguments, "--amqp", broker.url]
-    if arguments[0] in {"redrive", "drop"}:
-        command += ["--reason", "ticket 7"]
-    return CliRunner().invoke(app, command, input=stdin)
+    return CliRunner().invoke(app, command)
 
 
 def add_dead_letters(broker: Broker, letters: Iterable[Message]) -> None:
@@ -39,12 +37,12 @@ def add_dead_letters(broker: Broker, letters: Iterable[Message]) -> None:
     asyncio.run(populate())
 
 
-def peek(broker: Broker, queue: str = DEAD_LETTERS) -> list[Delivery]:
-    """Return a queue's messages in order, without removing them."""
+def peek(broker: Broker) -> list[Delivery]:
+    """Return the dead letters in order, without removing them."""
 
     async def read() -> list[Delivery]:
         connection = await RabbitTransport(broker.url).connect()
-        deliveries = await consume_all(connection, queue)
+        deliveries = await consume_all(connection, DEAD_LETTERS)
         await connection.close()
         return deliveries
 
@@ -81,8 +79,8 @@ async def test_connection_loss_while_reading_preserves_order(broker: Broker) -> 
         )
         for _ in range(3):
             reader = await RabbitTransport(proxy_url).connect()
-            async with fetch_dead_letters(reader, Filter()) as fetched:
-                assert [message.body for message in fetched.letters] == BODIES
+            async with subscribe(reader, DEAD_LETTERS, PREFETCH) as subscription:
+                assert [(await subscription.next(60)).body for _ in BODIES] == BODIES
                 proxy.cut()
                 await reader.lost
             await reader.close()
@@ -106,7 +104,7 @@ def test_list_groups_by_code(broker: Broker) -> None:
         broker,
         [
             make_dead_letter(make_event(id_="e1"), RefusalCode.FAILED, 0),
-            make_dead_letter(make_event(id_="e2"), RefusalCode.FAILED, 60, redriven=1),
+            make_dead_letter(make_event(id_="e2"), RefusalCode.FAILED, 60),
             make_dead_letter(b"\xff\x1b[31m", RefusalCode.MALFORMED, 30),
         ],
     )
@@ -115,7 +113,7 @@ def test_list_groups_by_code(broker: Broker) -> None:
     assert listed.stdout.splitlines()[:6] == [
         "3 dead letters",
         "",
-        "failed: 2 (1 already redriven)",
+        "failed: 2",
         "  oldest     2026-03-01T20:15:00.000000Z",
         "  newest     2026-03-01T20:16:00.000000Z",
         "  sources    /engines/ring-3 (2)",
@@ -124,7 +122,7 @@ def test_list_groups_by_code(broker: Broker) -> None:
     report = json.loads(run_command(broker, "list", "--json").stdout)
     assert (report["count"], report["unread"]) == (3, 0)
     failed, malformed = report["codes"]
-    assert (failed["code"], failed["count"], failed["redriven"]) == ("failed", 2, 1)
+    assert (failed["code"], failed["count"]) == ("failed", 2)
     assert failed["oldest"] == "2026-03-01T20:15:00.000000Z"
     assert failed["newest"] == "2026-03-01T20:16:00.000000Z"
     assert malformed["sources"] == {"unreadable": 1}
@@ -154,78 +152,6 @@ def test_show_prints_escaped_details(broker: Broker) -> None:
     assert limited.stdout.count("letter ") == 1
     assert "1 more" in limited.stderr
     assert run_command(broker, "show", "--id", "e9").exit_code == 1
-
-
-def test_show_includes_the_redrive_timeline(broker: Broker) -> None:
-    first = "2026-03-01T19:00:00.000000Z"
-    add_dead_letters(
-        broker,
-        [
-            make_dead_letter(make_event(id_="e1"), redriven=2, first=first),
-            make_dead_letter(make_event(id_="e2")),
-        ],
-    )
-    redriven_text, new_text = run_command(broker, "show").stdout.split("\n\n")
-    assert f"2 times, first refused {first}" in redriven_text
-    assert "first " not in new_text
-    letters = [
-        json.loads(line) for line in run_command(broker, "show", "--json").stdout.splitlines()
-    ]
-    assert [letter["first_refused"] for letter in letters] == [first, letters[1]["received"]]
-
-
-def test_redrive_reports_skipped_messages(broker: Broker) -> None:
-    add_dead_letters(
-        broker,
-        [make_dead_letter(body) for body in BODIES[:3]]
-        + [
-            make_dead_letter(make_event(id_="again"), redriven=1),
-            make_dead_letter(b"not json", RefusalCode.MALFORMED),
-        ],
-    )
-    dry_run = run_command(broker, "redrive", "--dry-run")
-    assert (dry_run.exit_code, dry_run.stdout) == (0, "3 would be redriven\n")
-    assert len(peek(broker)) == 5
-    result = run_command(broker, "redrive")
-    assert (result.exit_code, result.stdout) == (0, "3 redriven\n")
-    assert "1 skipped: already redriven (use --include-redriven" in result.stderr
-    assert "1 skipped: code 'malformed'" in result.stderr
-    published = [
-        message for shard in range(2) for message in peek(broker, Layout(1, 2).queue(shard))
-    ]
-    published = [message for message in published if message.kind is None]
-    assert [message.body for message in published] == BODIES[:3]
-    assert {message.headers[REDRIVEN] for message in published} == {1}
-    assert len(peek(broker)) == 2
-    forced = run_command(broker, "redrive", "--code", "malformed", "--json")
-    assert json.loads(forced.stdout)["redriven"] == 1
-    again = run_command(broker, "redrive", "--include-redriven")
-    assert (again.exit_code, again.stdout) == (0, "1 redriven\n")
-    empty = run_command(broker, "redrive")
-    assert empty.exit_code == 1
-    assert "no matching" in empty.stderr
-
-
-def test_drop_requires_a_filter_and_confirmation(broker: Broker) -> None:
-    add_dead_letters(
-        broker,
-        [make_dead_letter(body) for body in BODIES[:4]]
-        + [make_dead_letter(b"not json", RefusalCode.MALFORMED)],
-    )
-    unfiltered = run_command(broker, "drop")
-    assert unfiltered.exit_code == 2
-    assert "or --all" in unfiltered.stderr
-    declined = run_command(broker, "drop", "--code", "malformed", stdin="n\n")
-    assert declined.exit_code == 1
-    assert "1 dead letter to drop" in declined.stderr
-    assert len(peek(broker)) == 5
-    confirmed = run_command(broker, "drop", "--code", "malformed", stdin="y\n")
-    assert confirmed.exit_code == 0
-    assert confirmed.stdout.endswith("1 dropped\n")
-    assert run_command(broker, "drop", "--id", "e1", "--yes", "--json").stdout == '{"dropped": 1}\n'
-    assert [message.body for message in peek(broker)] == [BODIES[0], BODIES[2], BODIES[3]]
-    assert run_command(broker, "drop", "--all", "--yes").stdout == "3 dropped\n"
-    assert run_command(broker, "list").stdout == "no dead letters\n"
 
 
 @pytest.mark.slow

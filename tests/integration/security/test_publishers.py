@@ -169,29 +169,6 @@ async def test_gateway_cannot_pose_as_a_worker_in_the_heartbeat_stream(
     assert (delivery.exchange, delivery.user) == (EVENTS, "gateway")
 
 
-async def test_console_can_redrive_but_not_forge(served: DeployedBroker) -> None:
-    def run(user: str, command: str) -> str:
-        result = invoke("dead-letters", *command.split(), "--amqp", served.url(user))
-        return result.stdout
-
-    async def wait_for_publishers(redriven: int) -> list[str]:
-        async with asyncio.timeout(60):
-            while True:
-                lines = (await asyncio.to_thread(run, "operator", "show --json")).splitlines()
-                letters = [item for item in map(json.loads, lines) if item["redriven"] == redriven]
-                if len(letters) == 2:
-                    return [letter["publisher"] for letter in letters]
-
-    await asyncio.to_thread(run, "operator", "drop --all --yes --reason=test")
-    for user in ("gateway", "console"):
-        await forge_turn(
-            served, user, f"{slot_of('t1')}.gateway", {"seatwarden-publisher": "engine"}
-        )
-    assert await wait_for_publishers(redriven=0) == ["gateway", "console"]
-    await asyncio.to_thread(run, "console", "redrive --code=forbidden-publisher --reason=test")
-    assert await wait_for_publishers(redriven=1) == ["gateway", "console"]
-
-
 async def test_added_backends_play_without_restarting_a_worker(served: DeployedBroker) -> None:
     assert (await asyncio.to_thread(add_backend, served, "/engine-green/1")).returncode == 0
     async with (

@@ -252,7 +252,6 @@ COMMANDS: dict[str, tuple[str, ...]] = {
     "topology show": ("topology", "show"),
     "topology check": ("topology", "check"),
     "dead-letters": ("dead-letters", "list"),
-    "redrive": ("dead-letters", "redrive", "--reason=test"),
     "reshard": ("reshard", "2"),
     "run": ("run",),
 }

@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from itertools import cycle
 
-from actors.admin.dead_letters import RETRYABLE_CODES
 from actors.audit.report import Report, ShadowReport
 from actors.console.views import Json
 from statecharts.base.states import State
@@ -55,7 +54,6 @@ class Dataset:
     is_open: bool = False
     """Whether the turn in `record` is reported as still open."""
     dead_letters: list[Json] = field(default_factory=list)
-    can_redrive: bool = True
     policy: str = "adda52"
 
     def overview(self) -> Json:
@@ -164,7 +162,6 @@ def shard(number: int, owner: str | None = "worker-a", **overrides: object) -> J
 
 
 def dead_letter_group(code: str, description: str, advice: str, count: int, detail: str) -> Json:
-    retryable = code in RETRYABLE_CODES
     received = timestamp(datetime.now(UTC) - timedelta(minutes=12))
     examples = [
         {
@@ -176,15 +173,11 @@ def dead_letter_group(code: str, description: str, advice: str, count: int, deta
             "time": "2026-03-01T20:14:59.5Z",
             "table_id": "ring-104",
             "detail": detail,
-            "redriven": 0,
-            "first_refused": received,
-            "expected_refusal": None if retryable else code,
             "body": '{\n  "specversion": "1.0",\n  "type": "seatwarden.turn.started.v1"\n}',
         }
         for number in range(min(count, 3))
     ]
-    details = {"description": description, "advice": advice, "redriven": 0, "retryable": retryable}
-    details["expected_refusals"] = 0 if retryable else count
+    details = {"description": description, "advice": advice}
     return {"code": code, "count": count, **details, "examples": examples}
 
 
@@ -238,14 +231,14 @@ def normal() -> Dataset:
             dead_letter_group(
                 "invalid",
                 "A field is missing or has an invalid value.",
-                "Fix the publisher, then drop the messages.",
+                "Fix the publisher.",
                 12,
                 "data.pots: is required",
             ),
             dead_letter_group(
                 "failed",
                 "Internal error.",
-                "redrive after upgrading",
+                "Report this error.",
                 1,
                 "KeyError in the shard",
             ),
@@ -263,7 +256,6 @@ def degraded() -> Dataset:
     data.seats += [seat(21, seconds_left=-7), paused]
     data.storms = [storm(gateway="eu-1")]
     data.outages = [outage(38, 60, [0, 1])]
-    data.can_redrive = False
     return data
 
 

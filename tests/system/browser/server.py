@@ -40,7 +40,6 @@ class StubServer:
     def __init__(self) -> None:
         self.data = samples.normal()
         self.is_stalled = False
-        self.redriven: list[Json] = []
         self.simulations: list[Json] = []
         self.refusals: list[Json] = []
         self._port = 0
@@ -66,7 +65,6 @@ class StubServer:
             Route("/api/policies", self._policies),
             Route("/api/simulate", self._simulate, methods=["POST"]),
             Route("/api/dead-letters", self._list_dead_letters),
-            Route("/api/dead-letters/redrive", self._redrive, methods=["POST"]),
         ]
         self._app = create_app(routes, Authenticator(self._access, LOG))
 
@@ -91,7 +89,6 @@ class StubServer:
                 "version": "0.1.0",
                 "policy": self.data.policy,
                 "has_broker": True,
-                "can_redrive": self.data.can_redrive,
                 "requires_token": self._access.requires_token,
             }
         )
@@ -178,14 +175,3 @@ class StubServer:
             raise ApiError(503, "broker-unavailable", "Connection refused.", "Try again.")
         total = sum(group["count"] for group in self.data.dead_letters)
         return JSONResponse({"total": total, "unread": 0, "groups": self.data.dead_letters})
-
-    async def _redrive(self, request: Request) -> Response:
-        body = await request.json()
-        self.redriven.append(body)
-        if "ids" in body:
-            return JSONResponse({"redriven": 1, "remaining": 12, "notes": []})
-        [group] = (group for group in self.data.dead_letters if group["code"] == body["code"])
-        self.data.dead_letters.remove(group)
-        return JSONResponse(
-            {"redriven": group["count"], "remaining": 0, "notes": ["All were published."]}
-        )

@@ -107,19 +107,6 @@ async def test_form_by_keyboard(tab: Tab, server: StubServer) -> None:
     assert server.simulations[0]["form"]["steps"] == [{"at": 5, "type": "player.connected"}]
 
 
-async def test_redrive_by_keyboard(tab: Tab, server: StubServer) -> None:
-    page = await tab.open("/dead-letters")
-    await tab.expect_stat("Dead letters", "13")
-    await tab_to(page, "Redrive all (1)")
-    await page.keyboard.press("Enter")
-    await expect(page.get_by_label("Reason")).to_be_focused()
-    await page.keyboard.type("ticket 7")
-    await page.keyboard.press("Enter")
-    await tab.expect_text("#result", "1 redriven")
-    await expect(page.locator("#result")).to_be_focused()
-    assert server.redriven == [{"code": "failed", "reason": "ticket 7"}]
-
-
 async def test_only_status_changes_are_announced(tab: Tab, server: StubServer) -> None:
     page = await tab.open("/overview")
     await tab.expect_text("#announcement", "Live")

@@ -69,7 +69,7 @@ async def test_console_follows_a_failover(tab: Tab, broker: Broker, tmp_path: Pa
         await check_turn_lookup(tab)
         await check_simulator(tab)
         await start_turns(broker.url, ["invalid"], big_blind=-1)
-        await check_redrive(tab)
+        await check_dead_letters(tab)
         await check_without_a_broker(tab, access | archive)
         assert await console.stop() == 0
         assert TOKEN not in console.log.read_text()
@@ -168,13 +168,10 @@ async def check_simulator(tab: Tab) -> None:
     await tab.expect_text("#result", "Passed")
 
 
-async def check_redrive(tab: Tab) -> None:
+async def check_dead_letters(tab: Tab) -> None:
     page = await tab.open("/dead-letters")
     async with asyncio.timeout(30):
         while not await page.locator(".dead-letters").count():
             await page.get_by_role("button", name="Refresh").click()
             await asyncio.sleep(0.5)
-    await page.get_by_role("button", name="Redrive all (1)").click()
-    await page.get_by_label("Reason").fill("ticket 7")
-    await page.get_by_role("button", name="Redrive", exact=True).click()
-    await tab.expect_text("#result", "1 redriven")
+    await tab.expect_text("#groups", "invalid (1)")

@@ -166,14 +166,7 @@ async def test_oversized_body_is_truncated_if_the_broker_accepts_it(broker: Brok
             await read(channel, refusals.name, 1)
             [letter] = await read(channel, DEAD_LETTERS, 1)
         assert (len(letter.body), letter.headers["seatwarden-truncated"]) == (4096, len(body))
-        command = (
-            "dead-letters",
-            "redrive",
-            "--reason=test",
-            "--code=too-large",
-            "--amqp",
-            broker.url,
-        )
+        command = "dead-letters", "show", "--code=too-large", "--amqp", broker.url
         assert "truncated" in (await asyncio.to_thread(invoke, *command)).output
         assert len(service.logged("event_refused")) == 1
 

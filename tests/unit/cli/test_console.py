@@ -69,7 +69,7 @@ def test_invalid_origin_is_rejected(text: str) -> None:
         {"USER_HEADER": "X-User", "VIEWERS": "*"},
         {"USER_HEADER": "X-User", "TOKEN": TOKEN, "VIEWERS": ","},
         {"USER_HEADER": "X User", "TOKEN": TOKEN, "VIEWERS": "*"},
-        {"TOKEN": TOKEN, "REDRIVERS": "bob"},
+        {"TOKEN": TOKEN, "VIEWERS": "bob"},
     ],
 )
 def test_incomplete_proxy_settings_are_rejected(settings: dict[str, str]) -> None:

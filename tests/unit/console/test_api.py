@@ -35,7 +35,6 @@ async def test_invalid_parameters_are_rejected(console: Client, path: str) -> No
         ("GET", "/api/simulate"),
         ("GET", "/api/sign-out"),
         ("POST", "/api/overview"),
-        ("GET", "/api/dead-letters/redrive"),
     ],
 )
 async def test_wrong_method_is_rejected(secured: Client, method: str, path: str) -> None:

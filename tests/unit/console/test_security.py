@@ -103,7 +103,7 @@ async def test_sign_in_sets_a_session_cookie(secured: Client) -> None:
     session = cookie.partition(";")[0]
     assert (await secured.get("/overview", cookie=session)).status == 200
     info = (await secured.get("/api/info", cookie=session)).json
-    assert (info["requires_token"], info["can_redrive"]) == (True, True)
+    assert info["requires_token"]
 
 
 async def test_cookie_is_secure_behind_an_https_proxy(secured: Client) -> None:
@@ -170,7 +170,7 @@ async def test_forged_host_is_rejected(harness: WorkerHarness, host: str, path: 
 @pytest.mark.parametrize("origin", ["null", "http://evil.example", f"https://{HOST}", ""])
 @pytest.mark.parametrize(
     "path",
-    ["/api/simulate", "/api/dead-letters/redrive", "/sign-in", "/api/sign-out", "/api/overview"],
+    ["/api/simulate", "/sign-in", "/api/sign-out", "/api/overview"],
 )
 async def test_forged_origin_is_rejected(secured: Client, origin: str, path: str) -> None:
     response = await secured.post(path, {}, origin=origin, authorization=f"Bearer {TOKEN}")
@@ -205,7 +205,7 @@ async def test_sign_out_clears_the_cookie(secured: Client) -> None:
         ({"origin": ""}, 403, "origin-not-allowed"),
         ({"sec-fetch-site": "cross-site"}, 403, "origin-not-allowed"),
         ({"x-seatwarden-console": ""}, 403, "missing-header"),
-        ({"x-seatwarden-console": "redrive"}, 403, "missing-header"),
+        ({"x-seatwarden-console": "other"}, 403, "missing-header"),
         ({"cookie": ""}, 401, "unauthenticated"),
     ],
 )

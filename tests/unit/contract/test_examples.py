@@ -84,7 +84,7 @@ def test_dead_letter_example_matches_the_worker() -> None:
     with pytest.raises(EventRefusedError) as raised:
         decode(body)
     [notice, _] = examples.OUTPUT_EXAMPLES["event.refused"]
-    delivery = Delivery(1, "", "", body, headers={"seatwarden-redriven": 1})
+    delivery = Delivery(1, "", "", body)
     letter = dead_letter(delivery, raised.value, notice.at)
     assert letter.headers == example["headers"]
     assert letter.body == body

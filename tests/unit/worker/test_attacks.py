@@ -5,20 +5,17 @@ from typing import Any
 
 import pytest
 
-from actors.admin.dead_letters import Filter, fetch_dead_letters
 from actors.admin.doctor import check_workers
 from actors.admin.findings import CheckContext, Level
 from actors.broker.memory import MemoryTransport
 from actors.broker.slots import routing_key, slot_of
 from actors.broker.topology import AUDIT, DECISIONS, EVENTS, Layout
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Binding, Message, Queue, Topology
-from actors.shard import operations
 from actors.worker import messages
 from actors.worker.options import Options
 from statecharts.messages.payloads import EVENT_TYPES, Producer, Scope
 from statecharts.model.presence import MAX_SESSIONS
 from tests.support.audit import audit_records
-from tests.support.dead_letters import BY
 from tests.support.publishers import DISCARD, Backend, bundled_options, foreign_slot
 from tests.support.workers import TURN, WorkerHarness, running_worker
 
@@ -90,7 +87,6 @@ async def test_service_headers_from_a_backend_are_dropped(harness: WorkerHarness
     gateway = Backend(harness, "gateway")
     headers: dict[str, str | int] = {
         messages.TRUNCATED: 10**9,
-        messages.REDRIVEN: 7,
         "seatwarden-sender": "/engines/1",
         "x-delivery-count": 99,
     }
@@ -98,51 +94,6 @@ async def test_service_headers_from_a_backend_are_dropped(harness: WorkerHarness
     [letter] = harness.dead_letters()
     assert letter.headers["code"] == "malformed"
     assert not headers.keys() & letter.headers.keys()
-
-
-# -- Redrives
-
-
-@pytest.mark.parametrize("borrowed_from", [None, "engine", "console"])
-async def test_console_cannot_forge_an_engines_event(
-    harness: WorkerHarness, borrowed_from: str | None
-) -> None:
-    body = Backend(harness, "engine").encode("turn.started", {**FORGED_TURN, "turn_id": "u2"})
-    headers: dict[str, str | int] = {}
-    if borrowed_from:  # A signature for another body, or for this one from another user.
-        await Backend(harness, borrowed_from).send_body(b"{" if borrowed_from == "engine" else body)
-        headers |= harness.dead_letters()[0].headers
-    headers[ORIGINAL_PUBLISHER_HEADER] = "engine"
-    await Backend(harness, "console").publish(
-        Message(EVENTS, routing_key("t1"), body, headers=headers)
-    )
-    assert refusals(harness)[-1:] == [(FORBIDDEN, "console")]
-    await assert_turn_is_unaffected(harness)
-
-
-async def test_console_redrives_as_the_original_publisher(harness: WorkerHarness) -> None:
-    standby = Backend(harness, "engine-standby")
-    await standby.send_body(b"[%b]" % standby.encode("table.paused", {}, "t1"))
-    await standby.send("table.claimed", {}, "t1")
-    connection = await MemoryTransport(harness.broker, user="console").connect()
-    async with fetch_dead_letters(connection, Filter()) as fetched:
-        assert await fetched.remove("redrive", fetched.letters, BY) == 1
-    await harness.advance(1)
-    assert (await standby.query())["data"]["paused"]
-    [record] = audit_records(harness.broker.messages(AUDIT), "redrive")
-    assert record["data"]["login"] == "console"
-
-
-async def test_moved_request_to_record_an_operation_gains_no_right(harness: WorkerHarness) -> None:
-    letter = operations.AffectedLetter(dead_letter_id="1", code="failed")
-    request = operations.Request(**BY.model_dump(), nonce="1", action="drop", dead_letters=[letter])
-    for user in ("gateway", "console"):  # `reshard` moves what is left in a queue like this.
-        body, headers = request.model_dump_json().encode(), messages.relay_headers(user)
-        moved = Message(EVENTS, "0.gateway", body, kind=operations.KIND, headers=headers)
-        await Backend(harness, "operator").publish(moved)
-    await harness.advance(1)
-    records = audit_records(harness.broker.messages(AUDIT), "drop")
-    assert [record["data"]["login"] for record in records] == ["console"]
 
 
 # -- Sources

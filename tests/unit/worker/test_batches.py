@@ -11,23 +11,18 @@ import pytest
 import structlog
 
 from actors import policy as policies
-from actors.admin.dead_letters import Filter, fetch_dead_letters, plan_redrive
-from actors.broker.memory import MemoryTransport
 from actors.broker.slots import routing_key, slot_of
-from actors.broker.topology import DEAD_LETTER_EXCHANGE, DEAD_LETTERS, EVENTS
+from actors.broker.topology import DEAD_LETTER_EXCHANGE, EVENTS
 from actors.broker.transport import Delivery, Message
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker.journal import Record, records
 from actors.worker.journal.records import RECORD
 from actors.worker.lease import MAX_ATTEMPTS
-from actors.worker.messages import REDRIVEN
 from actors.worker.options import Options
 from actors.worker.processor import POISON_DELIVERY_COUNT, DeliveryProcessor
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.messages import events
 from statecharts.messages.batches import CONTENT_TYPE, MAX_EVENTS
-from statecharts.messages.errors import RefusalCode
-from tests.support.dead_letters import BY
 from tests.support.telemetry import counts, observed
 from tests.support.workers import (
     JOURNAL,
@@ -37,7 +32,6 @@ from tests.support.workers import (
     WorkerHarness,
     encode_event,
     running_worker,
-    settle,
     turn_started,
 )
 
@@ -251,7 +245,7 @@ async def test_poison_batch_is_split(
         assert sorted(turn for turn, *_ in harness.decisions()) == ["u1", "u2", "u3", "u4"]
 
 
-async def test_unsplittable_poison_batch_can_be_redriven(
+async def test_unsplittable_poison_batch_is_dead_lettered_whole(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def poison(_: bytes) -> list[bytes]:
@@ -268,26 +262,9 @@ async def test_unsplittable_poison_batch_can_be_redriven(
             await harness.publish_raw(message, KEY)
             await restart_until_stable(harness)
             assert set(dead_letters(harness)) == {(message, "failed")}
-        await harness.advance(1)
-        assert await redrive_letters(harness, Filter()) >= 1
-        assert harness.broker.depth(DEAD_LETTERS) == 0
-        await harness.advance(60)
-        assert [turn for turn, *_ in harness.decisions()] == ["u1"]
 
 
-async def redrive_letters(harness: WorkerHarness, selection: Filter) -> int:
-    connection = await MemoryTransport(harness.broker).connect()
-    async with fetch_dead_letters(connection, selection) as fetched:
-        for letter in fetched.letters:
-            assert letter.routing_key == (KEY if letter.table else "32-63.redriven")
-        plan = plan_redrive(fetched.letters, selection, harness.clock.now(), include_redriven=False)
-        sent = await fetched.remove("redrive", plan.to_send, BY)
-    await connection.close()
-    await settle()
-    return sent
-
-
-async def test_refused_element_is_redriven_individually() -> None:
+async def test_refused_element_is_dead_lettered_individually() -> None:
     async with running_worker() as harness:
         early = encode_event("card.chosen", "early", {"hand_id": "h1", "card": "As"})
         discard = {**TURN, "kind": "discard", "cards": ["Kd", "7c"], "turn_id": "u1"}
@@ -295,11 +272,6 @@ async def test_refused_element_is_redriven_individually() -> None:
         late = encode_event("card.chosen", "late", {"hand_id": "h1", "card": "2h"})
         await harness.publish_raw(batch([early, start, late]), KEY)
         assert dead_letters(harness) == [(late, "unknown-card")]
-        assert await redrive_letters(harness, Filter(codes=(RefusalCode.UNKNOWN_CARD,))) == 1
-        assert [
-            (letter.body, letter.headers["seatwarden-redriven"])
-            for letter in harness.dead_letters()
-        ] == [(late, 1)]
 
 
 async def test_internal_error_affects_only_one_event(
@@ -350,9 +322,9 @@ def test_split_republishes_elements_and_refuses_malformed_batch() -> None:
     )
     # Each invalid byte became a three-byte character, so the key is too long to republish.
     key = "55." + 250 * "\N{REPLACEMENT CHARACTER}"
-    message = Delivery(1, EVENTS, key, b'[{"id": 1}, 2]', headers={REDRIVEN: 3})
+    message = Delivery(1, EVENTS, key, b'[{"id": 1}, 2]')
     assert processor.split_poison_batch(message, START) == [
-        Message(EVENTS, "55.split", body, headers={REDRIVEN: 3}) for body in (b'{"id": 1}', b"2")
+        Message(EVENTS, "55.split", body) for body in (b'{"id": 1}', b"2")
     ]
     *_, letter = processor.split_poison_batch(Delivery(2, EVENTS, KEY, b"[1"), START)
     assert (letter.exchange, letter.headers["code"], letter.body) == (

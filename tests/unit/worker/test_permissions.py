@@ -1,4 +1,4 @@
-"""Publisher permissions, including for rerouted, redriven and resharded events."""
+"""Publisher permissions, including for rerouted and resharded events."""
 
 from __future__ import annotations
 
@@ -12,13 +12,11 @@ from msgspec import structs
 
 from actors import policy as policies
 from actors.admin import resharding
-from actors.admin.dead_letters import Filter, fetch_dead_letters, plan_redrive
 from actors.admin.resharding import Resharder
 from actors.broker.memory import MemoryTransport
 from actors.broker.slots import BROADCAST_KEY, routing_key
-from actors.broker.topology import DEAD_LETTERS, EVENTS
+from actors.broker.topology import EVENTS
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Message, PublishResult
-from actors.shard.shard import Shard
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker.journal import Record
 from actors.worker.messages import REROUTED
@@ -27,10 +25,9 @@ from actors.worker.permissions import parse_publishers
 from actors.worker.processor import DeliveryProcessor, dedup_key
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.states import Trigger
-from statecharts.messages.errors import EventRefusedError, RefusalCode
+from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import decode
 from statecharts.messages.payloads import EVENT_TYPES
-from tests.support.dead_letters import BY
 from tests.support.telemetry import counts
 from tests.support.workers import (
     START,
@@ -178,65 +175,6 @@ async def test_forged_relay_header_is_ignored(user: str) -> None:
         assert await connection.publish(forged) is PublishResult.CONFIRMED
         await settle()
         assert [publisher for *_, publisher in dead_letters(harness)] == [user, user]
-        assert await decided_turns(harness) == set()
-
-
-async def redrive_letters(harness: WorkerHarness, user: str = "operator") -> int:
-    connection = await MemoryTransport(harness.broker, user=user).connect()
-    selection = Filter(codes=tuple(RefusalCode))
-    async with fetch_dead_letters(connection, selection) as fetched:
-        plan = plan_redrive(fetched.letters, selection, harness.clock.now(), include_redriven=True)
-        sent = await fetched.remove("redrive", plan.to_send, BY)
-    await connection.close()
-    await settle()
-    return sent
-
-
-async def test_redrive_adds_no_permission() -> None:
-    async with running_worker(OPTIONS) as harness:
-        await publish_as(harness, "gateway", turn_started())
-        await publish_as(harness, "engine", DISCONNECT, with_user_id=False)
-        for _ in range(2):
-            assert await redrive_letters(harness) == 2
-            assert [publisher for *_, publisher in dead_letters(harness)] == ["gateway", None]
-        assert await decided_turns(harness) == set()
-
-
-async def test_redrive_keeps_permission(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    async with running_worker(OPTIONS) as harness:
-        with monkeypatch.context() as patch:
-            patch.setattr(Shard, "apply", lambda *_: 1 / 0)
-            await publish_as(harness, "engine", turn_started())
-            await publish_as(harness, "engine", turn_started("u2", "t1/2"), routing_key("another"))
-        assert [letter[1:] for letter in dead_letters(harness)] == [
-            ("failed", "engine"),
-            ("failed", "engine"),
-        ]
-        assert await redrive_letters(harness) == 2
-        assert harness.broker.depth(DEAD_LETTERS) == 0
-        assert await decided_turns(harness) == {"u1", "u2"}
-
-
-async def test_redrive_succeeds_after_permission_is_granted() -> None:
-    async with running_worker(OPTIONS) as harness:
-        await publish_as(harness, "backend", turn_started())
-        await harness.stop()
-        extended = parse_publishers(f"{SETTING},backend:turns+sessions@/engine", SERVICE_USER)
-        harness.options = replace(harness.options, publishers=extended)
-        harness.restart()
-        await harness.worker.ready.wait()
-        assert await redrive_letters(harness) == 1
-        assert await decided_turns(harness) == {"u1"}
-
-
-async def test_redrive_requires_relays_permission() -> None:
-    async with running_worker(OPTIONS) as harness:
-        await publish_as(harness, "gateway", turn_started())
-        assert await redrive_letters(harness, "stranger") == 1
-        # The request for an audit record is refused too.
-        assert [publisher for *_, publisher in dead_letters(harness)] == ["stranger"] * 2
         assert await decided_turns(harness) == set()
 
 
