@@ -12,26 +12,22 @@ from hashlib import blake2b
 
 from msgspec import structs
 from prometheus_client import Counter
-from pydantic import ValidationError
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.slots import BROADCAST_KEY, SLOTS, is_routed_correctly, slot_of
 from actors.broker.topology import is_probe
 from actors.broker.transport import Delivery, Message
-from actors.shard import operations
 from actors.shard.late_disconnects import LateDisconnect
 from actors.shard.shadow import Comparison
 from actors.shard.shard import (
     FAILURE_REASON,
     AuditRecord,
-    EventResult,
     GatewayExpired,
     Observation,
     Shard,
     Verdict,
     build_refusal_notice,
 )
-from actors.shard.spans import SpanCollector
 from actors.shard.table_records import TAKEOVER, TableRecord
 from actors.shard.timeline import Timeline
 from actors.worker import messages, replies, ticks
@@ -44,9 +40,8 @@ from actors.worker.telemetry.metrics import UNDECODED, Metrics, SkipReason
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_seconds, to_rfc3339
-from statecharts.machine import Outcome
 from statecharts.messages.batches import Batch, is_batch, split
-from statecharts.messages.errors import EventRefusedError, RefusalCode, format_errors
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import (
     ConnectionStorm,
@@ -81,7 +76,6 @@ class DeliveryProcessor:
         metrics: Updated by `report_committed`.
         restored: The state read from the journal.
         slots: The shard's slots.
-        spans: Collects tracing spans, if tracing is enabled.
     """
 
     def __init__(
@@ -92,7 +86,6 @@ class DeliveryProcessor:
         metrics: Metrics,
         restored: Record,
         slots: range = range(SLOTS),
-        spans: SpanCollector | None = None,
     ) -> None:
         self.shard = Shard(
             policies,
@@ -102,8 +95,7 @@ class DeliveryProcessor:
             observer=self._observe,
         )
         self.shard.restore(restored.changes)
-        self.spans = spans
-        self.audit: list[AuditRecord | operations.Operation] = []
+        self.audit: list[AuditRecord] = []
         """Audit records. The caller commits them and clears the list."""
         self._slots = slots
         self.last_tick = restored.last_tick
@@ -200,24 +192,7 @@ class DeliveryProcessor:
         if is_batch(delivery.body):
             return self._process_batch(delivery, now)
         self.events += 1
-        if delivery.kind == operations.KIND:
-            return self._record_operation(delivery, now)
         return self._process_event(partial(decode, delivery.body), delivery, lambda: delivery, now)
-
-    def _record_operation(self, delivery: Delivery, now: int) -> list[Message]:
-        """Write the audit record of a redrive or a drop."""
-        user = self._user(delivery)
-        if self._publishers is not None and not self._publishers.may_redrive(user):
-            detail = f"user {user!r} needs the permission redrives to record an operation"
-            refusal = EventRefusedError(RefusalCode.FORBIDDEN_PUBLISHER, detail)
-            return self._refuse(delivery, refusal, now)
-        try:
-            request = operations.Request.model_validate_json(delivery.body)
-        except ValidationError as error:
-            refusal = EventRefusedError(RefusalCode.INVALID, format_errors(error, "body")[0])
-            return self._refuse(delivery, refusal, now)
-        self.audit.append(operations.Operation(request, user, now))
-        return []
 
     def fire(self, before: int, now: int) -> list[Message]:
         """Fire one batch of a tick's deadlines, and return the messages to publish."""
@@ -400,8 +375,6 @@ class DeliveryProcessor:
             if event.timestamp > now + MAX_CLOCK_SKEW:
                 self._report_clock_skew(event, now)
         result = self.shard.apply(event, arrival)
-        if self.spans is not None:
-            _trace_result(self.spans, event, result, arrival)
         if (refusal := result.refusal) is not None:
             if self._group(delivery := extract(), refusal):
                 return self._emit([o for o in result.outputs if not isinstance(o, EventRefused)])
@@ -455,8 +428,6 @@ class DeliveryProcessor:
         if source and self._publishers is not None and self._publishers.owner_of(source) != user:
             source = None  # Its owner would take the refusal for one of its own events.
         notice = notice.model_copy(update={"recipient": source, "refused_user": user})
-        if self.spans is not None:
-            self.spans.record_refusal(notice, refusal)
         if replies.can_reply(delivery):
             self.replies.append(replies.reply_message(delivery, notice))
         return [*self._emit([notice]), self._dead_letter(delivery, refusal, now, name, count)]
@@ -474,14 +445,12 @@ class DeliveryProcessor:
             id=refusal.identity.id,
             user=self._user(delivery),
         )
-        user, publishers = self._user(delivery), self._publishers
-        signature = publishers.sign(user, delivery.body) if publishers and user else None
-        return messages.dead_letter(delivery, refusal, now, user, signature)
+        return messages.dead_letter(delivery, refusal, now, self._user(delivery))
 
     # -- Publisher identity
 
     def _user(self, delivery: Delivery) -> str | None:
-        """Return the user to name in records. A redrive publishes on that user's behalf."""
+        """Return the user to name in records."""
         return delivery.user if self._publishers is None else self._principal(delivery)
 
     def _principal(self, delivery: Delivery) -> str | None:
@@ -494,11 +463,8 @@ class DeliveryProcessor:
     # -- Outputs
 
     def _observe(self, observation: Observation) -> None:
-        """Derive spans, audit records, metrics and logs from what the shard has done."""
+        """Derive audit records, metrics and logs from what the shard has done."""
         match observation:
-            case Outcome():
-                if self.spans is not None:
-                    self.spans.record_step(observation)
             case Timeline() | Comparison():
                 self.audit.append(observation)
             case TableRecord():
@@ -531,17 +497,6 @@ class DeliveryProcessor:
 
     def _audience(self, output: Output) -> tuple[str, ...]:
         return self.shard.gateways_at(output.table_id) if isinstance(output, SeatChanged) else ()
-
-
-def _trace_result(spans: SpanCollector, event: Event, result: EventResult, at: int) -> None:
-    """Record the spans of an event that no step of a seat accounts for."""
-    for output in result.outputs:
-        if isinstance(output, ConnectionStorm):
-            spans.record_output(event, output)
-        elif isinstance(output, EventRefused) and result.refusal:
-            spans.record_refusal(output, result.refusal)
-    if result.refusal is None and event.name is not Trigger.GATEWAY_HEARTBEAT:
-        spans.record_event(event, result.verdict, at)
 
 
 def dedup_key(delivery: Delivery, principal: str | None = None) -> str:
