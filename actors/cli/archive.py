@@ -1,13 +1,14 @@
 """The `archive` commands."""
 
 import asyncio
+import getpass
 import json
 import os
 import re
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import AsyncExitStack, contextmanager
+from contextlib import AsyncExitStack, contextmanager, suppress
 from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated
@@ -15,6 +16,7 @@ from urllib.parse import urlsplit
 
 import sqlalchemy as sa
 import typer
+from pydantic import ValidationError
 from rich.console import Console
 from rich.progress import Progress
 from rich.table import Column, Table
@@ -27,6 +29,7 @@ from actors.audit.database import Archive, ArchiveError
 from actors.audit.export import Format, export
 from actors.audit.queries import TurnFilter, coverage
 from actors.audit.report import Report, Rows, build_report
+from actors.audit.retention import MAX_TEXT_LENGTH, Attribution
 from actors.audit.schema import Kind, records
 from actors.broker.clock import SystemClock
 from actors.broker.failover import check_subscribes
@@ -34,14 +37,11 @@ from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection, TransportError
 from actors.cli.common import (
     EXIT_FAILURE,
-    ReasonOption,
-    UserOption,
     YesOption,
     confirm_or_exit,
     exit_with_error,
     option_group,
     parse_time,
-    require_attribution,
     stop_on_signal,
 )
 from actors.cli.connection import AmqpOption, JsonOption, create_transport
@@ -80,6 +80,14 @@ SinceOption = Annotated[
 ]
 UntilOption = Annotated[
     str | None, typer.Option(metavar="TIME", help="End of the time range (exclusive).")
+]
+ReasonOption = Annotated[
+    str | None,
+    typer.Option(metavar="TEXT", help="Why, for the audit record, such as a ticket. Required."),
+]
+UserOption = Annotated[
+    str | None,
+    typer.Option(metavar="NAME", help="Your name, for the audit record. Default: your login name."),
 ]
 
 archive_app = typer.Typer(help="Keep audit records in a database.", no_args_is_help=True)
@@ -138,6 +146,20 @@ def _update_local_archive(settings: Settings) -> str:
             " writable directory, or use --archive"
         )
     return str(path)
+
+
+def _require_attribution(user: str | None, reason: str | None) -> Attribution:
+    """Return the values of --user and --reason, or exit if either is missing or invalid."""
+    if user is None:
+        with suppress(KeyError, OSError):  # A container's user may have no name.
+            user = os.environ.get("SUDO_USER") or getpass.getuser()
+    try:
+        return Attribution(user=user or "", reason=reason or "")
+    except ValidationError as error:
+        exit_with_error(
+            f"--{error.errors()[0]['loc'][0]}: the audit record needs this option, with up to"
+            f" {MAX_TEXT_LENGTH} characters of text"
+        )
 
 
 def _parse_range(since: str | None, until: str | None) -> tuple[int | None, int | None]:
@@ -368,7 +390,7 @@ def prune(
     cutoff, now = parse_time("--before", before) or 0, SystemClock().now()
     if cutoff > now:
         exit_with_error("--before: must not be in the future")
-    by = require_attribution(user, reason)
+    by = _require_attribution(user, reason)
     with require_archive(url, writable=True) as archive:
         try:
             with archive.read() as db:
@@ -404,7 +426,7 @@ def erase(
     """
     if not player or player.encode(errors="replace").decode() != player:
         exit_with_error("--player: must be a non-empty id in UTF-8")
-    by = require_attribution(user, reason)
+    by = _require_attribution(user, reason)
     if player in re.split(r"[\s,;:.()]+", by.reason):
         exit_with_error("--reason: must not contain the player id, because the reason is kept")
     with require_archive(url, writable=True) as archive:

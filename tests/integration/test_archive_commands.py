@@ -22,9 +22,8 @@ from actors.audit.schema import Kind, players, records, state, unreadable
 from actors.audit.verification import Head, VerificationError, verify
 from actors.shard import audit_messages
 from statecharts.base.time import SECOND, to_rfc3339
-from tests.support.archiver import new_archive
+from tests.support.archiver import BY, new_archive
 from tests.support.cli import invoke
-from tests.support.dead_letters import BY
 from tests.support.timelines import FOLDED, POLICIES, START, play
 
 NOW = 1000

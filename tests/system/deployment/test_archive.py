@@ -1,4 +1,4 @@
-"""The archive's owner, the archiver and support staff work with the generated credentials, and can do no more."""
+"""Each of the archive's roles works with its generated credentials, and can do no more."""
 
 import asyncio
 from pathlib import Path
@@ -30,7 +30,7 @@ async def test_archive_roles(deployed: DeployedBroker, postgres: Postgres, tmp_p
         for role in ("archive_owner", "archive_writer", "archive_reader")
     )
     writer_url, reader_url = (
-        Path(role["SEATWARDEN_ARCHIVE_URL_FILE"]).read_text().strip() for role in (writer, reader)
+        (tmp_path / role).read_text().strip() for role in ("archive_writer", "archive_reader")
     )
 
     async def run(command: str, role: dict[str, str]) -> int:

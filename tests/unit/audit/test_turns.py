@@ -23,9 +23,9 @@ from actors.shard import audit_messages
 from actors.shard.timeline import MAX_ENTRIES
 from statecharts.base.time import SECOND
 from statecharts.policies.policy import Policy
+from tests.support.archiver import BY
 from tests.support.audit import archived
 from tests.support.cli import invoke
-from tests.support.dead_letters import BY
 from tests.support.timelines import (
     DECISION_APPLIED,
     FOLDED,
