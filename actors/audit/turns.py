@@ -70,7 +70,11 @@ def combine(timelines: Sequence[Event]) -> Event:
     known = set(map(_identify, data["entries"]))
     following = _after_decision(closed["data"]["entries"], decision["deadline"])
     entries = [*data["entries"], *(entry for entry in following if _identify(entry) not in known)]
-    omitted = max(data["omitted_entries"], entry_count(closed) - len(entries))
+    if find_ending(entries) is None:
+        return first  # The other record ends the turn before this one's decision.
+    # The first record may have kept some of the entries that the later one omits.
+    missing = min(closed["data"]["omitted_entries"], entry_count(closed) - len(entries))
+    omitted = max(data["omitted_entries"], missing)
     return {**closed, "data": {**data, "entries": entries, "omitted_entries": omitted}}
 
 
