@@ -4,7 +4,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from statecharts.admission import choice_at_start, is_away, start_hashes, sync_pauses
+from statecharts.admission import choice_at_start, start_hashes, sync_pauses
 from statecharts.base import money
 from statecharts.base.digests import digest64
 from statecharts.base.time import MILLISECOND, from_seconds
@@ -29,7 +29,7 @@ from statecharts.model.step import Step, TimerFired
 from statecharts.model.table import MAX_SOURCES
 from statecharts.model.turn import Grace, Stakes, Turn
 from statecharts.policies.policy import Policy
-from statecharts.policies.rules import Action, Rule
+from statecharts.policies.rules import Action
 
 _NO_STAKES = Stakes()
 
@@ -70,8 +70,6 @@ def open_turn(step: Step) -> None:
     if isinstance(start, DiscardTurn):
         turn.cards = start.cards
         turn.choice = choice_at_start(step, start)
-    if is_away(step):
-        turn.away_at = 0
     if seat.presence() is not Presence.CONNECTED:
         turn.disconnects = 1
     elif step.policy.consecutive_grace_seconds:  # only the engine may have reported the reconnect
@@ -201,7 +199,7 @@ def start_grace(step: Step) -> None:
     period_end = entitlements.grace_period(step)[1] if entitlements.is_owed_grace(step) else 0
     minimum_end = turn.minimum_end if entitlements.is_owed_minimum(step) else 0
     turn.grace = Grace(
-        end=max(period_end, minimum_end, min(step.now, turn.end + turn.buffer)),
+        end=max(period_end, minimum_end, min(step.now, turn.buffer_end)),
         charged=_chargeable_period(step),
         is_settled=bool(minimum_end) and not period_end,
     )
@@ -213,7 +211,7 @@ def grant_time_to_act(step: Step) -> None:
     if grace.is_settled:
         return
     end = turn.policy.deadline_after_reconnect(step.now, grace.end)
-    end = max(end, turn.end + turn.buffer, grace.return_end or 0)
+    end = max(end, turn.buffer_end, grace.return_end or 0)
     # A session from before the end of the turn may already be dead, so it forfeits no grace time.
     if end < grace.end and step.used <= turn.end:
         turn.grace = replace(grace, return_end=end)
@@ -221,15 +219,9 @@ def grant_time_to_act(step: Step) -> None:
         turn.grace = replace(grace, end=end, return_end=None, is_settled=True)
 
 
-def count_disconnect(step: Step) -> None:
-    """Count a further disconnect within the grace period, unless the gateway is only silent."""
-    is_known = step.seat.presence() is Presence.DISCONNECTED
-    step.turn.grace = replace(step.grace, uses=step.grace.uses + is_known, return_end=None)
-
-
-def end_grace(step: Step) -> None:
-    """End the grace period now."""
-    step.turn.grace = replace(step.grace, end=min(step.grace.end, step.now), return_end=None)
+def resume_grace(step: Step) -> None:
+    """Withdraw the deadline that a reconnect had set, leaving the rest of the grace period."""
+    step.turn.grace = replace(step.grace, return_end=None)
 
 
 def extend_grace(step: Step) -> None:
@@ -241,13 +233,6 @@ def extend_grace(step: Step) -> None:
         charged=grace.charged and (grace.charged[0] + duration, grace.charged[1] + duration),
         return_end=grace.return_end and grace.return_end + duration,
     )
-
-
-def start_hold(step: Step) -> None:
-    """Postpone the decision until the storm has passed. The extra time is free."""
-    grace = step.grace
-    end = grace.end if grace.is_held else step.now + entitlements.storm_hold(step)
-    step.turn.grace = replace(grace, end=max(end, grace.end), return_end=None, is_held=True)
 
 
 def charge_grace(step: Step) -> None:
@@ -296,7 +281,7 @@ def decide(step: Step) -> None:
     row, presence = find_row(step), seat.presence()
     basis = find_basis(step, row)
     # A grace period that counts from the disconnect may have run out within the turn.
-    if not turn.grace and turn.away_at is None and (period := _chargeable_period(step)):
+    if not turn.grace and (period := _chargeable_period(step)):
         _charge(step, *period)
     if row.action is Action.ALL_IN and not (is_unknown(step) or entitlements.is_in_doubt(step)):
         _use_protection(step)
@@ -320,9 +305,8 @@ def decide(step: Step) -> None:
     )
     step.effects.append(turn.decision)
     seat.remember_closed(turn.turn_id, turn.fingerprint)
-    if policy.advice and (presence is Presence.DISCONNECTED or row.rule is Rule.AWAY_STATUS):
+    if policy.advice and presence is Presence.DISCONNECTED:
         _advise(step)
-    turn.away_at = None
 
 
 def _use_protection(step: Step) -> None:

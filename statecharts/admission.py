@@ -39,7 +39,6 @@ from statecharts.model.seat import (
     MAX_CHOICES,
     MAX_EXTENSIONS,
     NEVER_STARTED,
-    AwayStatus,
     Extension,
 )
 from statecharts.model.step import Outage, Step, TimerFired
@@ -64,15 +63,13 @@ class Admission(Enum):
     RECONNECTED = "the player opened a new session", Signal.RECONNECT
     RECOVERED = "the player's gateway is running again", Signal.RECOVER
     TIMER_DUE = "the timer expired", Signal.TIMEOUT
-    AWAY_TIMER_DUE = "the player is marked away", Signal.AWAY
 
     SESSION_RECORDED = "the session's status is recorded", None
-    AWAY_STATUS_RECORDED = "a turn is decided immediately while its player is marked away", None
     CARD_CHOSEN = "the latest choice of a card that the player holds applies", None
     CARD_CHOSEN_IN_ADVANCE = "the choice is stored until that hand's discard starts", None
     EXTENSION_BEFORE_START = "the extension is stored until its turn starts", None
     CLOSED_BEFORE_START = "that turn has not started, and will not be opened", None
-    PLAYER_BACK = "that turn is not open, but the action shows that the player is back", None
+    ADVICE_RESET = "that turn is not open, but the action resets the counts for seat advice", None
     DEPARTURE_RECORDED = "the departure ends no turn; earlier sessions are removed", None
     TABLE_CLAIMED = "an engine took over the turns that started before its claim", None
     PAUSE_RECORDED = "the turn's clock does not run while the table is paused", None
@@ -103,9 +100,7 @@ def admit(step: Step) -> Admission:
         handler = _HANDLERS.get(cause.name)
         return handler(step) if handler else Admission.NOT_AFFECTED
     if isinstance(cause, TimerFired):
-        if seat.deadline != step.at:
-            return Admission.NOT_AFFECTED
-        return Admission.TIMER_DUE if step.turn.away_at is None else Admission.AWAY_TIMER_DUE
+        return Admission.TIMER_DUE if seat.deadline == step.at else Admission.NOT_AFFECTED
     return _admit_outage(step, cause)
 
 
@@ -198,22 +193,30 @@ def _is_superseded(step: Step) -> bool:
 
 def _admit_action(step: Step) -> Admission:
     """Admit `turn.acted`. The player's own action also shows that they are present."""
-    acted, seat = step.payload(payloads.TurnActed), step.seat
+    acted = step.payload(payloads.TurnActed)
     admission = _admit_close(step, acted.turn_id, Admission.ACTED)
-    player = seat.player or (seat.statuses[-1].player if seat.statuses else 0)
-    if acted.by != "player" or not player:
+    if acted.by != "player":
         return admission
-    account = accounts.find(step.table.accounts, player)
-    was_absent = account.decisions > 0 or seat.is_marked_away(player)
     if admission is not Admission.ACTED:
-        return Admission.PLAYER_BACK if was_absent and _mark_back(step, player) else admission
+        return (
+            Admission.ADVICE_RESET if step.account.decisions and _reset_advice(step) else admission
+        )
     policy = step.turn.policy
-    # Record the action even if the player is present: an older away event may still arrive.
-    if was_absent or policy.away_status != "not_offered" or policy.advice:
-        _mark_back(step, player)
+    if step.account.decisions or policy.advice:
+        _reset_advice(step)
     if policy.consecutive_grace_seconds:
         step.store(step.account.after_reconnect())
     return admission
+
+
+def _reset_advice(step: Step) -> bool:
+    """Clear the player's missed turns. Return False if the action is a duplicate or outdated."""
+    seat, known = step.seat, step.seat.actions
+    seat.actions = add_if_newer(known, PlayerEvent(seat.player, step.source, step.date))
+    if seat.actions is known:
+        return False
+    step.store(step.account.without_advice())
+    return True
 
 
 def _admit_cancellation(step: Step) -> Admission:
@@ -277,17 +280,17 @@ def _admit_departure(step: Step) -> Admission:
 
 
 def forget_departed(step: Step, admission: Admission) -> None:
-    """Discard the sessions, status and session budget of a player who has left.
+    """Discard the sessions and session budget of a player who has left.
 
-    This follows the closing of their turn, which may still charge their account. Sessions and
-    statuses with a later event are kept, whatever their source. If the departure's source has
-    already started a later turn here, it affects only that source's earlier sessions.
+    This follows the closing of their turn, which may still charge their account. Sessions with a
+    later event are kept, whatever their source. If the departure's source has already started a
+    later turn here, it affects only that source's earlier sessions.
     """
     seat, source, data = step.seat, step.source, step.event.data
     player = digest64(data.player_id) if isinstance(data, payloads.SeatVacated) else None
     is_outdated = dict(seat.latest_starts).get(source, step.date) > step.date
 
-    def precedes(report: Session | AwayStatus, date: int) -> bool:
+    def precedes(report: Session, date: int) -> bool:
         is_affected = player in (None, report.player) and date <= step.date
         return is_affected and (report.source == source or not is_outdated)
 
@@ -303,10 +306,6 @@ def forget_departed(step: Step, admission: Admission) -> None:
         step.store(accounts.find(step.table.accounts, player).after_departure())
     elif admission is Admission.TABLE_CLOSED:
         step.store(accounts.Account(seat.player))
-    seat.statuses = tuple(
-        replace(status, away=False) if precedes(status, status.date) else status
-        for status in seat.statuses
-    )
     seat.choices_from = max(seat.choices_from, step.date)
 
 
@@ -453,37 +452,6 @@ def _update_session(step: Step, data: payloads.SessionPayload) -> Sessions:
     return presence.add_session(others, session, seat.player if seat.turn else 0)
 
 
-# -- Away status
-
-
-def is_away(step: Step) -> bool:
-    """Return whether the acting player is marked away, under a policy that acts on it."""
-    seat = step.seat
-    return step.turn.policy.away_status != "not_offered" and seat.is_marked_away(seat.player)
-
-
-def _admit_away_status(step: Step) -> Admission:
-    player = digest64(step.payload(payloads.PlayerPayload).player_id)
-    away = step.event.name is Trigger.PLAYER_AWAY
-    if not step.seat.set_status(AwayStatus(player, step.source, step.date, away)):
-        return Admission.DUPLICATE
-    if step.seat.state in OPEN_STATES:
-        turn = step.turn
-        if not is_away(step):
-            turn.away_at = None
-        elif turn.away_at is None:
-            turn.away_at = min(step.now, turn.deadline or 0)
-    return Admission.AWAY_STATUS_RECORDED
-
-
-def _mark_back(step: Step, player: int) -> bool:
-    """Clear a player's away status and missed turns, unless the event is outdated."""
-    is_newer = step.seat.set_status(AwayStatus(player, step.source, step.date, away=False))
-    if is_newer and (account := accounts.find(step.table.accounts, player)).decisions:
-        step.store(account.without_advice())
-    return is_newer
-
-
 # -- Discards
 
 
@@ -570,8 +538,6 @@ _HANDLERS: Mapping[Trigger, Callable[[Step], Admission]] = {
     Trigger.TURN_CANCELLED: _admit_cancellation,
     Trigger.TURN_EXTENDED: _admit_extension,
     Trigger.CARD_CHOSEN: _admit_choice,
-    Trigger.PLAYER_AWAY: _admit_away_status,
-    Trigger.PLAYER_BACK: _admit_away_status,
     Trigger.SEAT_VACATED: _admit_departure,
     Trigger.TABLE_CLOSED: _admit_departure,
     Trigger.HAND_ENDED: _admit_hand_end,

@@ -22,47 +22,36 @@ class DecisionRow:
     action: Action
     rule: Rule
     keys: tuple[str, ...]
-    """The policy keys that state the rule. It is an assumption if any of them is assumed."""
+    """The policy keys that state the rule. It is an assumption if any is assumed, or none does."""
 
 
 def _row(guards: list[Guard], action: Action, rule: Rule, *keys: str) -> DecisionRow:
     return DecisionRow(tuple(guards), action, rule, keys)
 
 
-# fmt: off
 DECISION_TABLE = (
     # Turns without betting (clauses D6a and D6b)
     _row([when.discard, when.card_chosen], Action.DISCARD, Rule.CHOSEN_CARD, "covers_discards"),
     _row([when.discard], Action.DISCARD, Rule.RIGHTMOST_CARD, "covers_discards"),
     _row([when.bring_in], Action.POST, Rule.BRING_IN_POSTED, "covers_bring_ins"),
     _row([when.draw], Action.STAND_PAT, Rule.STOOD_PAT, "covers_draws"),
-
-    # The player is marked away
-    _row([when.away, when.checks_if_away], Action.CHECK, Rule.AWAY_STATUS, "away_status"),
-    _row([when.away], Action.FOLD, Rule.AWAY_STATUS, "away_status"),
-
     # Clause D7 rules out all-in protection, but other policies offer it
     _row([when.forfeited], Action.FOLD, Rule.AWAY_BEFORE_TURN, "disconnected_before_turn"),
     _row([when.protected], Action.ALL_IN, Rule.ALL_IN_PROTECTED, "all_in_protection"),
-
     # The player is connected (assumption 9), or may be and would then keep their hand
-    _row([when.present, when.can_check], Action.CHECK, Rule.TURN_TIMEOUT, "on_connected_timeout"),
-    _row([when.present], Action.FOLD, Rule.TURN_TIMEOUT, "on_connected_timeout"),
-    _row([when.check_forbidden, when.unknown], Action.CHECK, Rule.TURN_TIMEOUT,
-         "on_connected_timeout"),
-
+    _row([when.present, when.can_check], Action.CHECK, Rule.TURN_TIMEOUT),
+    _row([when.present], Action.FOLD, Rule.TURN_TIMEOUT),
+    _row([when.check_forbidden, when.unknown], Action.CHECK, Rule.TURN_TIMEOUT),
     # The player is disconnected and has nothing to call (clause I.i)
     _row([when.check_forbidden], Action.FOLD, Rule.NO_FREE_CHECK, "free_check"),
     _row([when.free_check, when.check_waited], Action.CHECK, Rule.CHECK_AFTER_GRACE, "free_check"),
     _row([when.free_check], Action.CHECK, Rule.CHECK_AVAILABLE, "free_check"),
-
     # The player is disconnected and faces a bet (clauses I.ii.A and I.ii.B)
     _row([when.had_grace], Action.FOLD, Rule.GRACE_EXPIRED, "grace"),
     _row([when.no_grace_offered], Action.FOLD, Rule.NO_GRACE, "grace"),
     _row([when.nothing_in_pot], Action.FOLD, Rule.NOTHING_IN_POT, "grace_eligibility"),
     _row([when.grace_used_up], Action.FOLD, Rule.GRACE_USED_UP, "grace"),
 )
-# fmt: on
 
 _GRACE_LIMITS = ("budget", "grace_uses_per_hand", "consecutive_grace_seconds")
 

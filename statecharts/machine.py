@@ -77,8 +77,6 @@ class Outcome(Struct, frozen=True):
         """The name of the input."""
         if isinstance(self.cause, Event):
             return self.cause.name
-        if self.admission is Admission.AWAY_TIMER_DUE:
-            return Trigger.AWAY_TIMER
         return Trigger.DEADLINE if isinstance(self.cause, TimerFired) else Trigger.OUTAGE
 
     def is_routine(self, effect: Change | TurnOutput) -> bool:
@@ -188,8 +186,8 @@ def forecast_decision(seat: Seat, context: ShardContext) -> DecisionMade | None:
         context: The current table and shard state.
 
     Returns:
-        The decision, dated at its deadline. None if there is no undecided turn, the table is
-        paused, or the policy leaves the turn to the engine.
+        The decision, dated at its deadline. None if there is no undecided turn or the table is
+        paused.
     """
     while seat.turn and (due := seat.deadline) is not None:
         seat = step(seat, TimerFired(due), due, seat.turn.policy, context).seat
@@ -204,7 +202,7 @@ def forecast_deadline(seat: Seat, context: ShardContext) -> int | None:
         timer, policy = TimerFired(due), seat.turn.policy
         view = Step(seat, timer, due, due, policy, context, context.table)
         taken = next(item for item in _TIMEOUTS[seat.state] if _holds(item.guards, view))
-        if taken.target is State.AUTO_ACTION or seat.turn.away_at is not None:
+        if taken.target is State.AUTO_ACTION:
             return due
         seat = step(seat, timer, due, policy, context).seat
     return None

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from functools import cached_property
 
 from statecharts.base.states import Signal, State
@@ -27,6 +27,15 @@ class Guard:
     """True if under a policy it holds whenever the alternatives listed before it do not."""
 
 
+def guard(
+    label: str,
+    possible: Callable[[Policy], object] = lambda _: True,
+    certain: Callable[[Policy], object] = lambda _: False,
+) -> Callable[[Callable[[Step], object]], Guard]:
+    """Return a decorator that turns a function into a `Guard` with these attributes."""
+    return lambda test: Guard(label, test, possible, certain)
+
+
 @dataclass(frozen=True, slots=True)
 class Timer:
     """A state's timer, which sends the signal `timeout`."""
@@ -41,10 +50,11 @@ class Branch:
     """One way to respond to a signal. The first whose guards all hold is taken."""
 
     name: str
-    target: State | Choice | None
-    """None for an internal transition, which runs no entry or exit actions."""
     description: str
+    _: KW_ONLY
     when: Sequence[Guard] = ()
+    target: State | Choice | None = None
+    """None for an internal transition, which runs no entry or exit actions."""
     do: Behaviour | None = None
     """Runs after the exit and entry actions."""
     clause: str | None = None
@@ -105,7 +115,7 @@ class Transition:
     @cached_property
     def guards(self) -> tuple[Guard, ...]:
         """The guards of all branches."""
-        return tuple(guard for branch in self.branches for guard in branch.when)
+        return tuple(item for branch in self.branches for item in branch.when)
 
     @property
     def is_recovery(self) -> bool:

@@ -16,7 +16,6 @@ from statecharts.messages.events import Event, Permission
 from statecharts.messages.payloads import (
     CardChosen,
     PlayerDisconnected,
-    PlayerPayload,
     Producer,
     SessionPayload,
 )
@@ -96,8 +95,6 @@ def _held_players(event: Event, seat: Seat) -> set[int]:
 def _holds_player(event: Event, seat: Seat) -> bool:
     """Return whether the publisher has an open session of the player whom an event concerns."""
     players, data = _held_players(event, seat), event.data
-    if isinstance(data, PlayerPayload):
-        return digest64(data.player_id) in players
     if isinstance(data, CardChosen) and seat.turn and seat.turn.hand_id == data.hand_id:
         return seat.player in players
     return bool(players)  # A choice in advance is matched to its player when the discard starts.

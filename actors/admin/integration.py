@@ -46,8 +46,6 @@ MIN_OCCURRENCES = 3
 """Fewer occurrences may be no more than delayed or reordered events."""
 MAX_DELAY = 2 * SECOND
 """Two things that happen within this time of each other may have crossed in transit."""
-MIN_STORM_TABLES = 4
-"""With fewer tables, no threshold could tell a storm from a single disconnect."""
 _REFUSAL = full_type(EventRefused.name)
 _BACKDATED = (Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_EXPIRED, Trigger.TABLE_PAUSED)
 """Events whose time may be backdated, and so says nothing about a clock."""
@@ -69,7 +67,7 @@ class Traffic:
         late_disconnects: By gateway, the seat of each late disconnect that cost a player something.
         ignored: By engine, the seat of each turn that it closed without applying the decision.
         stuck: By engine, the seats whose decided turn is still open after `ENGINE_TIMEOUT`.
-        tables: The number of active tables in each shard.
+        tables: The number of active tables.
         policies: The policies of the open turns, by digest.
         recorded_policies: The names of the recorded turns' policies, by digest.
         defaults: The digests of those that applied because a turn named no policy.
@@ -89,7 +87,7 @@ class Traffic:
     late_disconnects: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     ignored: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     stuck: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
-    tables: list[int] = field(default_factory=list)
+    tables: int = 0
     policies: dict[str, Policy] = field(default_factory=dict)
     recorded_policies: dict[str, str] = field(default_factory=dict)
     defaults: set[str] = field(default_factory=set)
@@ -117,7 +115,7 @@ class Traffic:
         for engine, waiting in find_unapplied(seats, state.last_tick or 0).items():
             self.stuck[engine] += map(_subject, waiting)
         active = [entry for entry in entries if entry.last_arrival >= self.since]
-        self.tables.append(len({entry.value.table_id for entry in active}))
+        self.tables += len({entry.value.table_id for entry in active})
         resets = state.changes.resets_by_gateway()
         for entry in active:
             self._add_seat(entry.value, resets)
@@ -204,13 +202,12 @@ async def check_integration(connection: Connection, context: CheckContext) -> li
         *_find_ignored_decisions(traffic),
         *_find_late_disconnects(traffic),
         *_find_skewed_clocks(traffic),
-        *_find_unreachable_storms(traffic, context.policies.default),
     ]
     if traffic.unreadable:
         message = f"journals and audit records that could not be checked: {traffic.unreadable}"
         remedy = "Resolve any journal errors above, and run the same version as the workers."
         findings.append(Finding("integration", Level.WARNING, message, remedy))
-    tables = sum(traffic.tables)
+    tables = traffic.tables
     result = f"no mistakes at {pluralize(tables, 'table')}" if tables else "not checked: no turns"
     return [*_limit(findings)] or [Finding("integration", Level.OK, f"{result} {RECENTLY}")]
 
@@ -404,18 +401,3 @@ def _find_skewed_clocks(traffic: Traffic) -> Iterator[Finding]:
             )
             remedy += "\nPublish events at once, and check `seatwarden shards` for a backlog."
             yield Finding("clock skew", Level.WARNING, message, remedy)
-
-
-def _find_unreachable_storms(traffic: Traffic, default: Policy) -> Iterator[Finding]:
-    largest = max(traffic.tables, default=0)
-    for policy in traffic.policies.values() or [default]:
-        if MIN_STORM_TABLES <= largest < (threshold := policy.storm.at_least_players):
-            message = (
-                f"under {policy.name}, a disconnect storm needs {threshold} players with an open"
-                f" turn in one shard,\nbut the busiest shard has {pluralize(largest, 'table')},"
-                " so no storm would be detected"
-            )
-            remedy = f"Set storm.at_least_players to about {(largest + 1) // 2} in the policy"
-            if len(traffic.tables) > 1 and sum(traffic.tables) >= threshold:
-                remedy += ", or use fewer shards (`seatwarden reshard N`)"
-            yield Finding("storms", Level.WARNING, message, f"{remedy}.")

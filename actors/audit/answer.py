@@ -61,7 +61,6 @@ _REASONS: Mapping[str, str] = {
     Rule.NO_FREE_CHECK: "the policy folds a disconnected player even if they could check",
     Rule.GRACE_USED_UP: f"{_TIMED_OUT} and had used up their grace allowance",
     Rule.ALL_IN_PROTECTED: "time ran out, and the player had all-in protection",
-    Rule.AWAY_STATUS: "the player was marked away",
     Rule.BRING_IN_POSTED: "the player did not act in time",
     Rule.STOOD_PAT: "the player did not draw in time",
     Rule.CHOSEN_CARD: "time ran out, and the player had selected this card",
@@ -364,14 +363,6 @@ def _describe_postponements(entries: list[Entry]) -> Iterator[str]:
     if extra and extra["transition_id"].endswith(_MINIMUM_TIME) and extra["until"]:
         until = format_time_of_day(extra["until"])
         yield f"A reconnect shortly before the turn ended gave the player until {until} to act."
-    hold = next((entry for entry in entries if entry.get("to") == State.STORM_HOLD), None)
-    if hold is not None and hold["until"]:
-        period = "grace period" if _had_grace_period(entries) else "turn"
-        yield (
-            f"Many players disconnected at once, so the {period} was extended by"
-            f" {format_duration(elapsed(hold['at'], hold['until']))},"
-            f" from {format_time_of_day(hold['at'])} to {format_time_of_day(hold['until'])}."
-        )
     if was_paused(entries):
         yield "The table was paused during the turn, which stopped its clock."
     for entry in entries:
@@ -402,11 +393,11 @@ def _find_extra_time(entries: list[Entry]) -> Entry | None:
 
 
 def _had_grace_period(entries: list[Entry]) -> bool:
-    """Return whether any extra time was a grace period, not only a storm hold or a minimum time."""
+    """Return whether any extra time was a grace period, not only a minimum time."""
     extra = _find_extra_time(entries)
     if extra is None:
         return False
-    return extra["to"] != State.STORM_HOLD and not extra["transition_id"].endswith(_MINIMUM_TIME)
+    return not extra["transition_id"].endswith(_MINIMUM_TIME)
 
 
 def _describe_delivery(decision: Entry, ending: Ending | None) -> Iterator[str]:

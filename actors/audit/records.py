@@ -34,7 +34,6 @@ _KINDS = {
     operations.DROP_TYPE: Kind.DROP,
     "seatwarden.decision.made.v1": Kind.DECISION,
     "seatwarden.seat.changed.v1": Kind.MOVED_DEADLINE,
-    "seatwarden.connection.storm.v1": Kind.STORM,
     "seatwarden.event.refused.v1": Kind.REFUSAL,
     # Where these concern a recorded turn, its timeline has them.
     "seatwarden.seat.advice.v1": None,
@@ -69,7 +68,6 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
     Kind.MOVED_DEADLINE: {**_IDS, "to": str, "until": object},
     Kind.REFUSAL: {"turn_id": str, "code": str, "detail": str},
     Kind.POLICY: {"name": str, "digest": str, "text": str},
-    Kind.STORM: {"policy": dict, "one_of_them": str},
     Kind.REDRIVE: {"user": str, "reason": str, "dead_letters": list},
     Kind.DROP: {"user": str, "reason": str, "dead_letters": list},
     Kind.TAKEOVER: {"table_id": str, "user": str, "previous_user": str, "source": str},

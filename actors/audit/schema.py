@@ -21,7 +21,6 @@ class Kind(StrEnum):
     COMPARISON = "comparison"
     MOVED_DEADLINE = "moved_deadline"
     REFUSAL = "refusal"
-    STORM = "storm"
     TAKEOVER = "takeover"
     HAND_END = "hand_end"
     POLICY = "policy"

@@ -9,7 +9,6 @@ from typing import Any, TypeVar
 import sqlalchemy as sa
 
 from actors.audit import queries
-from actors.audit.chain import load_bodies
 from actors.audit.database import Archive, ArchiveError
 from actors.audit.facts import Event
 from actors.audit.records import MALFORMED
@@ -20,7 +19,6 @@ from statecharts.base.time import SECOND, from_rfc3339
 MINUTE = 60 * SECOND
 HOUR = 60 * MINUTE
 LATE_MS = 1000
-MAX_STORMS = 20
 MAX_MOVED = 20_000
 MAX_TURNS = 200
 """Transitions are counted in this many of the latest turns, because each must be decoded."""
@@ -58,7 +56,6 @@ class Statistics:
     decisions: Sequence[sa.Row[Any]] = ()
     """A row for each `minute` and `rule`, with `total`, `late` and `max_late_ms`."""
     transitions: dict[str, Counter[str]] = field(default_factory=dict)
-    storms: Sequence[Event] = ()
     moved: Sequence[tuple[int, TurnKey]] = ()
     """The turns whose deadline an outage moved, each with the time of that step."""
 
@@ -77,7 +74,6 @@ def read_statistics(db: sa.Connection, now: int) -> Statistics:
         sa.func.count().filter(records.c.late_ms > LATE_MS).label("late"),
         sa.func.max(records.c.late_ms).label("max_late_ms"),
     ).where(records.c.kind == Kind.DECISION, records.c.time >= start)
-    storms = sa.select(records.c.body).where(records.c.kind == Kind.STORM, records.c.time >= start)
     transitions = defaultdict[str, Counter[str]](Counter)
     for turn in queries.find_turns(db, hour, MAX_TURNS).turns:
         for transition, late_ms in transitions_taken(turn["data"]):
@@ -88,7 +84,6 @@ def read_statistics(db: sa.Connection, now: int) -> Statistics:
         since=max(covered.since or 0, now - HOUR),
         decisions=db.execute(decisions.group_by("minute", "rule")).all(),
         transitions=transitions,
-        storms=load_bodies(db, db.scalars(storms.order_by(sa.desc("time")).limit(MAX_STORMS))),
         moved=[
             (from_rfc3339(event["time"]), (data["table_id"], data["seat"], data["turn_id"]))
             for event in queries.find_moved_deadlines(db, hour, MAX_MOVED)

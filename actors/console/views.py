@@ -64,7 +64,6 @@ def overview(monitor: Monitor) -> Json:
         },
         "shards": [_describe_shard(journal, now) for journal in monitor.journals],
         "outages": describe_outages(outages, stats.moved, now),
-        "storms": [_describe_storm(monitor, storm) for storm in stats.storms],
     }
 
 
@@ -174,13 +173,6 @@ def _describe_shard(journal: JournalFollower, now: int) -> Json:
         "lag_seconds": None if lag is None else round(lag, 1),
         "error": journal.error,
     }
-
-
-def _describe_storm(monitor: Monitor, event: Mapping[str, Any]) -> Json:
-    data = event["data"]
-    table_id = data["one_of_them"].rpartition("/")[0]
-    shard = monitor.journals[0].layout.shard_of(table_id) if monitor.journals else None
-    return {**data, "at": event["time"], "policy": data["policy"]["name"], "shard": shard}
 
 
 @dataclass(slots=True)

@@ -19,8 +19,6 @@ inputs:
   - {name: turn.extended, id: 9f2c-4, time: "20:15:55", seat: 5}
   - {name: table.paused, id: 9f2c-5, time: "20:15:58"}
   - {name: table.resumed, id: 9f2c-6, time: "20:16:20"}
-  - {name: player.away, id: g1-901, time: "20:16:25", seat: 5}
-  - {name: player.back, id: g1-903, time: "20:16:30", seat: 5}
   - {name: turn.cancelled, id: 9f2c-7, time: "20:16:40", seat: 5}
   - {name: hand.ended, id: 9f2c-8, time: "20:16:50"}
   - name: turn.started
@@ -81,12 +79,6 @@ outputs:
       when: hand_end, decisions: 2, hands: 2, at_most_seconds: 600}
     - {<<: *p9, at: 2026-03-01T20:31:12Z, hand_id: h84, turn_id: h84-6, seq: 19, policy: *house,
       advice: vacate, when: at_once, decisions: 9, hands: 5, at_most_seconds: null}
-  connection.storm:
-    - {<<: *no_seat, at: 2026-03-01T20:15:07.400Z, policy: *house, gateway: /gateways/eu-1,
-      lost: 23, open_turns: 40, within_seconds: 10, held_until: 2026-03-01T20:16:02.150Z,
-      one_of_them: t1/4}
-    - {<<: *no_seat, at: 2026-03-01T20:15:07.400Z, policy: *adda52, gateway: null, lost: 61,
-      open_turns: 104, within_seconds: 10, held_until: null, one_of_them: t1/4}
   turn.uncovered:
     - {at: 2026-03-01T20:17:40Z, table_id: t1, seat: 2, hand_id: h80, turn_id: h80-4, player_id: p7,
       seq: 1, policy: *adda52, reason: kind}

@@ -9,7 +9,6 @@ from typing import Any
 import yaml
 
 from statecharts.messages.outputs import (
-    ConnectionStorm,
     DecisionMade,
     EventRefused,
     Output,
@@ -28,7 +27,6 @@ OUTPUTS: Mapping[str, type[Output]] = {
         DecisionMade,
         SeatChanged,
         SeatAdvice,
-        ConnectionStorm,
         TurnUncovered,
         EventRefused,
         TableState,

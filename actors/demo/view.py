@@ -40,7 +40,6 @@ COLOURS = {
     State.TIME_BANK: "yellow",
     State.BUFFER: "magenta",
     State.DISCONNECTION_GRACE: "red",
-    State.STORM_HOLD: "red",
     State.RETURNED: "cyan",
     State.DISCARDING: "blue",
 }

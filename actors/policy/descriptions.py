@@ -31,7 +31,7 @@ class Sentence(NamedTuple):
 
     def is_assumed(self, policy: Policy) -> bool:
         """Return whether this is an assumption rather than the room's published rule."""
-        return not self.keys or is_assumed(policy, self.keys)
+        return is_assumed(policy, self.keys)
 
 
 Sentences = Iterator[Sentence]
@@ -122,9 +122,6 @@ def _describe_budget(policy: Policy) -> Sentences:
 
 
 def _describe_grace_limits(policy: Policy) -> Sentences:
-    if limit := policy.grace_uses_per_turn:
-        text = f"A grace period covers {pluralize(limit, 'disconnect')}; the next one ends it."
-        yield Sentence(text, ("grace_uses_per_turn",))
     if limit := policy.grace_uses_per_hand:
         text = f"A player gets at most {pluralize(limit, 'grace period')} per hand."
         yield Sentence(text, ("grace_uses_per_hand",))
@@ -252,17 +249,8 @@ def _describe_disconnect_before_turn(policy: Policy) -> Sentences:
         yield Sentence(text, ("disconnected_before_turn",))
 
 
-def _describe_connected_timeout(policy: Policy) -> Sentences:
-    is_left = policy.on_connected_timeout == "engine"
-    action = "left to the game engine" if is_left else _CHECKED_OR_FOLDED
-    yield Sentence(f"A connected player who times out is {action}.", ("on_connected_timeout",))
-
-
-def _describe_away_status(policy: Policy) -> Sentences:
-    if policy.away_status != "not_offered":
-        action = "folded" if policy.away_status == "fold" else _CHECKED_OR_FOLDED
-        yield Sentence(f"A player who is marked away is immediately {action}.", ("away_status",))
-        yield Sentence("The status lasts until the player clears it or acts.")
+def _describe_connected_timeout(_: Policy) -> Sentences:
+    yield Sentence(f"A connected player who times out is {_CHECKED_OR_FOLDED}.")
 
 
 def _describe_discards(policy: Policy) -> Sentences:
@@ -280,8 +268,7 @@ def _describe_discards(policy: Policy) -> Sentences:
         yield Sentence("Discards are handled only if the engine does not name the game variant.")
         yield Sentence(f"A disconnected player who times out then {action}.")
     yield Sentence("A card chosen during the discard timer also counts.")
-    if policy.on_connected_timeout != "engine":
-        yield Sentence("Connected players are treated the same way.")
+    yield Sentence("Connected players are treated the same way.")
 
 
 def _describe_bring_ins_and_draws(policy: Policy) -> Sentences:
@@ -313,23 +300,6 @@ def _format_advice(advice: Advice) -> str:
     return f"After {threshold}, an absent player {result}."
 
 
-def _describe_storm(policy: Policy) -> Sentences:
-    storm = policy.storm
-    text = (
-        f"The game engine is notified if more than {storm.share * 100:g}% of the players with an "
-        f"open turn, and at least {storm.at_least_players}, disconnect within "
-        f"{_format_seconds(storm.within_seconds)} (counted per shard, in total and by gateway)."
-    )
-    yield Sentence(text, ("storm.share", "storm.within_seconds", "storm.at_least_players"))
-    text = "A disconnect storm does not change any deadline."
-    if storm.hold_seconds:
-        text = (
-            "Automatic actions for disconnected players are postponed until "
-            f"{_format_seconds(storm.hold_seconds)} after a disconnect storm, once per turn."
-        )
-    yield Sentence(text, ("storm.hold_seconds",))
-
-
 def _format_seconds(seconds: float) -> str:
     return pluralize(seconds, "second")
 
@@ -348,10 +318,8 @@ HEADINGS: Mapping[str, Callable[[Policy], Sentences]] = {
     "All-in protection": _describe_all_in_protection,
     "Earlier disconnect": _describe_disconnect_before_turn,
     "Connected timeout": _describe_connected_timeout,
-    "Away status": _describe_away_status,
     "Discards": _describe_discards,
     "Bring-ins and draws": _describe_bring_ins_and_draws,
     "Absent players": _describe_advice,
-    "Disconnect storms": _describe_storm,
 }
 """The sections of a description, in display order."""

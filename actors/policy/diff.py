@@ -24,7 +24,6 @@ KEY_IMPACT: Mapping[str, tuple[str, tuple[Rule, ...]]] = {
     "covers_discards": ("Discards", _DISCARDS),
     "grace": ("Grace period", (*_AFTER_GRACE, *_WITHOUT_GRACE)),
     "grace_starts_at": ("Grace period", (*_AFTER_GRACE, Rule.GRACE_USED_UP)),
-    "grace_uses_per_turn": ("Limits", _AFTER_GRACE),
     "grace_uses_per_hand": ("Limits", (*_AFTER_GRACE, Rule.GRACE_USED_UP)),
     "consecutive_grace_seconds": ("Limits", (*_AFTER_GRACE, Rule.GRACE_USED_UP)),
     "budget": ("Budget", (*_AFTER_GRACE, Rule.GRACE_USED_UP)),
@@ -45,10 +44,7 @@ KEY_IMPACT: Mapping[str, tuple[str, tuple[Rule, ...]]] = {
     "max_seconds_after_return": ("Reconnect", _AFTER_GRACE),
     "free_check": ("Automatic action", (Rule.CHECK_AVAILABLE, *_AFTER_GRACE)),
     "disconnected_before_turn": ("Earlier disconnect", (Rule.AWAY_BEFORE_TURN, *_AFTER_GRACE)),
-    "away_status": ("Away status", tuple(Rule)),
-    "on_connected_timeout": ("Connected timeout", (Rule.TURN_TIMEOUT, *_DISCARDS)),
     "advice": ("Absent players", ()),
-    "storm": ("Disconnect storms", (*_WITHOUT_GRACE, *_AFTER_GRACE)),
 }
 """For each key, its heading in a policy description and the decision rules that it can affect."""
 
@@ -93,8 +89,6 @@ def _affected_rules(key: str, a: Policy, b: Policy) -> tuple[Rule, ...]:
     rules = KEY_IMPACT[key][1]
     if key == "grace" and a.grace and b.grace:  # Only the length of the grace period differs.
         return tuple(rule for rule in rules if rule not in _WITHOUT_GRACE)
-    if key == "storm" and not (a.storm.hold_seconds or b.storm.hold_seconds):
-        return ()
     return rules
 
 

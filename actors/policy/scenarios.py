@@ -30,7 +30,6 @@ from statecharts.base.time import SECOND, from_rfc3339, from_seconds
 from statecharts.messages.errors import EventRefusedError, format_errors_with_paths
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import (
-    ConnectionStorm,
     DecisionMade,
     EventRefused,
     Output,
@@ -60,7 +59,7 @@ Expectation = Annotated[tuple[Any, ...], Field(min_length=1)]
 """An expected entry, which may omit trailing values and attributes."""
 
 _ARRIVAL = TypeAdapter(Seconds)
-_KINDS = ("decisions", "states", "uncovered", "refused", "time_bank_used", "advice", "storms")
+_KINDS = ("decisions", "states", "uncovered", "refused", "time_bank_used", "advice")
 _DEFAULT_SEAT = {"seat": 1, "table": "t1"}
 
 
@@ -77,7 +76,6 @@ class Scenario(BaseModel):
     refused: tuple[tuple[Seconds, str], ...] | None = None
     time_bank_used: tuple[tuple[Seconds, Seconds], ...] | None = None
     advice: tuple[Expectation, ...] | None = None
-    storms: tuple[Expectation, ...] | None = None
 
     @property
     def has_expectations(self) -> bool:
@@ -345,8 +343,4 @@ def _collect(outputs: list[Output]) -> dict[str, list[Entry]]:
         elif isinstance(output, SeatAdvice):
             timing = output.model_dump(include={"when", "at_most_seconds"}, exclude_none=True)
             entries["advice"].append([at, output.advice, {**timing, **seat}])
-        elif isinstance(output, ConnectionStorm):
-            held_until = None if output.held_until is None else _elapsed(output.held_until)
-            hold = {"gateway": output.gateway, "held_until": held_until}
-            entries["storms"].append([at, output.lost, output.open_turns, hold])
     return entries

@@ -21,7 +21,6 @@ from actors.shard.seat_actor import SeatActor
 from actors.shard.shadow import Comparison
 from actors.shard.snapshots import SeatKey, ShardSnapshot
 from actors.shard.store import SWEEP_INTERVAL, DeadlineQueue, Seats, SeatStore, Tables
-from actors.shard.storms import DISCONNECT_TRIGGERS, StormDetector
 from actors.shard.table_records import TableRecord
 from actors.shard.timeline import Timeline, empty_timeline
 from statecharts import machine, ownership
@@ -122,7 +121,6 @@ class Shard:
         self._all_changes = all_changes
         self._store = SeatStore()
         self.deadlines = DeadlineQueue()
-        self.storms = StormDetector()
         self.gateways = GatewayMonitor()
         self._resets: dict[str, tuple[SessionReset, ...]] = {}
         self.outages: tuple[Interval, ...] = ()
@@ -259,7 +257,6 @@ class Shard:
         if (offset := outage.end - outage.start) < 0:
             new = old.shift(offset)
             self.watermark, self._last_tick = self.watermark + offset, self._last_tick + offset
-            self.storms.shift(offset)
             for table_id, table in self._store.tables.items():
                 if (shifted := table.state.shift(offset)) != table.state:
                     self._store.update_table(table_id, shifted)
@@ -390,7 +387,6 @@ class Shard:
         idle = sorted(self._store.find_idle(now), key=_key)
         for actor in idle:
             self._abandon(actor, now, "expired", outputs)
-            self.storms.update(_key(actor), actor.player, None)
         self._store.evict(idle, now)
 
     # -- Steps
@@ -403,12 +399,8 @@ class Shard:
         outputs: list[Output],
         policy: Policy | None = None,
     ) -> list[Admission | None]:
-        """Apply an event to seats, then report any disconnect storm that it starts."""
-        admissions = [self._step(actor, event, at, outputs, policy) for actor in actors]
-        is_new = any(admission is not Admission.DUPLICATE for admission in admissions)
-        if is_new and event.name in DISCONNECT_TRIGGERS:
-            outputs += self.storms.detect(event, at)
-        return admissions
+        """Apply an event to seats."""
+        return [self._step(actor, event, at, outputs, policy) for actor in actors]
 
     def _step(
         self,
@@ -454,7 +446,7 @@ class Shard:
             key = _key(actor)
             self._store.record_step(key, actor.seat, seat)
             self.deadlines.move(key, seat.deadline)
-            actor.seat, actor.player = seat, self.storms.update(key, actor.player, seat)
+            actor.seat = seat
 
     def _record(self, actor: SeatActor, outcome: Outcome) -> None:
         """Pass a step's record to the observer, and derive the turn's timeline from it."""
@@ -474,12 +466,11 @@ class Shard:
             self.observer(record)
 
     def _context(self, table_id: str) -> ShardContext:
-        table, storms = self._store.tables[table_id].state, self.storms.recent
+        table = self._store.tables[table_id].state
         return ShardContext(
             table,
             self._resets,
             self.outages,
-            storms,
             self._last_tick,
             self.max_clock_lag,
             self._latest_date,
@@ -511,15 +502,13 @@ class Shard:
 
     def restore(self, snapshot: ShardSnapshot) -> None:
         """Replace the shard's state with a full snapshot."""
-        self.deadlines, self.storms = DeadlineQueue(), StormDetector()
+        self.deadlines = DeadlineQueue()
         keep_timelines = self._timelines != "none"
         for key, actor in self._store.restore(snapshot, keep_timelines=keep_timelines):
             if keep_timelines and actor.timeline is None:
                 # The previous owner recorded no timeline, or it was unreadable.
                 actor.timeline = empty_timeline(actor.seat)
             self.deadlines.move(key, actor.seat.deadline)
-            actor.player = self.storms.update(key, None, actor.seat)
-        self.storms.recent = snapshot.storms
         self.gateways = GatewayMonitor(snapshot.gateways)
         self._resets = snapshot.resets_by_gateway()
         self.outages = snapshot.outages
@@ -535,7 +524,6 @@ class Shard:
             seq_floor=self._store.seq_floor,
             last_sweep=self._store.last_sweep,
             watermark=self.watermark,
-            storms=self.storms.recent,
             gateways=self.gateways.snapshot(),
             last_tick=self._last_tick,
             latest_date=self._latest_date,

@@ -17,7 +17,7 @@ from actors.shard.shadow import Shadow
 from actors.shard.timeline import Timeline
 from statecharts.model import seat as seats
 from statecharts.model.clock import Interval
-from statecharts.model.context import ShardContext, Storm
+from statecharts.model.context import ShardContext
 from statecharts.model.presence import SessionReset
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
@@ -54,7 +54,6 @@ class ShardSnapshot:
         seq_floor: The initial sequence number of new seats.
         last_sweep: When the shard last looked for idle seats to evict.
         watermark: The latest arrival time processed.
-        storms: Recent disconnect storms.
         gateways: The gateways that send heartbeats.
         last_tick: The time up to which deadlines have fired.
         latest_date: The latest date of any event.
@@ -67,7 +66,6 @@ class ShardSnapshot:
     seq_floor: int = 0
     last_sweep: int = 0
     watermark: int = 0
-    storms: tuple[Storm, ...] = ()
     gateways: tuple[Gateway, ...] = ()
     last_tick: int = 0
     latest_date: int = 0
@@ -160,7 +158,6 @@ def build_context(snapshot: ShardSnapshot, table: Table) -> ShardContext:
         table,
         resets,
         snapshot.outages,
-        snapshot.storms,
         snapshot.last_tick,
         latest_date=snapshot.latest_date,
     )

@@ -203,11 +203,9 @@ class SeatStore:
 
 
 def _is_empty(seat: Seat) -> bool:
-    """Return whether a seat has no turn, session or away status that could affect a decision."""
-    return (
-        seat.turn is None
-        and all(session.status is SessionStatus.GONE for session in seat.sessions)
-        and not any(status.away for status in seat.statuses)
+    """Return whether a seat has no turn or session that could affect a decision."""
+    return seat.turn is None and all(
+        session.status is SessionStatus.GONE for session in seat.sessions
     )
 
 

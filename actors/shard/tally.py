@@ -43,13 +43,9 @@ def update_tally(tally: Tally, outcome: Outcome) -> Tally:
         tally = _follow_presence(tally, outcome)
     if outcome.trigger is Trigger.GATEWAY_EXPIRED and _was_abandoned(outcome, old):
         tally = _cut_off(tally, old, outcome.date)
-    if old.grace is None:
-        if new.grace or new.decision:  # The turn time is over.
-            is_held = new.grace is not None and new.grace.is_held
-            if tally.is_cut_off or is_held or is_in_doubt(_view(outcome, outcome.seat)):
-                return _excuse(tally, 0)
-    elif new.grace and new.grace.is_held:
-        tally = _excuse(tally, new.clock.reading(outcome.at))
+    ends_turn_time = old.grace is None and (new.grace or new.decision)
+    if ends_turn_time and (tally.is_cut_off or is_in_doubt(_view(outcome, outcome.seat))):
+        return _excuse(tally, 0)
     if old.grace and outcome.admission is Admission.EXTENDED:
         seconds = _view(outcome, outcome.seat).payload(TurnExtended).seconds
         return replace(tally, late_extension=tally.late_extension + from_seconds(seconds))

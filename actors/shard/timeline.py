@@ -184,7 +184,7 @@ class Facts(TypedDict):
     extra_time_ms: int
     """The time used after the turn time through a disconnect or reconnect, unless it is excused."""
     excused: bool
-    """Whether a gateway's failure, an outage or a storm affected the time after the turn."""
+    """Whether a gateway's failure or an outage affected the time after the turn."""
 
 
 class Tally(Stored, frozen=True):

@@ -46,7 +46,6 @@ from statecharts.messages.batches import Batch, is_batch, split
 from statecharts.messages.errors import EventRefusedError, RefusalCode, format_errors
 from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import (
-    ConnectionStorm,
     DecisionMade,
     EventRefused,
     Output,
@@ -510,8 +509,6 @@ class DeliveryProcessor:
         for output in outputs:
             if isinstance(output, DecisionMade):
                 self._pending_decisions.append(output)
-            elif isinstance(output, ConnectionStorm):
-                self._count(self._metrics.storms)
             elif isinstance(output, TurnUncovered):
                 self._count(self._metrics.uncovered, output.reason)
         return [messages.output_message(output, self._audience(output)) for output in outputs]

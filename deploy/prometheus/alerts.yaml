@@ -90,6 +90,16 @@ groups:
           summary: A shard queue was deleted or purged, and any events in it were lost.
           runbook: deploy/runbooks.md#sharddatalost
 
+      # The threshold is 50 more than three times the site's average minute in the last hour.
+      - alert: DisconnectRateHigh
+        expr: >-
+          sum(increase(seatwarden_events_total{type="player.disconnected"}[1m])) > 50 + 3 * avg_over_time(
+          sum(increase(seatwarden_events_total{type="player.disconnected"}[1m]))[1h:1m] offset 2m)
+        labels: {severity: page}
+        annotations:
+          summary: Far more players than usual have disconnected in the last minute.
+          runbook: deploy/runbooks.md#disconnectratehigh
+
       - alert: LeasesLost
         expr: sum(increase(seatwarden_leases_lost_total{reason!="connection"}[15m])) > 3
         labels: {severity: ticket}

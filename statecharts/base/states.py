@@ -12,7 +12,6 @@ class State(StrEnum):
     BUFFER = "buffer"
     DISCONNECTION_GRACE = "disconnection_grace"
     RETURNED = "returned"
-    STORM_HOLD = "storm_hold"
     DISCARDING = "discarding"
     AUTO_ACTION = "auto_action"
 
@@ -20,9 +19,8 @@ class State(StrEnum):
 class Trigger(StrEnum):
     """An input to a seat: an incoming event type, a timer or an outage.
 
-    `deadline` is an expired timer, `answer` is the immediate timeout for a player who is marked
-    away, `outage` is a failure of the service or broker, and `gateway.expired` is the expiry of a
-    gateway's heartbeat.
+    `deadline` is an expired timer, `outage` is a failure of the service or broker, and
+    `gateway.expired` is the expiry of a gateway's heartbeat.
     """
 
     TURN_STARTED = "turn.started"
@@ -32,8 +30,6 @@ class Trigger(StrEnum):
     CARD_CHOSEN = "card.chosen"
     PLAYER_CONNECTED = "player.connected"
     PLAYER_DISCONNECTED = "player.disconnected"
-    PLAYER_AWAY = "player.away"
-    PLAYER_BACK = "player.back"
     GATEWAY_RESET = "gateway.reset"
     GATEWAY_HEARTBEAT = "gateway.heartbeat"
     GATEWAY_EXPIRED = "gateway.expired"
@@ -46,7 +42,6 @@ class Trigger(StrEnum):
     TABLE_QUERY = "table.query"
     TABLE_CLOSED = "table.closed"
     DEADLINE = "deadline"
-    AWAY_TIMER = "answer"
     OUTAGE = "outage"
 
 
@@ -57,8 +52,6 @@ class Signal(StrEnum):
     CLOSE = "close"
     """The engine closed the turn: with an action, a cancellation, the hand's end or a departure."""
     TIMEOUT = "timeout"
-    AWAY = "away"
-    """The immediate timeout of a player who is marked away."""
     EXTEND = "extend"
     DISCONNECT = "disconnect"
     """The player is no longer known to be connected."""
@@ -70,7 +63,7 @@ class Signal(StrEnum):
 
 TURN_TIME_STATES = (State.ACTING, State.TIME_BANK, State.DISCARDING)
 """The states in which the player's normal time to act is running."""
-GRACE_STATES = (State.DISCONNECTION_GRACE, State.RETURNED, State.STORM_HOLD)
+GRACE_STATES = (State.DISCONNECTION_GRACE, State.RETURNED)
 """The states in which the player has extra time because of a disconnect."""
 OPEN_STATES = (*TURN_TIME_STATES, State.BUFFER, *GRACE_STATES)
 """The states with an undecided turn."""

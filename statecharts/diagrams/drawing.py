@@ -22,13 +22,13 @@ _COLUMNS = 32
 """The length at which text is wrapped in states and on arrows."""
 _SEQUENCE = (
     *(State.IDLE, State.ACTING, State.TIME_BANK, State.DISCARDING, "end_of_turn", State.BUFFER),
-    *("extra_time", State.DISCONNECTION_GRACE, State.RETURNED, State.STORM_HOLD, "grace", "open"),
+    *("extra_time", State.DISCONNECTION_GRACE, State.RETURNED, "grace", "open"),
     State.AUTO_ACTION,
 )
 """The order in which time runs, from top to bottom."""
 _SPACER = '<tr><td height="3"></td></tr>'
 _NOTATION = (
-    "Arrows read: signal [guard] / action. A comma means AND. Numbered guards are tried in order.",
+    "Arrows read: signal [guard]. A comma means AND. Numbered guards are tried in order.",
     "An arrow from a frame applies to every state in it. A state's timer, in blue, sends timeout.",
     "The engine sends close when the player acts, a decision is applied or the turn is cancelled.",
 )

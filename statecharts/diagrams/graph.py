@@ -57,7 +57,7 @@ class Edge:
     source: str
     target: str
     text: str
-    """The label in UML notation: `signal [guard] / action`."""
+    """The label in UML notation: `signal [guard]`."""
     clause: str = ""
     is_recovery: bool = False
     transition_ids: tuple[str, ...] = field(default=(), compare=False)
@@ -221,7 +221,7 @@ def _edges(
         yield Edge(
             source,
             _target_name(branch),
-            labels.describe_branch(branch, signal, guard or ("else" if position > 1 else "")),
+            labels.describe_branch(signal, guard or ("else" if position > 1 else "")),
             (branch.clause or "") if policy and labels.has_clauses(policy) else "",
             branch.recovery,
             tuple(ids[branch]),

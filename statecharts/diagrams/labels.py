@@ -7,14 +7,12 @@ from statecharts.base.formatting import pluralize
 from statecharts.base.states import State
 from statecharts.base.time import SECOND
 from statecharts.decision_table import DecisionRow
-from statecharts.notation import Branch, Guard, Node
+from statecharts.notation import Guard, Node
 from statecharts.policies.policy import Policy, is_assumed
 from statecharts.policies.rules import ASSUMPTION, CITED_DIGEST, RATIONALES, Rule
 
 DECISION_COLUMNS = ("First row that applies", "Action", "Rule", "Source")
 
-_ACTIONS = {"left-to-engine": "leave to the engine", "too-many-disconnects": "end the grace period"}
-"""The effects that the target of a branch does not imply."""
 _DISCARDS = {Rule.CHOSEN_CARD: "discard that card", Rule.RIGHTMOST_CARD: "discard rightmost card"}
 
 
@@ -23,10 +21,9 @@ def has_clauses(policy: Policy | None) -> bool:
     return policy is None or policy.digest == CITED_DIGEST
 
 
-def describe_branch(branch: Branch, signal: str, guard: str) -> str:
-    """Return a label in UML notation: `signal [guard] / action`. Any part may be empty."""
-    action = _ACTIONS.get(branch.name)
-    return " ".join(filter(None, (signal, guard and f"[{guard}]", action and f"/ {action}")))
+def describe_branch(signal: str, guard: str) -> str:
+    """Return a label in UML notation: `signal [guard]`. Either part may be empty."""
+    return " ".join(filter(None, (signal, guard and f"[{guard}]")))
 
 
 def describe_guards(conditions: Iterable[Guard], policy: Policy | None) -> str:
@@ -58,8 +55,6 @@ def describe_timer(node: Node, policy: Policy | None) -> Iterator[str]:
         yield from _describe_grace_adjustments(policy)
     elif policy and node.name is State.RETURNED:
         yield from _describe_return(policy)
-    elif policy and node.name is State.STORM_HOLD:
-        yield f"up to {policy.storm.hold_seconds:g} s"
     else:
         yield f"timer: {node.timer.label}"
 
@@ -70,12 +65,6 @@ def describe_settings(node: Node, policy: Policy) -> Iterator[str]:
         yield f"covers {' and '.join(policy.covers_formats)} games"
     elif node.name is State.DISCARDING:
         yield f"in {' or '.join(policy.covers_discards) or 'games without a named variant'}"
-    elif node.name is State.STORM_HOLD:
-        storm = policy.storm
-        yield (
-            f"a storm: over {storm.share * 100:g}% of players (at least {storm.at_least_players}) "
-            f"disconnect within {storm.within_seconds:g} s"
-        )
     elif node.name is State.AUTO_ACTION:
         if protection := policy.all_in_protection:
             reasons = ", ".join(protection.not_for_reasons)
@@ -120,9 +109,6 @@ def _wording(policy: Policy) -> Mapping[Guard, str]:
             policy.disconnected_before_turn == "no_grace" and "was connected in this turn",
             policy.can_use_up_grace and "grace time left",
         ),
-        guards.too_many_disconnects: (
-            f"over the limit of {pluralize(policy.grace_uses_per_turn or 0, 'disconnect')}"
-        ),
     }
 
 
@@ -135,7 +121,7 @@ def _describe_return(policy: Policy) -> Iterator[str]:
     if minimum == maximum:
         yield f"{minimum:g} s from the first reconnect"
         return
-    yield "rest of the grace period" if policy.grace else "rest of the storm hold"
+    yield "rest of the grace period"
     if minimum:
         yield f"at least {minimum:g} s from the first reconnect"
     if maximum:

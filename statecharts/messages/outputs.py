@@ -228,8 +228,8 @@ class SeatChanged(TurnOutput):
     """The new state."""
 
     trigger: Trigger
-    """The cause: an input event, `deadline` (a timer expired), `answer` (the automatic action for a
-    player who is marked away) or `outage` (the service or the broker had failed).
+    """The cause: an input event, `deadline` (a timer expired) or `outage` (the service or the
+    broker had failed).
     """
 
     until: Instant | None
@@ -237,7 +237,7 @@ class SeatChanged(TurnOutput):
 
     act_by: Instant | None
     """When the service will decide the turn if no more events arrive, after any time bank, buffer
-    and grace period. Null if `until` is, or if the policy leaves the timeout to the engine.
+    and grace period. Null if `until` is.
     """
 
     connected: bool
@@ -295,46 +295,6 @@ class SeatAdvice(TurnOutput):
     """How long the player may sit out before losing the seat, in seconds. Omitted if the policy
     sets no limit.
     """
-
-
-class ConnectionStorm(Output):
-    """Many players disconnected during their turns at about the same time.
-
-    Such a disconnect storm is detected per shard and policy, both for each gateway and overall.
-    """
-
-    name = "connection.storm"
-    unpublished = Output.unpublished | {"table_id", "seat"}
-
-    policy: PolicyRef
-    """The policy of the affected turns."""
-
-    gateway: str | None
-    """The `source` of the affected gateway, or null if the counts cover all gateways."""
-
-    lost: Count
-    """The number of players with an open turn who disconnected."""
-
-    open_turns: Count
-    """The number of open turns. A decided turn counts until the engine closes it."""
-
-    within_seconds: float
-    """The length of the detection window, in seconds."""
-
-    held_until: Instant | None
-    """The time until which the players' decisions are postponed, or null if the policy does not
-    postpone them.
-    """
-
-    one_of_them: str
-    """The `<table_id>/<seat>` of one disconnected player. It distinguishes the reports of
-    different shards.
-    """
-
-    def id(self) -> str:
-        return digest128(
-            self.name, self.policy.digest, self.gateway or "", self.one_of_them, self.at
-        )
 
 
 class SeatState(_Model):

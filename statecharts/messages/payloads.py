@@ -427,28 +427,6 @@ class PlayerDisconnected(SessionPayload):
 
 
 @event_type(
-    Trigger.PLAYER_AWAY,
-    scope=Scope.SEAT,
-    producers={Producer.ENGINE, Producer.GATEWAY},
-    audit_fields=("player_id",),
-    example={"player_id": "p2"},
-)
-class PlayerAway(PlayerPayload):
-    """The player marked themselves as away."""
-
-
-@event_type(
-    Trigger.PLAYER_BACK,
-    scope=Scope.SEAT,
-    producers={Producer.ENGINE, Producer.GATEWAY},
-    audit_fields=("player_id",),
-    example={"player_id": "p2"},
-)
-class PlayerBack(PlayerPayload):
-    """The player cleared their away status."""
-
-
-@event_type(
     Trigger.SEAT_VACATED,
     scope=Scope.SEAT,
     producers={Producer.ENGINE},

@@ -35,7 +35,7 @@ class Account(Stored, frozen=True):
     protection_uses: tuple[int, ...] = ()
     """When all-in protection was used."""
     decisions: int = 0
-    """Decisions made while the player was disconnected or marked away, since they last acted."""
+    """Decisions made while the player was disconnected, since they last acted."""
     decided_hands: int = 0
     """The number of hands in which those decisions were made."""
     last_decided_hand: int = 0

@@ -7,7 +7,6 @@ clauses and assumptions are listed in `policies/adda52.md`.
 from statecharts.base.digests import digest64
 from statecharts.base.time import from_seconds
 from statecharts.model.clock import TurnClock
-from statecharts.model.context import ANY_GATEWAY
 from statecharts.model.presence import GATEWAY_RESET, Presence, last_ended_session
 from statecharts.model.step import Step
 from statecharts.model.turn import Turn
@@ -95,7 +94,7 @@ def buffer_length(step: Step) -> int:
     policy = step.turn.policy
     if is_disconnected(step):
         return policy.buffer if is_owed_grace(step) else 0
-    would_benefit = grace_length(step) or has_protection(step) or storm_hold(step)
+    would_benefit = grace_length(step) or has_protection(step)
     return policy.report_wait if would_benefit else policy.buffer_if_connected
 
 
@@ -203,33 +202,7 @@ def _full_clock(step: Step) -> TurnClock:
     )
 
 
-# -- Storms and all-in protection
-
-
-def storm_hold(step: Step) -> int:
-    """Return for how much longer a storm on the player's gateway postpones decisions, or 0."""
-    turn, seat = step.turn, step.seat
-    if not turn.policy.storm.hold_seconds or turn.kind != "betting":
-        return 0
-    last = last_ended_session(seat.sessions, seat.player)
-    own = [item for item in seat.sessions if item.player == seat.player]
-    gateways = {ANY_GATEWAY, *(item.source for item in own if item.is_open or item is last)}
-    holds = (
-        storm.held_until - step.at
-        for storm in step.context.storms
-        if storm.policy == turn.policy.digest and storm.gateway in gateways
-    )
-    return max([0, *holds])
-
-
-def is_owed_hold(step: Step) -> bool:
-    """Return whether a storm postpones the decision, which happens at most once per turn."""
-    grace = step.turn.grace
-    if not storm_hold(step) or (grace and grace.is_held):
-        return False
-    if grace is None:
-        return may_have_missed_end(step)
-    return step.seat.presence() is not Presence.CONNECTED or is_in_doubt(step)
+# -- All-in protection
 
 
 def protection_left(step: Step) -> int | None:

@@ -25,7 +25,6 @@ from statecharts.policies.policy import Policy
 MAX_TURNS = 32
 MAX_CHOICES = 16
 MAX_EXTENSIONS = 64
-MAX_STATUSES = 16
 
 FINGERPRINT_MASK = 0xFFFF
 """The bits of an entry in `Seat.closed_turns` that hold the fingerprint of the turn's start."""
@@ -40,15 +39,6 @@ class Extension(Stored, frozen=True):
     source: str
     timestamp: int
     duration: int
-
-
-class AwayStatus(Stored, frozen=True):
-    """A report that a player marked themselves away, or came back."""
-
-    player: int
-    source: str
-    date: int
-    away: bool
 
 
 class Seat(Struct, array_like=True, gc=False):
@@ -76,8 +66,8 @@ class Seat(Struct, array_like=True, gc=False):
     departures: tuple[PlayerEvent, ...] = ()
     extensions: tuple[Extension, ...] = ()
     """Recent turn extensions in arrival order, whether applied or not."""
-    statuses: tuple[AwayStatus, ...] = ()
-    """The latest away status for each player and source."""
+    actions: tuple[PlayerEvent, ...] = ()
+    """The latest actions that reset advice, so that a duplicate cannot reset it again."""
 
     @property
     def deadline(self) -> int | None:
@@ -85,7 +75,7 @@ class Seat(Struct, array_like=True, gc=False):
         turn = self.turn
         if turn is None or turn.deadline is None or turn.clock.paused_at is not None:
             return None
-        return turn.clock.instant(turn.deadline if turn.away_at is None else turn.away_at)
+        return turn.clock.instant(turn.deadline)
 
     def presence(self, at: float = math.inf) -> Presence:
         """Return the presence of the latest turn's player, disregarding disconnects after `at`."""
@@ -119,21 +109,6 @@ class Seat(Struct, array_like=True, gc=False):
     def has_seen(self, turn_id: str) -> bool:
         """Return whether this is the id of the current turn or of a recent one."""
         return (self.turn is not None and self.turn.turn_id == turn_id) or self.has_closed(turn_id)
-
-    def is_marked_away(self, player: int) -> bool:
-        """Return whether the last status received marks a player as away."""
-        return next((item.away for item in reversed(self.statuses) if item.player == player), False)
-
-    def set_status(self, status: AwayStatus) -> bool:
-        """Store a status if it is the latest from its source, and say so. On a tie, "back" wins."""
-        others = []
-        for other in self.statuses:
-            if (other.player, other.source) != (status.player, status.source):
-                others.append(other)
-            elif (other.date, not other.away) >= (status.date, not status.away):
-                return False
-        self.statuses = (*others, status)[-MAX_STATUSES:]
-        return True
 
 
 class SnapshotError(Exception):

@@ -54,10 +54,6 @@ class Grace(Stored, frozen=True):
     """The deadline after a reconnect, if the policy has set one."""
     is_settled: bool = False
     """Whether a reconnect has fixed `end`. Later ones do not move it."""
-    is_held: bool = False
-    """Whether a storm has postponed the decision, which happens at most once."""
-    uses: int = 1
-    """The number of disconnects that this grace period has covered."""
 
 
 class Turn(Struct, array_like=True, gc=False):
@@ -102,8 +98,6 @@ class Turn(Struct, array_like=True, gc=False):
     minimum_end: int = 0
     """The end of the minimum time to act after a reconnect within the turn time."""
     grace: Grace | None = None
-    away_at: int | None = None
-    """When to act for a player who is marked away."""
 
     # Presence
     presence_at_end: Presence = Presence.CONNECTED
@@ -138,3 +132,8 @@ class Turn(Struct, array_like=True, gc=False):
     def end(self) -> int:
         """The reading at the *end of the turn*: of the turn timer, or the time bank if it runs."""
         return self.timer_end + (self.bank if self.in_bank else 0)
+
+    @property
+    def buffer_end(self) -> int:
+        """The reading at which the buffer ends, once it has started."""
+        return self.end + self.buffer

@@ -24,7 +24,6 @@ buffer_for: everyone                   # assumption 1
 min_seconds_after_return: 0            # assumption 2
 max_seconds_after_return: null         # assumption 2
 disconnected_before_turn: same         # assumption 8
-on_connected_timeout: check_else_fold  # assumption 9
 
 assumed: [buffer_for, min_seconds_after_return, max_seconds_after_return,
-  disconnected_before_turn, on_connected_timeout]
+  disconnected_before_turn]

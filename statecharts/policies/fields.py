@@ -296,33 +296,12 @@ class AllInProtection(Section):
     always qualifies."""
 
 
-class StormRule(Section):
-    """Detects a disconnect storm, in which many players disconnect at once.
-
-    Each shard counts the players under this policy whose turns the engine has not closed, both in
-    total and per gateway. It publishes `connection.storm` when both thresholds are met.
-    """
-
-    share: Annotated[float, Field(gt=0, lt=1, allow_inf_nan=False, strict=True)] = 0.5
-    """More than this fraction of the counted players must disconnect."""
-
-    within_seconds: Annotated[float, Duration(maximum=600)] = 10
-    """The time window in which disconnects are counted."""
-
-    at_least_players: Count = 20
-    """At least this many players must disconnect."""
-
-    hold_seconds: Annotated[float, Duration(maximum=600, allow_zero=True)] = 0
-    """Postpone decisions for disconnected players until this long after the storm starts, at most
-    once per turn. With 0, storms are only reported."""
-
-
 class Advice(Section):
     """Advises the engine, through `seat.advice`, to sit out or remove an absent player.
 
     Each entry sets either `after_decisions` or `after_hands` and fires once. Only decisions made
-    while the player is disconnected or marked away count. An action by the player resets the
-    counts and allows the entry to fire again.
+    while the player is disconnected count. An action by the player resets the counts and allows
+    the entry to fire again.
     """
 
     advise: Literal["sit_out", "vacate"]

@@ -7,7 +7,7 @@ effect is an error, because its author expects it to have one.
 Field docstrings are user documentation: they appear in the JSON Schema and in `keys.md`.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from functools import cached_property
 from typing import Annotated, Any, Literal, Self
 
@@ -28,7 +28,6 @@ from statecharts.policies.fields import (
     PositiveSeconds,
     Seconds,
     Section,
-    StormRule,
     Unique,
     checked_by,
     find_duplicates,
@@ -45,7 +44,7 @@ NO_GRACE_DEFAULTS: Mapping[str, object] = {
 METADATA_KEYS = ("name", "source", "assumed")
 """Keys that do not define rules, and so cannot be listed under `assumed`."""
 
-SECTIONS = ("budget", "all_in_protection", "storm")
+SECTIONS = ("budget", "all_in_protection")
 """Sections whose keys can be listed under `assumed` with a dotted name."""
 
 
@@ -57,7 +56,7 @@ def _check_one_line(text: str) -> Iterator[NestedProblem]:
 def _check_assumable(name: str) -> Iterator[NestedProblem]:
     key, dot, _ = name.partition(".")
     if key not in Policy.model_fields or key in METADATA_KEYS or (dot and key not in SECTIONS):
-        reason = "must be a key that defines a rule, such as free_check or storm.share"
+        reason = "must be a key that defines a rule, such as free_check or budget.per"
         yield NestedProblem((), reason)
 
 
@@ -85,7 +84,7 @@ class Policy(Section):
 
     assumed: Unique[Annotated[str, checked_by(_check_assumable)]] = ()
     """Keys in this file whose values the published rules do not state, such as `buffer_seconds` or
-    `storm.share`. Omitted keys are always assumed. `policy explain` lists assumptions separately;
+    `budget.per`. Omitted keys are always assumed. `policy explain` lists assumptions separately;
     decisions are not affected."""
 
     covers_formats: Annotated[
@@ -123,10 +122,6 @@ class Policy(Section):
     grace_starts_at: Literal["turn_end", "disconnect"] = "turn_end"
     """`turn_end` starts the grace period after the turn and any buffer. `disconnect` measures it
     from the disconnect, even one before the turn, and requires `buffer_seconds: 0`."""
-
-    grace_uses_per_turn: Count | None = None
-    """The number of disconnects that one grace period covers, including the first. A further
-    disconnect ends it immediately. `null` sets no limit."""
 
     grace_uses_per_hand: Count | None = None
     """The maximum number of grace periods per player and hand. `null` sets no limit."""
@@ -178,17 +173,6 @@ class Policy(Section):
     disconnected_before_turn: Literal["same", "no_grace"] = "same"
     """Whether a player who disconnects before the turn and stays disconnected gets the `same` grace
     period as one who disconnects during it, or `no_grace`."""
-
-    away_status: Literal["not_offered", "check_else_fold", "fold"] = "not_offered"
-    """The action taken immediately for a player who is marked away by `player.away`. The status
-    lasts until `player.back` or the player's next action. `not_offered` ignores it."""
-
-    on_connected_timeout: Literal["check_else_fold", "engine"] = "check_else_fold"
-    """What happens when a player is connected at the end of the turn but has not acted: check if
-    possible and otherwise fold, or leave the turn to the `engine`."""
-
-    storm: StormRule = StormRule()
-    """Detects disconnect storms and optionally postpones decisions during them."""
 
     advice: tuple[Advice, ...] = ()
     """When to advise the engine to sit out or remove an absent player."""
@@ -242,7 +226,7 @@ class Policy(Section):
     @property
     def favours_disconnected(self) -> bool:
         """Whether a disconnect can give a player more time or protection."""
-        return bool(self.grace or self.all_in_protection or self.storm.hold_seconds)
+        return bool(self.grace or self.all_in_protection)
 
     @cached_property
     def buffer_if_connected(self) -> int:
@@ -300,8 +284,7 @@ class Policy(Section):
         Both the result and `turn_time`, the length of the turn timer, are in microseconds.
         """
         grace = max((tier.duration(turn_time) for tier in self.grace), default=0)
-        hold = from_seconds(self.storm.hold_seconds)
-        return max(self.buffer + grace, self.report_wait) + self.min_after_reconnect + hold
+        return max(self.buffer + grace, self.report_wait) + self.min_after_reconnect
 
     def uncovered_reason(self, format_: str, kind: str, variant: str | None) -> str | None:
         """Return why a turn is not covered (`format`, `kind` or `variant`), or None if it is."""
@@ -449,7 +432,6 @@ def _check_without_grace(policy: Policy) -> Iterator[NestedProblem]:
         "max_seconds_after_return",
         "disconnected_before_turn",
         "grace_starts_at",
-        "grace_uses_per_turn",
         "grace_uses_per_hand",
         "consecutive_grace_seconds",
         "budget",
@@ -481,6 +463,7 @@ def assumed_keys(policy: Policy, keys: Mapping[Any, Any]) -> tuple[str, ...]:
     return tuple(assumed)
 
 
-def is_assumed(policy: Policy, names: Iterable[str]) -> bool:
-    """Return whether any of these keys, or its section, is assumed."""
-    return any(name in policy.assumed or name.partition(".")[0] in policy.assumed for name in names)
+def is_assumed(policy: Policy, names: Collection[str]) -> bool:
+    """Return whether a rule is an assumption: no key states it, or one of its keys is assumed."""
+    sections = (name.partition(".")[0] for name in names)
+    return not names or any(name in policy.assumed for name in (*names, *sections))

@@ -44,7 +44,6 @@ class Rule(StrEnum):
     STOOD_PAT = "stood-pat"
     GRACE_USED_UP = "grace-used-up"
     ALL_IN_PROTECTED = "all-in-protected"
-    AWAY_STATUS = "away-status"
 
 
 ASSUMPTION = "assumption"
@@ -113,9 +112,6 @@ RATIONALES: Mapping[Rule, Rationale] = {
         "We had lost contact with you and you were facing a bet when your time ran out. You had no "
         "grace time left, so your hand was folded."
     ),
-    Rule.AWAY_STATUS: Rationale(
-        "You were marked away, so the automatic action was taken immediately."
-    ),
     Rule.ALL_IN_PROTECTED: Rationale(
         "We had lost contact with you and you were facing a bet when your time ran out. All-in "
         "protection kept you in the hand for the part of the pot that you had matched."
@@ -127,10 +123,6 @@ _SENTENCES_BY_ACTION: Mapping[tuple[Rule, Action], str] = {
         "Your time ran out. There was no bet to call, so you checked automatically."
     ),
     (Rule.TURN_TIMEOUT, Action.FOLD): ("Your time ran out, so your hand was folded."),
-    (Rule.AWAY_STATUS, Action.CHECK): (
-        "You were marked away and there was no bet to call, so you checked automatically."
-    ),
-    (Rule.AWAY_STATUS, Action.FOLD): ("You were marked away, so your hand was folded immediately."),
 }
 
 

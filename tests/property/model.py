@@ -42,7 +42,7 @@ class Connection:
 
 
 class Ending(NamedTuple):
-    """How a turn ends. There is no action or rule if the player or the engine ends it."""
+    """How a turn ends. There is no action or rule if the player ends it."""
 
     at: int
     bank_used: int
@@ -137,17 +137,11 @@ class Turn:
     def is_connected(self, at: int) -> bool:
         return at < self.connection(at).closed
 
-    def play(self, acts: float, *, is_away: bool) -> Ending:
+    def play(self, acts: float) -> Ending:
         """Return how the turn ends if the player tries to act at this time, and charge for it."""
-        away_status = self.policy["away_status"] if is_away else "not_offered"
-        grace, is_left_to_engine = None, False
-        if away_status != "not_offered":
-            deadline, rule = self.start, "away-status"
-        elif self.is_connected(self.end):
+        grace = None
+        if self.is_connected(self.end):
             deadline, rule = max(self._wait_end(), self._minimum_end()), "turn-timeout"
-            is_left_to_engine = (
-                self.policy["on_connected_timeout"] == "engine" and deadline == self._wait_end()
-            )
         else:
             deadline, rule, grace = self._disconnected_deadline()
         ended = int(min(deadline, acts))
@@ -157,11 +151,9 @@ class Turn:
         if acts <= deadline:
             self.player.missed_in_a_row, self.player.missed_hands = 0, []
             return Ending(ended, bank_used)
-        if is_left_to_engine:
-            return Ending(ended, bank_used)
         self.player.missed_in_a_row += not self.is_connected(ended)
         action, rule = self._verdict(rule, ended)
-        if rule == "away-status" or not self.is_connected(ended):
+        if not self.is_connected(ended):
             self.player.missed_hands.append(self.data["hand_id"])
         return Ending(ended, bank_used, action, rule)
 
@@ -229,8 +221,6 @@ class Turn:
                 deadline = max(
                     buffer_end, min(deadline, back + seconds(policy["max_seconds_after_return"]))
                 )
-        if (uses := policy["grace_uses_per_turn"]) and len(returns) >= uses:
-            deadline = int(min(deadline, returns[uses - 1].closed))
         return deadline, "turn-timeout" if self.is_connected(deadline) else "grace-expired", charged
 
     def _charge(self, begin: int, stop: int, ended: int) -> None:
@@ -243,9 +233,8 @@ class Turn:
         policy = self.policy
         if "cards" in self.data:
             return "discard", "chosen-card" if "chosen" in self.data else "rightmost-card"
-        if rule in ("turn-timeout", "away-status"):
-            folds = self.faces_bet or (rule == "away-status" and policy["away_status"] == "fold")
-            return "fold" if folds else "check", rule
+        if rule == "turn-timeout":
+            return "fold" if self.faces_bet else "check", rule
         if not self.faces_bet:
             if policy["free_check"] == "never":
                 return "fold", "no-free-check"

@@ -29,7 +29,6 @@ KEY_VALUES: Mapping[str, list[Any]] = {
     "grace_eligibility": ["any_chip", "voluntary_chip", "nothing"],
     "grace_pot_basis": ["total", "main"],
     "grace_starts_at": ["turn_end", "disconnect"],
-    "grace_uses_per_turn": [None, 1, 2],
     "grace_uses_per_hand": [None, 1],
     "consecutive_grace_seconds": [[], [8, 2], [4, 0]],
     "budget.per": ["hand", "session", "table"],
@@ -46,19 +45,13 @@ KEY_VALUES: Mapping[str, list[Any]] = {
     "min_seconds_after_return": [0, 5],
     "max_seconds_after_return": [None, 5, 20],
     "disconnected_before_turn": ["same", "no_grace"],
-    "away_status": ["not_offered", "check_else_fold", "fold"],
-    "on_connected_timeout": ["check_else_fold", "engine"],
-    "storm.share": [0.5, 0.7],
-    "storm.within_seconds": [10, 2],
-    "storm.at_least_players": [20, 2],
-    "storm.hold_seconds": [0, 60],
     "advice.advise": ["sit_out", "vacate"],
     "advice.after": [{"after_decisions": 2}, {"after_decisions": 1}, {"after_hands": 2}],
     "advice.when": ["at_once", "hand_end"],
     "advice.at_most_seconds": [None, 300],
 }
 """The values to try for each key. The first is the default. Nested keys have dotted names."""
-SECTIONS = ("budget", "all_in_protection", "storm", "advice")
+SECTIONS = ("budget", "all_in_protection", "advice")
 
 
 def nest_keys(config: Mapping[str, Any]) -> dict[str, Any]:

@@ -32,13 +32,13 @@ TURNS = 40 if LONG else 10
 OPENINGS = (
     ("turn.started",),
     ("table.resumed", "turn.started", "player.disconnected"),
-    ("player.back", "turn.started", "player.disconnected", "player.connected"),
+    ("turn.started", "player.disconnected", "player.connected"),
     ("gateway.heartbeat", "player.connected", "turn.started"),
 )
 ACTIONS = (
     *["player.disconnected", "player.connected"] * 8,
-    *["outage", "turn.acted", "player.back", "table.resumed", "gateway.heartbeat"] * 2,
-    *["player.away", "card.chosen", "turn.extended", "turn.cancelled", "table.paused"],
+    *["outage", "turn.acted", "table.resumed", "gateway.heartbeat"] * 2,
+    *["card.chosen", "turn.extended", "turn.cancelled", "table.paused"],
     *["hand.ended", "seat.vacated", "table.closed", "gateway.reset"],
 )
 
@@ -72,7 +72,7 @@ def make_payload(policy: Policy, turn: int, rng: Random) -> dict[str, Any]:
 
 
 def run_random_turns(policy: Policy, turns: int, rng: Random) -> list[Outcome]:
-    """Run turns with delayed events and outages. Each event goes to two tables, to cause storms."""
+    """Run turns with delayed events and outages."""
     (shard, outcomes), now = observed_shard(Policies({policy.name: policy}, policy.name)), START
     for turn in range(turns):
         payload = make_payload(policy, turn, rng)
@@ -83,9 +83,7 @@ def run_random_turns(policy: Policy, turns: int, rng: Random) -> list[Outcome]:
                 start, now = now, now + 6 * SECOND
                 shard.apply_outage(Outage(start, now), now)
             else:
-                for table in ("t1", "t2"):
-                    event = ModelEvent(action, timestamp, payload, table, seat=1, id="e")
-                    apply_event(shard, event, now)
+                apply_event(shard, ModelEvent(action, timestamp, payload, seat=1), now)
             now += rng.choice([0, 1, 2, 3, 5]) * SECOND
         now += rng.choice([5, 200, 200]) * SECOND
     shard.fire(END_OF_TIME)

@@ -184,13 +184,6 @@ def check_time(text: str, values: list[Any], table: Table) -> bool | None:
         ),
         "The deadline moved to _, because a service outage or handover stopped the turn's clock"
         " from _ to _": tuple(values[1:]) in truth.outages and values[0] in truth.deadlines,
-        **dict.fromkeys(
-            (
-                f"Many players disconnected at once, so the {period} was extended by _, from _ to _"
-                for period in ("turn", "grace period")
-            ),
-            truth.hold and values == [truth.hold[1] - truth.hold[0], *truth.hold],
-        ),
         "The table was paused during the turn, which stopped its clock": bool(truth.pauses),
         "The report counts _ of extra time for this turn": values == [truth.extra_time],
     }.get(text)
@@ -281,7 +274,6 @@ def check_explanation(record: Any, table: Table) -> None:
     assert sentences[0].startswith(tuple(PAST_TENSES.values())) == is_applied(truth)
     assert ("operator was at fault" in text) == truth.gateway_failed
     assert text.count("outage") == len(truth.outages)
-    assert ("Many players" in text) == bool(truth.hold)
     assert ("of extra time" in text) == bool(truth.extra_time)
     if table.script.policy != "adda52":
         assert not any("clause" in line.text for line in format_turn(record))
@@ -357,7 +349,6 @@ def check_archive(url: str | Path, scripts: list[Script]) -> tuple[list[str], di
 @example([Script([(24_000, "silence"), (100, "connect")])])
 @example([Script([(18_000, "silence"), (2000, "drop")], before="connect")])
 @example([Script([(21_000, "pause")]), Script([(21_000, "extend")], time_bank=8000)])
-@example([Script([DROP, (16_000, "extend")], policy="storm", to_call=0)])
 def test_explanations_and_report_are_true(scripts: list[Script]) -> None:
     with TemporaryDirectory() as directory:
         check_archive(Path(directory, "archive.db"), scripts)

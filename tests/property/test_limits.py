@@ -52,7 +52,6 @@ class Script:
     """Alternate reconnects and disconnects, each relative to the last. The first is to the end."""
     acts_after: float | None = None
     """How long after the later of the start and their last reconnect the player acts."""
-    is_away: bool = False
     closed_by: str = "decision"
     then: tuple[str, ...] = ()
 
@@ -66,7 +65,6 @@ SCRIPTS = st.builds(
     reason=st.sampled_from(["ping-timeout", "closed", "kicked"]),
     flaps=st.lists(st.sampled_from([0.21, 2.21, 5.21, 14.21, -0.69]), max_size=4).map(tuple),
     acts_after=st.sampled_from([None, None, 1.003, 11.003]),
-    is_away=st.sampled_from([False, False, False, True]),
     closed_by=st.sampled_from(["decision", "decision", "decision", "fallback"]),
     then=st.lists(st.sampled_from(["hand", "hand", "30 hands", "reset", "leave"]), max_size=2).map(
         tuple
@@ -95,7 +93,6 @@ class Table:
             "turn_seconds": 10,
             "format": self.player.policy["covers_formats"][0],
         }
-        self._add("player.away" if script.is_away else "player.back", self.start - SECOND)
         self._add("turn.started", self.start, **data)
         turn = self._move_connections(script, data)
         last, acts = self.connections[-1], math.inf
@@ -103,7 +100,7 @@ class Table:
             acts = max(self.start, last.opened) + seconds(script.acts_after)
 
         before = deepcopy(self.player)
-        expected = turn.play(acts, is_away=script.is_away)
+        expected = turn.play(acts)
         if expected.at == acts:
             self._add("turn.acted", expected.at, **ids)
         else:
@@ -202,7 +199,7 @@ def check_turns(policy: Policy, scripts: list[Script]) -> None:
 
 SERIES = st.lists(SCRIPTS, min_size=2, max_size=6)
 LIMITED_POLICIES = policy_configs(
-    ["grace", "grace_uses_per_turn", "grace_uses_per_hand", "consecutive_grace_seconds",
+    ["grace", "grace_uses_per_hand", "consecutive_grace_seconds",
      "budget.per", "budget.seconds", "budget.refill_every_hands", "budget.refill_seconds",
      "all_in_protection.uses", "all_in_protection.not_for_reasons", "advice.after"]
 ).map(lambda config: build_policies(config).default)  # fmt: skip

@@ -1,8 +1,6 @@
 """A generated policy is either rejected with an error that names the key, or runs correctly.
 
 The policies cover every pair of values of any two keys, plus 1,000 random combinations.
-
-A storm is many players disconnecting at once.
 """
 
 from __future__ import annotations
@@ -73,7 +71,7 @@ GENERATED = [
     }.values()
 ]
 
-# Each script runs at its own table, long after the previous one, so that storms do not overlap.
+# Each script runs at its own table.
 
 Script = list[list[Any]]
 FACING_BET: Keys = {"to_call": 100, "contributed": 50, "pots": [450], "turn_seconds": 20}
@@ -100,14 +98,12 @@ PRESENCE_SCRIPTS: list[Script] = [
         [32, "player.disconnected", {"session_id": "s2"}],
     ],
     [[22, "player.disconnected", {"arrives": 22}]],
-    [[5, "player.away", {}], [5, "player.disconnected", {}]],
     [[5, "player.disconnected", {}], [10, "table.paused", {}], [30, "table.resumed", {}]],
 ]
 SPECIAL_TURNS: list[Script] = [
     [[0, "turn.started", {"kind": "bring_in", "time_bank_seconds": 5}]],
     [[0, "player.disconnected", {}], [1, "turn.started", {"kind": "bring_in"}]],
-    [[0, "turn.started", {"kind": "draw", "time_bank_seconds": 5}], [5, "player.away", {}]],
-    [[0, "player.away", {}], [1, "turn.started", {"kind": "draw"}], [2, "player.back", {}]],
+    [[0, "turn.started", {"kind": "draw", "time_bank_seconds": 5}]],
     [[0, "turn.started", {"format": "tournament", **FACING_BET}], [5, "player.disconnected", {}]],
     [[0, "turn.started", {"kind": "discard", "cards": ["As", "7c"], "variant": "crazypineapple"}]],
     [[0, "turn.started", FACING_BET], [5, "player.disconnected", {}], [19, "turn.extended",
@@ -145,25 +141,6 @@ MULTIPLE_TURNS: list[Script] = [
 ]  # fmt: skip
 
 
-def _storm(players: int, *, total: int, interval: float) -> Script:
-    """Return a script in which `players` out of `total` disconnect, `interval` seconds apart."""
-    ids = [{"player_id": f"p{n}", "turn_id": f"u{n}", "seat": n % 10 + 1, "table_index": n // 10}
-           for n in range(total)]  # fmt: skip
-    return [
-        *([0, "turn.started", {**player, **FACING_BET}] for player in ids),
-        *(
-            [5 + interval * n, "player.disconnected", player]
-            for n, player in enumerate(ids[:players])
-        ),
-    ]
-
-
-STORMS: list[Script] = [
-    _storm(24, total=30, interval=0.3),
-    _storm(3, total=5, interval=0.1),
-    _storm(4, total=5, interval=0.1),
-    _storm(3, total=4, interval=2.5),
-]
 SCRIPTS = [
     *(
         sorted([[0, "turn.started", turn], *presence], key=lambda event: float(event[0]))
@@ -171,7 +148,6 @@ SCRIPTS = [
     ),
     *SPECIAL_TURNS,
     *MULTIPLE_TURNS,
-    *STORMS,
 ]
 SCRIPT_SPACING_SECONDS = 1000
 
@@ -185,17 +161,16 @@ def _events(numbers: Iterable[int]) -> Script:
 
 
 def _relocate(data: Keys, number: int) -> Keys:
-    rest = {key: value for key, value in data.items() if key != "table_index"}
     arrival = (
         {"arrives": SCRIPT_SPACING_SECONDS * number + data["arrives"]} if "arrives" in data else {}
     )
-    return {**rest, **arrival, "table": f"t{number}.{data.get('table_index', 0)}"}
+    return {**data, **arrival, "table": f"t{number}"}
 
 
 SCENARIOS = [
     Scenario.model_validate(
         {"name": "sample", "events": _events(range(first, len(SCRIPTS), 12)), "decisions": [],
-         "states": [], "advice": [], "storms": [], "uncovered": [], "refused": []}
+         "states": [], "advice": [], "uncovered": [], "refused": []}
     )
     for first in range(12)
 ]  # fmt: skip

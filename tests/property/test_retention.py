@@ -259,7 +259,7 @@ def test_table_that_plays_for_ever_stops_growing() -> None:
         player = {"player_id": f"p{number}", "session_id": f"s{number}"}
         turn = start(number, now, f"/engine-{number}", f"h{number}")
         harness.send(replace(turn, data={**turn.data, **player}))
-        for name in ("player.connected", "player.away", "turn.extended", "card.chosen",
+        for name in ("player.connected", "turn.extended", "card.chosen",
                      "table.paused", "table.resumed", "seat.vacated", "hand.ended"):  # fmt: skip
             data = {**ids, **player, "seconds": 1, "card": "As"}
             assert (

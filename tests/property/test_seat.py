@@ -184,7 +184,7 @@ class SeatMachine(RuleBasedStateMachine):
 
     # Each of the next rules has several types, so that most turns last until they are decided.
 
-    @rule(name=st.sampled_from(["player.away", "player.back", "card.chosen", "seat.vacated"]),
+    @rule(name=st.sampled_from(["card.chosen", "seat.vacated"]),
           timing=TIMINGS, seat=SEATS, player=PLAYERS, source=ENGINES, hand=HANDS,
           card=st.sampled_from([*CARDS, None, "2h"]))  # fmt: skip
     def seat_event(

@@ -29,11 +29,10 @@ HOUSE_RULES: dict[str, dict[str, Any]] = {
     # The fraction keeps this deadline apart from the times of events.
     "minimum": {**GRACE, "min_seconds_after_return": 10.07},
     "protection": {**GRACE, **PROTECTION, "grace": []},
-    "storm": {**GRACE, "storm": {"at_least_players": 1, "hold_seconds": 60.03}},
     "both": {**GRACE, **PROTECTION},
 }
 TURN_STATES = {"acting", "time_bank"}
-EXTRA_STATES = {"disconnection_grace", "returned", "storm_hold"}
+EXTRA_STATES = {"disconnection_grace", "returned"}
 
 
 @dataclass(frozen=True)
@@ -121,8 +120,6 @@ class Truth:
     deadlines: list[int] = field(default_factory=list)
     """The deadlines that were announced to the engine."""
     has_extra_time: bool = False
-    hold: tuple[int, int] | None = None
-    """The storm hold, as first announced."""
     excused_from: int | None = None
     """When the operator became responsible for the time after the turn."""
     decision: dict[str, Any] | None = None
@@ -345,9 +342,6 @@ class Table:
                 truth.turn_time += self.script.time_bank
             if data.get("from") in TURN_STATES and data["to"] not in TURN_STATES:
                 self._was_silent_at_end = truth.presence == "unknown"
-            if data.get("to") == "storm_hold" and truth.hold is None:
-                truth.hold = to_time(message["time"]), to_time(data["until"])
-                self._excuse(truth.hold[0] if truth.has_extra_time else 0)
             if data.get("to") in EXTRA_STATES and not truth.has_extra_time:
                 truth.has_extra_time = True
                 self._blame()

@@ -347,7 +347,7 @@ class Oracle:
             if event["type"] != "seatwarden.event.refused.v1":
                 data = {**event["data"], "late_ms": 0, "type": event["type"], "at": event["time"]}
                 data |= {name: event[name] for name in TRACE_ATTRIBUTES if name in event}
-                by_subject[event.get("subject", "storms")].append(json.dumps(data))
+                by_subject[event["subject"]].append(json.dumps(data))
         return by_subject
 
 

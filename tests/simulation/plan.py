@@ -165,11 +165,8 @@ def _optional_features(rng: random.Random) -> dict[str, Any]:
     features = {
         "budget": {"seconds": 3, "per": rng.choice(("hand", "session", "table"))},
         "grace_starts_at": "disconnect",
-        "grace_uses_per_turn": 1,
         "all_in_protection": {"uses": 1, "not_for_reasons": ["kicked"]},
-        "away_status": rng.choice(("check_else_fold", "fold")),
         "advice": [{"advise": "sit_out", "after_decisions": rng.choice((1, 2))}],
-        "storm": {"at_least_players": 2, "hold_seconds": rng.choice((0, 4)), "share": 0.4},
         "covers_draws": True,
     }
     chosen = {key: value for key, value in features.items() if rng.random() < 0.3}
@@ -293,9 +290,6 @@ class _TableGenerator:
             paused = random_time()
             self._emit(paused, "table.paused", self._table, {})
             self._emit(_round(paused + rng.uniform(0, 4)), "table.resumed", self._table, {})
-        if rng.random() < 0.12:
-            name = rng.choice(("player.away", "player.away", "player.back"))
-            self._emit(random_time(), name, subject, {"player_id": player})
         if rng.random() < 0.05:
             self._emit(random_time(), "protection.reset", self._table, {"player_id": player})
 

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from actors.broker.transport import Message
 from actors.policy.simulate import END_OF_TIME
 from actors.shard.shard import Shard, Verdict
-from actors.shard.storms import DISCONNECT_TRIGGERS
 from statecharts.base.states import OPEN_STATES, State, Trigger
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
@@ -116,4 +115,8 @@ def _is_delayed_report(event: Event, turn: Turn, state: State) -> bool:
         return False
     if event.name is Trigger.PLAYER_CONNECTED:
         return event.timestamp <= turn.clock.instant(turn.end)
-    return event.name in DISCONNECT_TRIGGERS
+    return event.name in (
+        Trigger.PLAYER_DISCONNECTED,
+        Trigger.GATEWAY_RESET,
+        Trigger.GATEWAY_EXPIRED,
+    )

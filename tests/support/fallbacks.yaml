@@ -57,11 +57,6 @@
   turn: {time_bank_seconds: 5}
   steps: [[0.1, receive, turn.uncovered, {}]]
   ends: [25, fallback, fold]
-- name: a timeout that the policy leaves to the engine
-  steps:
-    - [5, receive, seat.changed, {until: 20, act_by: 48}]
-    - [20.1, receive, seat.changed, {to: idle, trigger: deadline}]
-  ends: [20.1, fallback, fold]
 - name: a refused turn ignores the decision of its namesake
   steps: [[0, state, "", {decision: true}], [0.1, receive, event.refused, {}]]
   ends: [48, fallback, fold]

@@ -15,7 +15,6 @@ export const STATE_DESCRIPTIONS = {
   buffer: "A short wait for delayed events after the turn timer has expired",
   disconnection_grace: "Extra time for a disconnected player to reconnect",
   returned: "The player has reconnected and may still act",
-  storm_hold: "Many players disconnected at once, so the decision is postponed",
   discarding: "The player must discard a card",
   auto_action: "Decided, but not yet applied by the game engine",
 };
@@ -32,7 +31,6 @@ export const RULE_SUMMARIES = {
   "no-free-check": "Policy has no automatic check",
   "grace-used-up": "Grace budget used up",
   "all-in-protected": "All-in protection",
-  "away-status": "Marked away",
   "bring-in-posted": "Timed out on the bring-in",
   "stood-pat": "Timed out on the draw",
   "chosen-card": "Card chosen in advance",

@@ -1,4 +1,4 @@
-/* The Overview page: status, waiting players, decisions, shards, outages and storms. */
+/* The Overview page: status, waiting players, decisions, shards and outages. */
 
 import { DataTable, renderId, renderState, showStats } from "./components.js";
 import { DecisionsChart } from "./decisions.js";
@@ -7,8 +7,6 @@ import { NO_VALUE, formatDuration, formatMinute, formatNumber, formatTime, sum }
 import { MAX_LAG_SECONDS, isCurrent, subscribe } from "./live.js";
 import { initPage } from "./page.js";
 import { SeatTable } from "./seats.js";
-
-const STORM_MERGE_MS = 60_000;
 
 const decisionsChart = new DecisionsChart(byId("decisions"));
 const seatTable = new SeatTable(byId("seats"), "Waiting players");
@@ -56,19 +54,6 @@ const outageTable = new DataTable(byId("outages"), "Outages", [
   { label: "Tables", render: (outage) => renderIds(outage.tables, outage.omitted_tables) },
 ]);
 
-const stormTable = new DataTable(byId("storms"), "Disconnect storms", [
-  { label: "Time", render: (storm) => formatTime(storm.at) },
-  {
-    label: "Disconnected",
-    tooltip: "Out of the players with an open turn on these shards",
-    render: (storm) => `${formatNumber(storm.disconnected)} of ${formatNumber(storm.openTurns)}`,
-  },
-  { label: "Shards", render: (storm) => storm.shards.join(", ") },
-  { label: "Gateways", render: (storm) => renderIds(storm.gateways) },
-  { label: "Policy", render: (storm) => renderId(storm.policy) },
-  { label: "Decisions held until", render: (storm) => formatTime(storm.heldUntil) },
-]);
-
 function showOverview(overview) {
   const shards = overview.shards.map((shard) => assessShard(shard, overview));
   // An empty list of seats is reliable only if both the console and the workers are keeping up.
@@ -82,7 +67,6 @@ function showOverview(overview) {
   const unknown = overview.decisions.since ? {} : { moved_turns: null };
   const outages = overview.outages.map((outage) => ({ ...outage, ...unknown }));
   outageTable.update(outages, emptyText);
-  stormTable.update(mergeStorms(overview.storms), overview.decisions.since ? emptyText : "No data");
 }
 
 function showFigures(overview, shards, isComplete) {
@@ -143,40 +127,6 @@ function assessShard(shard, { broker_unreachable: isUnreachable, workers }) {
   if (shard.owner === null) return withStatus("No worker", "error");
   if (lag > MAX_LAG_SECONDS) return withStatus("Lagging", "warning");
   return withStatus("Active", "success");
-}
-
-/** Merge the reports that shards publish separately about the same storm, newest storm first. */
-function mergeStorms(reports) {
-  const groups = [];
-  for (const report of [...reports].sort((a, b) => Date.parse(a.at) - Date.parse(b.at))) {
-    const group = groups.findLast(([first]) => first.policy === report.policy);
-    const isSameStorm =
-      group && Date.parse(report.at) - Date.parse(group.at(-1).at) <= STORM_MERGE_MS;
-    if (isSameStorm) group.push(report);
-    else groups.push([report]);
-  }
-  return groups.map(summarizeStorm).reverse();
-}
-
-function summarizeStorm(reports) {
-  // A shard-wide report includes the players of per-gateway reports, so count only the largest.
-  const largestByShard = new Map();
-  for (const report of reports) {
-    const largest = largestByShard.get(report.shard);
-    if (!largest || report.open_turns >= largest.open_turns)
-      largestByShard.set(report.shard, report);
-  }
-  const counted = [...largestByShard.values()];
-  const distinct = (field) => [...new Set(reports.flatMap((report) => report[field] ?? []))];
-  return {
-    at: reports[0].at,
-    policy: reports[0].policy,
-    disconnected: sum(counted.map((report) => report.lost)),
-    openTurns: sum(counted.map((report) => report.open_turns)),
-    shards: distinct("shard").sort((a, b) => a - b),
-    gateways: distinct("gateway"),
-    heldUntil: distinct("held_until").sort().at(-1),
-  };
 }
 
 function renderIds(ids, omitted = 0) {

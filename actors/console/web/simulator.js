@@ -10,8 +10,6 @@ const EVENT_LABELS = {
   "player.disconnected": "Player disconnects",
   "player.connected": "Player reconnects",
   "turn.acted": "Player acts",
-  "player.away": "Player is marked away",
-  "player.back": "Player is marked back",
   "turn.cancelled": "Turn is cancelled",
   "table.paused": "Table is paused",
   "table.resumed": "Table is resumed",

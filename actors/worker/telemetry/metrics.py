@@ -19,6 +19,7 @@ from prometheus_client import (
 )
 
 from actors.worker.journal import LeaseLossReason
+from statecharts.base.states import Trigger
 from statecharts.messages.errors import RefusalCode
 
 NAMESPACE = "seatwarden"
@@ -71,7 +72,6 @@ class Metrics:
             ["gateway", "missed"],
         )
         self.leases_lost = counter("leases_lost", "Leases lost, excluding handovers", ["reason"])
-        self.storms = counter("storms", "Disconnect storms detected")
         self.gateway_expiries = counter("gateway_expiries", "Gateway heartbeats that expired")
         self.outages = counter("outages", "Outages, which move deadlines")
         self.queues_lost = counter("shard_queues_lost", "Shard queues found recreated or purged")
@@ -86,6 +86,7 @@ class Metrics:
         self.journal_bytes = counter("journal_bytes", "Bytes written to the journals")
 
         # An alert on increase() misses the first increment unless the series starts at zero.
+        self.events.labels(Trigger.PLAYER_DISCONNECTED, "applied")
         self.late_disconnects.labels(OTHER_GATEWAYS, "nothing")
         for code in RefusalCode:
             self.refusals.labels(code)

@@ -7,7 +7,6 @@ policy:
   grace_eligibility: nothing
   buffer_seconds: 0
   budget: {seconds: 120, per: table}
-  away_status: check_else_fold
   advice: [{advise: sit_out, after_decisions: 2}]
 scenarios:
   - name: duplicate pause is ignored after another source resumes the table
@@ -57,41 +56,6 @@ scenarios:
       - [10, table.paused, {}]
       - [15, table.resumed, {arrives: 60}]
     states: [[0, acting, 20], [10, acting], [60, acting, 70], [70, auto_action]]
-  - name: duplicate player.away is ignored after the player leaves the seat
-    events:
-      - [1, player.away, {}]
-      - [2, seat.vacated, {}]
-      - [1, player.away, {arrives: 3}]
-      - [10, turn.started, {}]
-    decisions: [[30, check]]
-  - name: player.back from a source with a slow clock clears the away status
-    events:
-      - [5, player.away, {source: /a}]
-      - [3, player.back, {source: /b, arrives: 7}]
-      - [50, turn.started, {to_call: 100, pots: [300]}]
-    decisions: [[73, fold, {rule: turn-timeout}]]
-  - name: action in an uncovered turn clears the away status
-    events:
-      - [1, player.away, {}]
-      - [2, turn.started, {format: tournament}]
-      - [3, turn.acted, {}]
-      - [10, turn.started, {turn_id: x2}]
-    decisions: [[30, check]]
-  - name: action that arrives before its turn clears the away status
-    events:
-      - [1, player.away, {}]
-      - [3, turn.acted, {}]
-      - [2, turn.started, {arrives: 4}]
-      - [10, turn.started, {turn_id: x2}]
-    decisions: [[30, check]]
-  - name: duplicate of an old action does not clear the away status
-    events:
-      - [0, turn.started, {}]
-      - [1, turn.acted, {}]
-      - [5, player.away, {}]
-      - [1, turn.acted, {arrives: 6}]
-      - [10, turn.started, {turn_id: x2}]
-    decisions: [[10, check, {rule: away-status}]]
   - name: action outside an open turn resets the count for seat advice
     events:
       - [0, player.disconnected, {}]

@@ -4,7 +4,6 @@ policy:
   name: uses
   grace: [{seconds: 30}]
   buffer_seconds: 3
-  grace_uses_per_turn: 1
   grace_uses_per_hand: 1
 scenarios:
   - name: only the buffer applies once the limit per hand is reached
@@ -16,15 +15,6 @@ scenarios:
       - [30, turn.started, {turn_id: h1-2, to_call: 100, contributed: 50, pots: [450]}]
       - [49, player.disconnected, {session_id: s2, arrives: 51}]
     decisions: [[53, fold, {turn_id: h1-2, rule: grace-used-up}]]
-  - name: exceeding the limit per turn during a pause causes a fold on resume
-    events:
-      - [0, player.disconnected, {}]
-      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
-      - [25, player.connected, {session_id: s2}]
-      - [30, table.paused, {}]
-      - [35, player.disconnected, {session_id: s2}]
-      - [60, table.resumed, {}]
-    decisions: [[60, fold, {rule: grace-expired}]]
   - name: late reconnect report keeps the grace period while the buffer is paused
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]

@@ -5,7 +5,6 @@ policy:
   grace: [{seconds: 30}]
   buffer_seconds: 0
   budget: {seconds: 40, per: hand}
-  away_status: check_else_fold
 scenarios:
   - name: paused time is not charged when the turn closes during the pause
     events:
@@ -25,19 +24,6 @@ scenarios:
       - [52, player.disconnected, {session_id: s2}]
       - [53, turn.started, {turn_id: h1-2, to_call: 100, contributed: 50, pots: [450]}]
     decisions: [[50, fold, {turn_id: h1-1}], [83, fold, {turn_id: h1-2}]]
-  - name: late seat.vacated keeps a newer away status
-    events:
-      - [3, player.away, {source: /gateway}]
-      - [1, seat.vacated, {arrives: 4}]
-      - [5, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
-    decisions: [[5, check]]
-  - name: late player.away dated before the player's action is ignored
-    events:
-      - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
-      - [6, turn.acted, {}]
-      - [5, player.away, {arrives: 7}]
-      - [10, turn.started, {turn_id: h1-2, to_call: 0, contributed: 50, pots: [450]}]
-    states: [[0, acting, 20], [6, idle], [10, acting, 30], [30, auto_action]]
   - name: closing the table during a grace period resets the budget
     events:
       - [0, player.disconnected, {}]

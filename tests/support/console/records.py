@@ -8,13 +8,11 @@ from actors.shard.late_disconnects import merge
 from actors.shard.shard import Shard
 from tests.support import timelines
 
-STORM_POLICY = """\
+CUSTOM_POLICY = """\
 name: night
 buffer_seconds: 3
 grace: [{seconds: 15}]
-storm: {at_least_players: 1, share: 0.1, within_seconds: 5, hold_seconds: 40}
 """
-"""A custom policy under which a single disconnect counts as a storm."""
 
 
 def record_turn(*events: timelines.TimedEvent, policy: str | None = None) -> Json:

@@ -1,7 +1,4 @@
-"""Sample API data for the stub server.
-
-A storm is many players disconnecting at once.
-"""
+"""Sample API data for the stub server."""
 
 from __future__ import annotations
 
@@ -44,7 +41,7 @@ class Dataset:
     """How many hours the archive covers."""
     late: int = 0
     transitions: dict[str, Json] = field(default_factory=dict)
-    storms: list[Json] = field(default_factory=list)
+    late_disconnects: list[Json] = field(default_factory=list)
     outages: list[Json] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
     archive_error: str | None = None
@@ -90,7 +87,6 @@ class Dataset:
             },
             "shards": self.shards,
             "outages": self.outages,
-            "storms": self.storms,
         }
 
     def report(self) -> Report:
@@ -102,7 +98,7 @@ class Dataset:
             {"rule": rule, "action": "fold", "count": count}
             for rule, count in self.overview()["decisions"]["by_rule"].most_common()
         ]
-        late = [{"gateway": row["gateway"], "count": 3} for row in self.storms]
+        late = self.late_disconnects
         users = [
             {"player_id": player, "turns": 9, "returned": 7, "extra_ms": 240_000 // rank}
             for rank, player in enumerate(players, 1)
@@ -201,20 +197,6 @@ def outage(seconds: float, ago: float, shards: list[int], moved: int = 3) -> Jso
     }
 
 
-def storm(**overrides: object) -> Json:
-    now = datetime.now(UTC)
-    return {
-        "at": timestamp(now),
-        "policy": "adda52",
-        "gateway": None,
-        "shard": 0,
-        "lost": 7,
-        "open_turns": 8,
-        "held_until": timestamp(now + timedelta(minutes=5)),
-        **overrides,
-    }
-
-
 def normal() -> Dataset:
     states = (State.BUFFER, *[State.DISCONNECTION_GRACE] * 3, State.TIME_BANK, State.RETURNED)
     seats = [seat(n, state, 5 + 4 * n) for n, state in enumerate(states)]
@@ -222,7 +204,7 @@ def normal() -> Dataset:
     by_minute: list[dict[str, int]] = [
         {rule: (n * (k + 3)) % 5 for k, rule in enumerate(rules)} for n in range(60)
     ]
-    by_minute[30] = {**by_minute[30], Rule.STOOD_PAT: 2, Rule.AWAY_STATUS: 1, "a-new-rule": 1}
+    by_minute[30] = {**by_minute[30], Rule.STOOD_PAT: 2, Rule.AWAY_BEFORE_TURN: 1, "a-new-rule": 1}
     return Dataset(
         seats=seats,
         by_minute=[{rule: n for rule, n in item.items() if n} for item in by_minute],
@@ -254,14 +236,14 @@ def normal() -> Dataset:
 
 
 def degraded() -> Dataset:
-    """Return data with an unreadable journal, late decisions, an outage and a storm."""
+    """Return data with an unreadable journal, late decisions and an outage."""
     data = normal()
     data.errors = ["Shard 5 cannot be shown: its journal is missing."]
     data.shards[5] = shard(5, None, error="its journal is missing", lag_seconds=None)
     data.late = data.transitions["grace-over"]["late"] = 2
     paused = {**seat(20, State.BUFFER), "paused": True, "until": None, "pending": None}
     data.seats += [seat(21, seconds_left=-7), paused]
-    data.storms = [storm(gateway="eu-1")]
+    data.late_disconnects = [{"gateway": "eu-1", "count": 3}]
     data.outages = [outage(38, 60, [0, 1])]
     data.can_redrive = False
     return data
@@ -272,7 +254,7 @@ def hostile() -> Dataset:
     data = degraded()
     texts = cycle(HOSTILE)
     data.outages[0]["tables"] = [*HOSTILE]
-    for item in (*data.seats, *data.shards, *data.storms):
+    for item in (*data.seats, *data.shards, *data.late_disconnects):
         _inject(item, texts, {"table_id", "player_id", "hand_id", "turn_id", "policy"})
         _inject(item, texts, {"owner", "error", "gateway"})
     for item in data.seats[:3]:

@@ -114,16 +114,14 @@ async def test_long_list_on_a_phone(tab: Tab, server: StubServer) -> None:
     await expect(page.locator("#shards-title")).to_be_in_viewport()
 
 
-async def test_outages_and_storms(tab: Tab, server: StubServer) -> None:
+async def test_outages_and_silent_gateways(tab: Tab, server: StubServer) -> None:
     server.data.outages = [samples.outage(38, 1_200, [*range(8)], 14)]
-    server.data.storms = [samples.storm(), samples.storm(shard=5)]
-    server.data.seats[1] |= {"state": "storm_hold", "presence": "unknown"}
+    server.data.seats[1] |= {"state": "buffer", "presence": "unknown"}
     await tab.open("/overview")
     await expect(tab.page.locator("#outages td")).to_contain_text(
         ["38 s", "0, 1, 2", "14", "4 more"]
     )
-    await tab.expect_text("#storms tbody tr", "14 of 16")
-    await tab.expect_text("#seats", "storm hold gateway silent")
+    await tab.expect_text("#seats", "buffer gateway silent")
 
 
 async def test_incomplete_data_is_not_presented_as_an_idle_service(
@@ -134,7 +132,7 @@ async def test_incomplete_data_is_not_presented_as_an_idle_service(
     await tab.expect_stat("Waiting players", "0")
     await tab.expect_stat("Active shards", "8 / 8")
     for data, selector, text in (
-        (samples.Dataset(loading=["Loading."]), "#storms", "No data"),
+        (samples.Dataset(loading=["Loading."]), "#outages", "No data"),
         (samples.Dataset(read_lag_seconds=12), "#warnings", "12 s behind"),
         (samples.Dataset(errors=["No journal."]), "#warnings", "No journal."),
         (samples.Dataset(workers=0), "#shards", "No worker"),
@@ -159,7 +157,6 @@ async def test_missing_archive_is_not_presented_as_zero(tab: Tab, server: StubSe
     await tab.expect_text("#warnings", "No archive.")
     await tab.expect_stat("Decisions (10 min)", NO_VALUE)
     await tab.expect_stat("Waiting players", "0")
-    await tab.expect_text("#storms", "No data")
 
 
 async def test_partial_hour_is_marked(tab: Tab, server: StubServer) -> None:

@@ -6,7 +6,7 @@ from playwright.async_api import expect
 
 from actors.console.turns import describe_record
 from tests.support import timelines
-from tests.support.console.records import STORM_POLICY, record_turn
+from tests.support.console.records import CUSTOM_POLICY, record_turn
 from tests.system.browser.samples import COVERAGE
 from tests.system.browser.server import StubServer
 from tests.system.browser.tab import TURN, Tab
@@ -123,15 +123,11 @@ async def test_unknown_turn(tab: Tab) -> None:
 
 
 async def test_custom_policy_does_not_cite_published_clauses(tab: Tab, server: StubServer) -> None:
-    server.data.record = record_turn(*timelines.FOLDED[:3], policy=STORM_POLICY)
+    server.data.record = record_turn(*timelines.FOLDED[:3], policy=CUSTOM_POLICY)
     page = await tab.open(TURN)
     await tab.expect_text("#turn > .properties", "night")
-    await tab.expect_text(".outcome", "8790 ms")
-    await expect(page.locator(".timeline .state-storm_hold")).to_have_count(1)
-    await expect(page.locator(".timeline .state-storm_hold text")).to_have_text("storm hold")
     for citation in ("clause", "I.ii.B", "T7", "D7", "assumption 1"):
         await expect(page.locator("main")).not_to_contain_text(citation, ignore_case=True)
-    await tab.check_layout("turn-held")
 
 
 async def test_other_sessions_are_listed(tab: Tab, server: StubServer) -> None:

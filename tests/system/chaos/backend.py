@@ -82,7 +82,7 @@ class Backend:
     async def __aenter__(self) -> Self:
         connection = await self._ensure_connected()
         queues = (Queue(OUTPUT_QUEUE),)
-        keys = ("*.*.*.*./engines/chaos", "event.refused.#", "connection.storm.#")
+        keys = ("*.*.*.*./engines/chaos", "event.refused.#")
         bindings = tuple(Binding(OUTPUT_QUEUE, DECISIONS, key) for key in keys)
         await connection.declare(Topology(shared_topology().exchanges, queues, bindings))
         self._spawn(self._consume(OUTPUT_QUEUE, self._on_output))

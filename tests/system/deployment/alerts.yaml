@@ -16,6 +16,7 @@ tests:
       - {series: 'seatwarden_unroutable_decisions_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x60}
+      - {series: 'seatwarden_events_total{instance="w1", type="player.disconnected"}', values: 0+500x60}
       - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_gateway_expiries_total{instance="w1"}', values: 0x4 8x55}
       - {series: 'seatwarden_future_dated_events_total{instance="w1"}', values: 0x60}
@@ -42,6 +43,7 @@ tests:
       - {eval_time: 20m, alertname: InternalErrors}
       - {eval_time: 20m, alertname: MessagesDropped}
       - {eval_time: 20m, alertname: ShardDataLost}
+      - {eval_time: 20m, alertname: DisconnectRateHigh}
       - {eval_time: 20m, alertname: LeasesLost}
       - {eval_time: 20m, alertname: OutageDetected}
       - {eval_time: 20m, alertname: GatewayExpired}
@@ -213,6 +215,19 @@ tests:
         exp_samples: [{labels: '{alertname="ArchiveBehind"}', value: 1}]
       - expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~"Archive.*"})
         eval_time: 95m
+
+  - name: a hundred players disconnect at once, spread over two workers
+    interval: 15s
+    input_series:
+      - {series: 'seatwarden_events_total{instance="w1", type="player.disconnected"}', values: 0+1x40 90+1x40}
+      - {series: 'seatwarden_events_total{instance="w2", type="player.disconnected"}', values: 0x40 50x40}
+    promql_expr_test:
+      - expr: count(ALERTS{alertstate="firing", alertname="DisconnectRateHigh"})
+        eval_time: 10m30s
+        exp_samples: [{labels: '{}', value: 1}]
+    alert_rule_test:
+      - {eval_time: 10m, alertname: DisconnectRateHigh}
+      - {eval_time: 12m, alertname: DisconnectRateHigh}
 
   - name: an archiver starts with a gap, later finds an unreadable record, and is replaced
     interval: 1m

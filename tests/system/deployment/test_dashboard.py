@@ -20,7 +20,9 @@ DASHBOARD = json.loads((ROOT / "deploy/grafana/dashboards/seatwarden.json").read
 PANELS = [panel for panel in DASHBOARD["panels"] if panel["type"] != "row"]
 QUERIES = [target["expr"] for panel in PANELS for target in panel["targets"]]
 SUBSTITUTES = {"$__rate_interval": "1m", "$__range": "1h", "$instance": ".*"}
-IDENTIFYING_LABEL = re.compile(r"(?<![a-z])(table|player|session|hand|turn_id)", re.IGNORECASE)
+IDENTIFYING_LABEL = re.compile(
+    r"(?<![a-z])(table|player(?![.])|session|hand|turn_id)", re.IGNORECASE
+)
 
 
 async def test_queries_use_exported_metrics() -> None:

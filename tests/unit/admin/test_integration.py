@@ -25,15 +25,15 @@ GATEWAY = {"source": "/gateway"}
 SESSION = {"player_id": "p1", "session_id": "s1"}
 
 
-def with_storm_threshold(players: int) -> Policies:
-    text = f"name: house\ngrace: [{{seconds: 9}}]\nstorm: {{at_least_players: {players}}}\n"
+def house_rules() -> Policies:
+    text = "name: house\ngrace: [{seconds: 9}]\n"
     policy = policies.parse(text, "house.yaml")
     return Policies({policy.name: policy}, policy.name)
 
 
 @pytest.fixture
 async def harness() -> AsyncIterator[WorkerHarness]:
-    async with running_worker(policy_set=with_storm_threshold(1)) as running:
+    async with running_worker(policy_set=house_rules()) as running:
         yield running
 
 
@@ -224,7 +224,7 @@ async def test_engine_clock(harness: WorkerHarness, offset: float, expected: str
 async def test_clocks_are_checked_without_any_recorded_turn(
     offset: float, expected: str | None
 ) -> None:
-    async with running_worker(shards=3, policy_set=with_storm_threshold(1)) as harness:
+    async with running_worker(shards=3, policy_set=house_rules()) as harness:
         await harness.advance(1)
         for table in ("t1", "t2", "t3"):
             await connect(harness, f"{table}/1")
@@ -241,17 +241,6 @@ async def test_clocks_are_checked_without_any_recorded_turn(
     for source, message in zip(("/engine", "/gateway"), messages, strict=False):
         assert source in message
         assert f" s {expected}" in message
-
-
-@pytest.mark.parametrize(("shards", "checks"), [(8, ["storms"]), (1, [])])
-async def test_storm_threshold_must_be_reachable(shards: int, checks: list[str]) -> None:
-    async with running_worker(shards=shards) as harness:
-        for table in range(60):
-            await connect(harness, f"t{table}/1")
-            await harness.start_turn(subject=f"t{table}/1")
-        findings = await diagnose(harness)
-        assert [finding.check for finding in findings] == checks
-        assert all("storm.at_least_players" in finding.remedy for finding in findings)
 
 
 async def test_unreadable_data_is_not_ok(harness: WorkerHarness) -> None:

@@ -323,38 +323,6 @@ def test_submillisecond_delays() -> None:
     assert "20:15:20.000, less than 1 ms after" in text
 
 
-# -- Disconnect storms
-
-HOLD = {"storm": {"share": 0.5, "within_seconds": 10, "at_least_players": 2, "hold_seconds": 30}}
-STORM = (
-    TimedEvent("turn.started", 0, TURN),
-    TimedEvent("turn.started", 0, {**TURN, "turn_id": "o", "player_id": "p2"}, subject="t2/5"),
-    TimedEvent("player.disconnected", 18, {"player_id": "p2", "session_id": "s-2"}, subject="t2/5"),
-    TimedEvent("player.disconnected", 18.5, SESSION),
-)
-
-
-def test_storm_extends_grace_period() -> None:
-    text = explain(play_with_policy(HOLD, *STORM))
-    assert text.startswith("Decided to fold at 20:15:48.500")
-    assert "grace period was extended by 500 ms, from 20:15:48.000 to 20:15:48.500" in text
-    assert "counts 28 s of extra time" in text
-
-
-def test_storm_without_grace_period() -> None:
-    text = explain(play_with_policy({**HOLD, "grace": []}, *STORM))
-    assert text.startswith("Decided to fold at 20:15:48.500")
-    assert "28.5 s, from 20:15:20.000 to 20:15:48.500" in text
-    assert "grace" not in text
-    assert "report counts" not in text
-
-
-def test_action_during_storm_hold() -> None:
-    text = explain(play_with_policy(HOLD, *STORM, TimedEvent("turn.acted", 48.2, RAISE)))
-    assert "in time (raise) at 20:15:48.200" in text
-    assert "from 20:15:48.000" in text
-
-
 # -- Multiple sessions
 
 TWO_SESSIONS = (

@@ -125,14 +125,11 @@ def test_assumption_is_marked() -> None:
 
 
 @pytest.mark.parametrize(("to_call", "action"), [(100, Action.FOLD), (0, Action.CHECK)])
-@pytest.mark.parametrize("rule", [Rule.TURN_TIMEOUT, Rule.AWAY_STATUS])
-def test_reply_names_the_action_taken(rule: Rule, to_call: int, action: Action) -> None:
+def test_reply_names_the_action_taken(to_call: int, action: Action) -> None:
     events = [TimedEvent("turn.started", 0, {**TURN, "to_call": to_call})]
-    if rule is Rule.AWAY_STATUS:
-        events.insert(0, TimedEvent("player.away", -1, {"player_id": "p9"}))
     events.append(TimedEvent("turn.acted", 30, {**DECISION_APPLIED, "action": action}))
-    reply = explain_to_player(rule, action)
-    assert reply in render(play_with_policy({"away_status": "check_else_fold"}, *events))
+    reply = explain_to_player(Rule.TURN_TIMEOUT, action)
+    assert reply in render(play_with_policy({}, *events))
     assert ("fold" in reply) == (action is Action.FOLD)
 
 

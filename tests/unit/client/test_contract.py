@@ -135,7 +135,7 @@ def test_outputs_are_parsed(name: str) -> None:
         event = outputs.decode(json.dumps(example).encode())
         assert (event.name, event.event_id) == (name, example["id"])
         assert event.model_dump(by_alias=True).keys() >= example["data"].keys()
-        assert (type(event) is OutputEvent) == (name == "connection.storm")
+        assert type(event) is not OutputEvent
 
 
 @pytest.mark.parametrize("example", SCHEMAS["decision.made"]["examples"])

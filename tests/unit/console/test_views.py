@@ -89,24 +89,6 @@ async def test_transitions_are_counted_once_despite_duplicate_records(
     assert data["transitions"] == {**once, "decision-closed": {"taken": 1, "late": 0}}
 
 
-async def test_storm_is_listed(harness: WorkerHarness, console: Client) -> None:
-    for number in range(1, 41):
-        subject, player = f"t{number}/1", f"p{number}"
-        await harness.start_turn(f"u{number}", subject, player_id=player)
-    for number in range(1, 31):
-        session = {"player_id": f"p{number}", "session_id": "s"}
-        await harness.publish("player.disconnected", session, subject=f"t{number}/1")
-    await harness.advance(2)
-    await console.update_archive()
-    storms = harness.payloads("connection.storm")
-    data = await console.wait_for(lambda view: is_loaded(view) and view["storms"])
-    assert {(item["lost"], item["open_turns"], item["gateway"]) for item in data["storms"]} == {
-        (item["lost"], item["open_turns"], item["gateway"]) for item in storms
-    }
-    first = data["storms"][0]
-    assert (first["policy"], first["shard"]) == ("adda52", 0)
-
-
 async def test_seats_are_limited_to_the_earliest_deadlines(
     harness: WorkerHarness, console: Client
 ) -> None:

@@ -32,13 +32,6 @@ NOT_IN_SCENARIOS = {
     (".data.refused_user", "str"),
 }
 NOT_IN_EXAMPLES = {(".data.to_call", "str")}
-STORM_WITHOUT_HOLD = """
-policy: {name: house, grace: [], storm: {share: 0.1, at_least_players: 1}}
-scenarios:
-  - name: a disconnect storm that postpones no decisions
-    events: [[0, turn.started, {}], [1, player.disconnected, {}]]
-    storms: [[1, 1, 1]]
-"""
 
 
 @cache
@@ -89,11 +82,9 @@ def test_outputs_for_arbitrary_input_match_schemas(bodies: list[bytes]) -> None:
     assert schema_errors(simulate.run_outputs(bodies, shard)) == []
 
 
-def test_examples_and_scenarios_have_the_same_fields(tmp_path: Path) -> None:
+def test_examples_and_scenarios_have_the_same_fields() -> None:
     produced: dict[str, set[tuple[str, str | None]]] = {name: set() for name in OUTPUTS}
-    storm_file = tmp_path / "storm.yaml"
-    storm_file.write_text(STORM_WITHOUT_HOLD)
-    for file in (*FILES, storm_file):
+    for file in FILES:
         for output in scenario_outputs(file):
             produced[output.name] |= field_types(output.cloudevent())
     [unreadable] = simulate.run_outputs([b"nonsense"], Shard(policies.load_bundled()))

@@ -66,7 +66,7 @@ def test_view_shows_all_states_and_rules_within_the_terminal() -> None:
     clock = VirtualClock(START)
     frames = play(LiveView("seed 7", clock, 564), clock=clock)
     output = "".join(frames)
-    for state in set(State) - {State.IDLE, State.AUTO_ACTION, State.STORM_HOLD}:
+    for state in set(State) - {State.IDLE, State.AUTO_ACTION}:
         assert f" {state} " in output
     for rule in possible_rules(POLICIES.default):
         assert rule in output

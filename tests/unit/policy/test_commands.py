@@ -118,7 +118,7 @@ def test_explain_separates_assumptions(name: str) -> None:
     rules, assumptions = EXPLANATIONS[name]
     for fragment in rules:
         assert fragment in published
-    for fragment in (*assumptions, "Connected timeout", "Disconnect storms", "engine"):
+    for fragment in (*assumptions, "Connected timeout", "engine"):
         assert fragment in assumed
         assert fragment not in published
     assert not [key for key in Policy.model_fields if "_" in key and key in output]
@@ -219,7 +219,9 @@ def test_check_reports_permission_errors(tmp_path: Path, monkeypatch: pytest.Mon
 
 def test_every_key_has_a_heading_and_affected_rules() -> None:
     assert KEY_IMPACT.keys() == Policy.model_fields.keys() - {"name", "source", "assumed"}
-    assert {heading for heading, _ in KEY_IMPACT.values()} == HEADINGS.keys()
+    assert {heading for heading, _ in KEY_IMPACT.values()} == HEADINGS.keys() - {
+        "Connected timeout"
+    }
     affected = {rule for _, rules in KEY_IMPACT.values() for rule in rules}
     assert affected == set(Rule)
 
@@ -229,7 +231,7 @@ def test_every_key_has_a_heading_and_affected_rules() -> None:
 def test_diff_distinguishes_bundled_policies(a: str, b: str) -> None:
     differences = [*diff_policies(POLICIES[a], POLICIES[b])]
     assert bool(differences) == (a != b)
-    assert all(item.rules or item.keys in (("advice",), ("storm",)) for item in differences)
+    assert all(item.rules or item.keys == ("advice",) for item in differences)
 
 
 def test_schema_describes_every_key() -> None:

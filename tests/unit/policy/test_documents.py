@@ -172,8 +172,8 @@ def test_non_string_key_is_rejected() -> None:
     assert find_problems("name: x\ngrace: []\n5: x\n") == [
         (3, "5", "unknown key; keys must be strings")
     ]
-    [(line, key, _)] = find_problems("name: x\ngrace: []\nstorm:\n  on: 1\n")
-    assert (line, key) == (4, "storm.on")
+    [(line, key, _)] = find_problems("name: x\ngrace: []\nall_in_protection:\n  on: 1\n  uses: 1\n")
+    assert (line, key) == (4, "all_in_protection.on")
 
 
 def test_independent_errors_are_reported_together() -> None:

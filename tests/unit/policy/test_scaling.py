@@ -13,7 +13,6 @@ disconnect_report_seconds: 4X
 consecutive_grace_seconds: [6X, 3X, 0]
 max_seconds_after_return: 5X
 budget: {seconds: 9X, per: table, refill_every_hands: 10, refill_seconds: 1X}
-storm: {within_seconds: 1X, hold_seconds: 2X, at_least_players: 30}
 advice: [{advise: sit_out, after_hands: 20, at_most_seconds: 8X}]
 """
 

@@ -95,10 +95,6 @@ INVALID_FILES = [
         (3, "all_in_protection.uses", "must be a whole number from 1 to 10000"),
     ),
     (
-        "name: x\ngrace: [{seconds: 15}]\nstorm:\n  share: 1\n",
-        (4, "storm.share", "must be a number above 0 and below 1"),
-    ),
-    (
         "name: x\ngrace: [{seconds: 15}]\nadvice:\n  - {advise: sit_out}\n",
         (
             4,
@@ -136,7 +132,6 @@ CONFLICTS = [
     ("grace: []", "max_seconds_after_return: 10", "has no effect"),
     ("grace: []", "disconnected_before_turn: no_grace", "has no effect"),
     ("grace: []", "grace_starts_at: disconnect", "has no effect"),
-    ("grace: []", "grace_uses_per_turn: 1", "has no effect"),
     ("grace: []", "grace_uses_per_hand: 1", "has no effect"),
     ("grace: []", "consecutive_grace_seconds: [9, 0]", "has no effect"),
     ("grace: [{seconds: 9}]", "consecutive_grace_seconds: [9]", "longer to shorter"),

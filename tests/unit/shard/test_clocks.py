@@ -51,7 +51,7 @@ def test_future_event_and_its_duplicates_equal_one_correct_event(name: str, ahea
         run = Run()
         run.send("player.connected", 0, 0)
         run.send(name, dated, 1)
-        for later in ("table.resumed", "player.disconnected", "player.back"):
+        for later in ("table.resumed", "player.disconnected"):
             run.send(later, 2, 2)
         run.send("player.connected", 2, 2, session_id="s2")
         run.send("turn.started", 2, 2, hand_id="h2")

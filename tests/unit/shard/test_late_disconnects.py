@@ -94,7 +94,6 @@ def test_which_reports_count(case: str) -> None:
     [
         ({"grace": []}, 19, "nothing"),
         ({"grace": [], "all_in_protection": {"uses": 1}}, 19, "protection"),
-        ({"on_connected_timeout": "engine"}, 19, "grace"),
         ({"disconnected_before_turn": "no_grace"}, -1, "nothing"),
         ({"disconnected_before_turn": "no_grace"}, 1, "grace"),
         ({"grace_starts_at": "disconnect", "buffer_seconds": 0}, -6, "nothing"),

@@ -10,7 +10,7 @@ import pytest
 import statecharts
 from actors.policy import scenarios
 from actors.shard.shard import Observation, Shard
-from statecharts import guards, machine
+from statecharts import machine
 from statecharts.admission import Admission
 from statecharts.base.states import OPEN_STATES, Signal, State
 from statecharts.chart import PATHS, TRANSITIONS
@@ -52,8 +52,7 @@ def decisions() -> list[DecisionMade]:
 def test_every_state_handles_every_signal(state: State, signal: Signal) -> None:
     routes = [item for node in PATHS[state] for item in transitions_of(node)]
     is_ignored = any(signal in node.ignores for node in PATHS[state])
-    implied = {guards.away} if signal is Signal.AWAY else set()
-    assert is_ignored or any(item.signal is signal and {*item.guards} <= implied for item in routes)
+    assert is_ignored or any(item.signal is signal and not item.guards for item in routes)
 
 
 def test_admission_sends_only_those_signals() -> None:

@@ -78,12 +78,8 @@ def test_other_policies_cite_no_clauses() -> None:
     ("keys", "text"),
     [
         ({"all_in_protection": {"uses": 1}}, "all-in protection"),
-        ({"storm": {"hold_seconds": 60}}, "up to 60 s"),
-        ({"away_status": "fold"}, "marked away"),
         ({"covers_draws": True}, "stand pat"),
         ({"covers_discards": ["Irish Poker (NL)"]}, "Irish Poker (NL)"),
-        ({"on_connected_timeout": "engine"}, "leave to the engine"),
-        ({"grace_uses_per_turn": 2}, "limit of 2 disconnects"),
         ({"budget": {"seconds": 40, "per": "hand"}}, "40 s per hand"),
         ({"grace": [{"turn_time_factor": 2}]}, "2 x turn time"),
         ({"min_seconds_after_return": 7}, "at least 7 s"),
@@ -110,8 +106,12 @@ def test_recovery_paths_are_optional() -> None:
 
 
 def test_overlapping_guards_are_numbered() -> None:
-    graph = build_graph(make_policy(storm={"hold_seconds": 60}))
-    assert [*exits(graph, "extra_time")] == [f"1. {OWED}", "2. [disconnect storm]", "[else]"]
+    graph = build_graph(make_policy(min_seconds_after_return=7))
+    assert [*exits(graph, "extra_time")] == [
+        f"1. {OWED}",
+        "2. [reconnected just before the turn ended]",
+        "[else]",
+    ]
 
 
 def test_unreachable_states_and_needless_choices_are_omitted() -> None:

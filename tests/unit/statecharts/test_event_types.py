@@ -18,7 +18,7 @@ from tests.support.messages import event
 
 
 def test_every_external_trigger_is_declared() -> None:
-    internal = {Trigger.DEADLINE, Trigger.AWAY_TIMER, Trigger.OUTAGE, Trigger.GATEWAY_EXPIRED}
+    internal = {Trigger.DEADLINE, Trigger.OUTAGE, Trigger.GATEWAY_EXPIRED}
     assert set(EVENT_TYPES) == set(Trigger) - internal
 
 

@@ -107,7 +107,7 @@ def test_parsing_is_idempotent(parent: str, state: str) -> None:
 def message(**attributes: Any) -> bytes:
     event = {
         "specversion": "1.0", "id": "1", "source": "/engine", "time": "2026-03-01T12:00:00Z",
-        "type": "seatwarden.player.away.v1", "subject": "t1/1", "data": {"player_id": "p1"},
+        "type": "seatwarden.seat.vacated.v1", "subject": "t1/1", "data": {"player_id": "p1"},
     }  # fmt: skip
     return json.dumps({**event, **attributes}).encode()
 

@@ -169,8 +169,6 @@ async def test_refusal_is_not_sent_to_the_owner_of_a_forged_source(
         ("player.disconnected", SESSION, "t1/1", "/gateway/1"),
         ("gateway.reset", {"gateway": "/gateway/1"}, "", ""),
         ("gateway.heartbeat", {"ttl_seconds": 0.001}, "", "/gateway/1"),
-        ("player.away", {"player_id": "p1"}, "t1/1", ""),
-        ("player.back", {"player_id": "p1"}, "t1/1", ""),
         ("card.chosen", {"hand_id": "h1", "card": "As"}, "t1/1", ""),
     ],
 )
@@ -217,16 +215,6 @@ async def test_sessions_from_before_authorization_can_still_be_ended() -> None:
         await Backend(harness, "engine").start_turn()
         await gateway.send("player.disconnected", SESSION)
         assert (await seat(harness))["connected"] is False
-
-
-async def test_away_status_needs_the_table_or_an_open_session(harness: WorkerHarness) -> None:
-    gateway, engine = Backend(harness, "gateway"), Backend(harness, "engine")
-    await gateway.send("player.back", {"player_id": "p1"})
-    await gateway.send("player.disconnected", SESSION)
-    await engine.send("player.back", {"player_id": "p1"})
-    assert refusals(harness) == []
-    await gateway.send("player.away", {"player_id": "p1"})
-    assert refusals(harness) == [(FORBIDDEN, "gateway")]
 
 
 @pytest.mark.parametrize(("player", "card"), [("p1", "As"), ("accomplice", "7c")])

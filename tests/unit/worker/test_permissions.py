@@ -328,7 +328,7 @@ def test_dedup_key_includes_publisher() -> None:
 # -- The setting
 
 
-PLAYER_EVENTS = {"player.away", "player.back", "card.chosen"}
+PLAYER_EVENTS = {"card.chosen"}
 SESSION_EVENTS = {"player.connected", "player.disconnected", "gateway.reset", "gateway.heartbeat"}
 
 

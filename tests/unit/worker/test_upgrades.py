@@ -29,7 +29,6 @@ RECORDING = Path(__file__).with_name("journal.jsonl")
 HOUSE_RULES = """
 name: house
 grace: [{pot_below_big_blinds: 5, seconds: 9}, {seconds: 12}]
-storm: {hold_seconds: 5}
 assumed: [grace]
 """
 TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
@@ -57,7 +56,6 @@ async def record() -> list[Line]:
             await publish("player.disconnected", player, subject=f"{table}/1")
         await harness.start_turn("acting", "t1/1", TRACE)
         await publish("turn.extended", {"turn_id": "acting", "seconds": 5})
-        await publish("player.back", {"player_id": "p1"})
         await harness.start_turn("in-grace", "t2/1", turn_seconds=1)
         await harness.start_turn("house-rules", "t3/1", turn_seconds=1, policy="house")
         await harness.start_turn(

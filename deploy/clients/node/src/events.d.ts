@@ -43,8 +43,6 @@ export type TurnStarted = BettingTurn | DiscardTurn | (TurnSettings & { kind: 'b
 
 /** The events that either role can publish. */
 export interface PlayerEvents {
-  'player.away': Player;
-  'player.back': Player;
   'card.chosen': Seat & { hand_id: string; card: string | null; turn_id?: string };
 }
 
@@ -65,7 +63,6 @@ export type State = Extensible<
   | 'buffer'
   | 'disconnection_grace'
   | 'returned'
-  | 'storm_hold'
   | 'discarding'
   | 'auto_action'
 >;

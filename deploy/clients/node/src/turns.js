@@ -155,10 +155,6 @@ export class OpenTurns {
       turn.allowanceMs = this.#allowanceMs(turn.event, { isRefused: true });
     }
     if (type === 'seat.changed') turn.announce(data);
-    if (type === 'seat.changed' && data.to === 'idle' && data.trigger === 'deadline') {
-      // The time is up, and the policy leaves a connected player to the engine.
-      Object.assign(turn, { reason: 'uncovered', actBy: -Infinity });
-    }
     turn.wake();
   }
 

@@ -255,7 +255,7 @@ test('an outage skips heartbeats, but keeps disconnects even with a full buffer'
   const from = Date.now() + 1;
   const session = gateway.session('p1');
   session.join(table_id, 1);
-  await assert.rejects(gateway.publish('player.away', { table_id }), { code: 'buffer-full' });
+  await assert.rejects(gateway.publish('card.chosen', { table_id }), { code: 'buffer-full' });
   session.join('other', 1);
   session.close();
   await sleep(1000);
@@ -348,7 +348,7 @@ test('inexact amounts throw, and refusals are handled and logged', async () => {
     assert.throws(() => engine.startTurn(fields), { code: 'invalid' });
   }
   engine.startTurn(turn({ turn_seconds: 601 }));
-  (await startGateway()).publish('player.away', { table_id, seat: 1 });
+  (await startGateway()).publish('card.chosen', { table_id, seat: 1 });
   await until(() => codes.length && logged.some((line) => /gateways.*"code":"invalid"/.test(line)));
   assert.deepEqual(codes, ['invalid']);
   await assert.rejects(engine.query('x'.repeat(65)), { code: 'invalid' });

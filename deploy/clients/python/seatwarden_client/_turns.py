@@ -225,9 +225,6 @@ class OpenTurns:
                 self.end(turn, decided(event))
             case outputs.TurnUncovered():
                 turn.reason = "uncovered"
-            case outputs.SeatChanged(to="idle", trigger="deadline"):
-                # The time is up, and the policy leaves a connected player to the engine.
-                turn.reason, turn.act_by = "uncovered", -math.inf
             case outputs.SeatChanged():
                 turn.announce(event)
             case outputs.EventRefused() if event.refused_id == turn.start_id:

@@ -227,22 +227,6 @@ class PlayerDisconnected(SeatEvent):
     reason: Identifier | None = None
 
 
-class PlayerAway(SeatEvent):
-    """The player set their status to away."""
-
-    name = "player.away"
-
-    player_id: Identifier
-
-
-class PlayerBack(SeatEvent):
-    """The player cleared their away status."""
-
-    name = "player.back"
-
-    player_id: Identifier
-
-
 class SeatVacated(SeatEvent):
     """The player left the seat."""
 

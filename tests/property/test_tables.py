@@ -1,4 +1,4 @@
-"""Disconnect storms never make a decision earlier, and their detection depends only on events."""
+"""Several tables share a shard: restarts, duplicates and outages cost none of them time."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from actors.shard.shard import Shard
 from statecharts.base.states import State
-from statecharts.messages.outputs import ConnectionStorm, DecisionMade, Output
+from statecharts.messages.outputs import DecisionMade, Output
 from statecharts.model.step import Outage
 from statecharts.policies.policy import Policies, Policy
 from tests.property.harness import (
@@ -26,7 +26,7 @@ GATEWAYS = st.sampled_from(["/a", "/a", "/b"])
 FACING_BET = {"to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100}
 # Every table starts a turn, which may time out. Some then start another, and those players
 # disconnect.
-STORM_AFTER_TIMEOUTS = st.builds(
+MASS_DISCONNECTS = st.builds(
     lambda number, wait, others, gateway: [
         *(("turn", table, 0, gateway, FACING_BET) for table in range(1, TABLES + 1)),
         ("connect", 1, wait, gateway, FACING_BET),
@@ -54,7 +54,7 @@ RANDOM_STEPS = st.lists(
     max_size=40,
 )
 ScriptStep = tuple[str, int, float, str, dict[str, Any]]
-SCRIPTS: st.SearchStrategy[list[ScriptStep]] = st.one_of(RANDOM_STEPS, STORM_AFTER_TIMEOUTS)
+SCRIPTS: st.SearchStrategy[list[ScriptStep]] = st.one_of(RANDOM_STEPS, MASS_DISCONNECTS)
 KEYS = st.fixed_dictionaries(
     {"grace": st.sampled_from([[{"seconds": 5}], []])},
     optional={
@@ -68,22 +68,14 @@ KEYS = st.fixed_dictionaries(
 )
 
 
-KEYS_WITH_ENGINE_TIMEOUTS = st.builds(
-    lambda keys, extra: keys | extra,
-    KEYS,
-    st.sampled_from([{}, {"on_connected_timeout": "engine"}]),
-)
-
-
-def _make_policies(keys: dict[str, Any], hold: float) -> Policies:
+def _make_policies(keys: dict[str, Any]) -> Policies:
     """Return two policies, to check that the order in which a shard sees them does not matter."""
-    storm = {"at_least_players": 2, "within_seconds": 3, "hold_seconds": hold}
     defaults = {} if keys["grace"] else {"buffer_seconds": 0}
     omitted = () if keys["grace"] else ("budget", "max_seconds_after_return", "buffer_for")
     selected = {key: value for key, value in keys.items() if key not in omitted}
     policies = [
-        Policy.model_validate({"name": name, "storm": storm, **defaults, **selected, **extra})
-        for name, extra in (("a", {}), ("b", {"away_status": "fold"}))
+        Policy.model_validate({"name": name, **defaults, **selected, **extra})
+        for name, extra in (("a", {}), ("b", {"disconnect_report_seconds": 1}))
     ]
     return Policies({policy.name: policy for policy in policies}, "a")
 
@@ -133,35 +125,16 @@ def _run(
     return outputs
 
 
-@given(script=SCRIPTS, keys=KEYS)
-def test_storm_hold_never_shortens_a_turn(script: list[ScriptStep], keys: dict[str, Any]) -> None:
-    events = _make_events(script)
-    baseline, held = (_run(_make_policies(keys, hold), events) for hold in (0, 20))
-    decided, storms = _decisions(baseline), _storms(held)
-    postponed_tables = set[str]()
-    for output in held:
-        if not isinstance(output, DecisionMade):
-            continue
-        other = decided.get((output.table_id, output.turn_id))
-        if output.table_id in postponed_tables:
-            continue  # the earlier hold may have left the player a different budget
-        assert other is not None
-        assert output.at >= other.at
-        if output.at > other.at:
-            postponed_tables.add(output.table_id)
-            assert storms
-
-
 @given(
     script=SCRIPTS,
-    keys=KEYS_WITH_ENGINE_TIMEOUTS,
+    keys=KEYS,
     restarts=st.sets(st.integers(0, 39)),
     duplicates=st.sets(st.integers(0, 39)),
 )
-def test_storm_is_independent_of_restarts_and_duplicates(
+def test_outputs_are_independent_of_restarts_and_duplicates(
     script: list[ScriptStep], keys: dict[str, Any], restarts: set[int], duplicates: set[int]
 ) -> None:
-    events, policies = _make_events(script), _make_policies(keys, 20)
+    events, policies = _make_events(script), _make_policies(keys)
     expected = _run(policies, events)
     assert _run(policies, events, restarts=restarts) == expected
     assert _run(policies, events, duplicates=duplicates) == expected
@@ -178,23 +151,6 @@ def _disconnect(table: int, wait: float = 0) -> ScriptStep:
 BUDGET = {"grace": [{"seconds": 5}], "budget": {"seconds": 8, "per": "table"}}
 
 
-def test_storm_detection_fires_no_deadline_at_other_tables() -> None:
-    shard = Shard(_make_policies({"grace": []}, 0))
-    events = _make_events(
-        [_turn(2), _turn(4), _turn(1, 4), _turn(3), _disconnect(1, 0.5), _disconnect(3, 0.5)]
-    )
-    outputs = [output for event, at in events for output in apply_event(shard, event, at).outputs]
-    assert _storms(outputs)
-    assert not _decisions(outputs), "the next tick may report an outage that postpones the deadline"
-    assert len(_decisions(shard.fire(END_OF_TIME))) == 4
-
-
-@example(  # a turn that closes during a hold has used its whole grace period
-    script=[_turn(2), _turn(4), _disconnect(2, 1.5), _disconnect(4, 0.5), _turn(2, 17.5)],
-    keys=BUDGET,
-    outage_start=1,
-    outage_seconds=8,
-)
 @example(  # a grace period granted only because an outage postponed the turn end
     script=[_turn(2), _disconnect(2, 6.5), _turn(2, 12)],
     keys=BUDGET,
@@ -207,27 +163,24 @@ def test_storm_detection_fires_no_deadline_at_other_tables() -> None:
     outage_start=st.sampled_from([0, 1, 3, 4, 5, 8, 10]),
     outage_seconds=st.sampled_from([4, 8, 20]),
 )
-def test_outage_does_not_affect_storm_detection(
+def test_outage_brings_no_decision_forward(
     script: list[ScriptStep], keys: dict[str, Any], outage_start: float, outage_seconds: float
 ) -> None:
-    events, policies = _make_events(script), _make_policies(keys, 20)
+    events, policies = _make_events(script), _make_policies(keys)
     begin = START + seconds(outage_start)
     outage = Outage(begin, begin + seconds(outage_seconds) + RECOVERY_TIME)
     baseline, with_outage = _run(policies, events), _run(policies, events, outage=outage)
-    assert _storms(with_outage) == _storms(baseline)
-    decided, without_hold = _decisions(baseline), _decisions(_run(_make_policies(keys, 0), events))
+    decided = _decisions(baseline)
     for turn, decision in _decisions(with_outage).items():
-        # Holds apply only to disconnected players. The others get at least their normal time.
-        lower_bounds = without_hold if decision.connected else decided
-        assert turn in lower_bounds
-        assert decision.at >= lower_bounds[turn].at
+        assert turn in decided
+        assert decision.at >= decided[turn].at
 
 
-@given(script=SCRIPTS, keys=KEYS, hold=st.sampled_from([0, 20]), has_outage=st.booleans())
-def test_forecasts_allow_for_storms_and_outages(
-    script: list[ScriptStep], keys: dict[str, Any], hold: float, has_outage: bool
+@given(script=SCRIPTS, keys=KEYS, has_outage=st.booleans())
+def test_forecasts_allow_for_outages(
+    script: list[ScriptStep], keys: dict[str, Any], has_outage: bool
 ) -> None:
-    policies = _make_policies(keys, hold)
+    policies = _make_policies(keys)
     shard = Shard(policies)
     for number, (event, at) in enumerate(_make_events(script)):
         shard.fire(at)
@@ -238,7 +191,7 @@ def test_forecasts_allow_for_storms_and_outages(
 
 
 def test_a_decided_turn_has_no_forecast() -> None:
-    policies = _make_policies({"grace": [{"seconds": 5}]}, 0)
+    policies = _make_policies({"grace": [{"seconds": 5}]})
     shard = Shard(policies)
     script: list[ScriptStep] = [("turn", 1, 0, "/a", {"to_call": 1, "contributed": 1, "pots": [9]})]
     (event, at), *_ = _make_events([(*script[0][:4], {**script[0][4], "big_blind": 1})])
@@ -247,10 +200,6 @@ def test_a_decided_turn_has_no_forecast() -> None:
     shard.fire(END_OF_TIME)
     assert shard.state_counts[State.AUTO_ACTION] == 1
     assert not check_forecasts(shard)
-
-
-def _storms(outputs: list[Output]) -> list[ConnectionStorm]:
-    return [output for output in outputs if isinstance(output, ConnectionStorm)]
 
 
 def _decisions(outputs: list[Output]) -> dict[tuple[str | None, str], DecisionMade]:
