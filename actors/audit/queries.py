@@ -181,8 +181,8 @@ def find_decisions(
     for row, event in zip(rows, load_bodies(db, (row.body for row in rows)), strict=True):
         timelines = (turn["data"]["entries"] for turn in loaded[row.turn_key].values())
         deadline = event["data"]["deadline"]
-        decided = (t for t in timelines if (find_decision(t) or {}).get("deadline") == deadline)
-        entries = next(decided, [])
+        own = (t for t in timelines if (find_decision(t) or {}).get("deadline") == deadline)
+        entries: list[Event] = next(own, [])
         late = next((entry for entry in entries if entry["kind"] == ENTRY_KIND), None)
         hide_cards(db, event["data"])
         decisions.append(Decision(event, find_ending(entries), late))
