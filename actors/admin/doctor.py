@@ -1,7 +1,8 @@
 """Diagnostic checks of the broker, topology, workers and backend."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+import re
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from itertools import chain, starmap
 from uuid import uuid4
@@ -12,7 +13,16 @@ from actors.admin.findings import CheckContext, Finding, Level
 from actors.admin.integration import check_integration
 from actors.admin.owners import Ownership, ShardStatus
 from actors.broker.failover import check_confirms
-from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, LAYOUT, PROBE_TYPE, Layout
+from actors.broker.topology import (
+    AUDIT,
+    DEAD_LETTERS,
+    EVENTS,
+    GIB,
+    LAYOUT,
+    PROBE_TYPE,
+    Layout,
+    shared_topology,
+)
 from actors.broker.transport import (
     AuthenticationError,
     ConnectError,
@@ -38,6 +48,8 @@ FAILOVER_PROPERTY = "seatwarden_failover"
 """The server property that deploy/rabbitmq/advanced.config sets along with its timeouts."""
 STALLED_SECONDS = 10
 """A shard counts as stalled after this long without processing a clock tick."""
+PROGRESS_SECONDS = 2.0
+"""A working shard commits within this time, even if its ticks wait behind a backlog."""
 _ACCESS_REFUSED = "ACCESS_REFUSED"
 _GRANT_PERMISSIONS = (
     "Grant the permissions:\n"
@@ -46,9 +58,18 @@ _GRANT_PERMISSIONS = (
 )
 _SYNC_CLOCKS = "Synchronize the clocks of the workers, the broker and this machine with NTP."
 _SEE_LOG = "Check the broker's log."
-_FIND_LOST_NODE = (
-    "Run `rabbitmq-diagnostics cluster_status` to see which nodes are down or cut off."
+_BUSY = (
+    "The broker is probably overloaded: check its CPU, disk and log. To wait longer, use --timeout."
 )
+_LOST_NODE = (
+    "Run `rabbitmq-diagnostics cluster_status` to see which nodes are down or cut off, and restore"
+    " them.\nWorkers resume once a majority has elected new leaders."
+)
+_REPAIR_NODE = (
+    "Check this node's log and `rabbitmq-diagnostics alarms`. If its disk has been full, free some"
+    " space and restart it."
+)
+_AMAZON_MQ = re.compile(r"\.mq\.[\w-]+\.(amazonaws\.com|on\.aws)\b")
 _BROKER, _USER, _VHOST = "broker", "credentials", "virtual host"
 
 
@@ -82,22 +103,27 @@ async def run_checks(
     async with asyncio.TaskGroup() as closing:
         tests = (_test_node(*node, context, closing) for node in nodes.items())
         results = dict(zip(nodes, await asyncio.gather(*tests), strict=True))
-        usable = {node: ok for node, ok in results.items() if not isinstance(ok, list)}
-        for result in results.values():
-            for finding in result if isinstance(result, list) else ():
-                if not usable or finding.level is not Level.OK:
-                    yield finding
+        usable = {node: ok for node, ok in results.items() if not isinstance(ok, Exception)}
+        findings = [
+            finding
+            for result in results.values()
+            if isinstance(result, Exception)
+            for finding in _diagnose_node(result, has_working_peer=bool(usable))
+        ]
         if usable:
-            for finding in (*_CONNECTED, _assess_failover(usable, len(nodes))):
-                yield finding
-            for finding in await _run_all(nodes[next(iter(usable))], context, deadline):
-                yield finding
+            findings += (*_CONNECTED, _assess_failover(usable, len(nodes)), *_assess_hosts(nodes))
+            findings += await _run_all(nodes[next(iter(usable))], context, deadline)
+        # A timeout alone is no evidence of a lost node: a busy broker causes them too.
+        has_lost_node = len(nodes) > 1 and len(usable) < len(nodes)
+        for finding in findings:
+            is_explained = has_lost_node and finding.remedy == _BUSY
+            yield finding._replace(remedy=_LOST_NODE) if is_explained else finding
 
 
 async def _test_node(
     node: str, transport: Transport, context: CheckContext, closing: asyncio.TaskGroup
-) -> Connection | list[Finding]:
-    """Return the connection to a working node, or else findings. `closing` closes it."""
+) -> Connection | ConnectError | TimeoutError:
+    """Return the connection to a working node, or else the failure. `closing` closes it."""
     connection, seconds = None, NODE_SHARE * context.timeout
     try:
         async with asyncio.timeout(seconds):
@@ -105,16 +131,22 @@ async def _test_node(
             with suppress(ConnectionLostError):  # reported by check_permissions
                 await check_confirms(connection)
     except ConnectError as error:
-        return _diagnose_connect_error(error)
+        return error
     except TimeoutError:
-        problem = "is unreachable" if connection is None else "confirms no messages"
-        message = f"{node} {problem} (waited {seconds:g} s)"
-        remedy = f"{_FIND_LOST_NODE}\nRestore its network or restart it."
-        return [Finding(_BROKER, Level.ERROR, message, remedy)]
+        problem = "does not answer" if connection is None else "confirms no messages"
+        return TimeoutError(f"{node} {problem} (waited {seconds:g} s)")
     finally:
         if connection is not None:
             closing.create_task(connection.close())
     return connection
+
+
+def _assess_hosts(nodes: Iterable[str]) -> list[Finding]:
+    """Warn about a managed service whose documentation rules out streams."""
+    if not any(map(_AMAZON_MQ.search, nodes)):
+        return []
+    message = "Amazon MQ does not support streams, which hold the journals and the audit records"
+    return [Finding("streams", Level.WARNING, message, "Use a RabbitMQ that supports streams.")]
 
 
 def _assess_failover(usable: Mapping[str, Connection], node_count: int) -> Finding:
@@ -147,6 +179,8 @@ async def _run_all(transport: Transport, context: CheckContext, deadline: float)
             remedy = "Free memory or disk space on the broker, then run doctor again."
             blocked.append(Finding("resources", Level.ERROR, str(error), remedy))
             return []
+        except ConnectError as error:  # The same login has just worked.
+            return [Finding(name, Level.ERROR, str(error), _REPAIR_NODE)]
         except BROKER_ERRORS as error:
             remedy = _GRANT_PERMISSIONS if _ACCESS_REFUSED in str(error) else _SEE_LOG
             return [Finding(name, Level.ERROR, str(error), remedy)]
@@ -157,18 +191,22 @@ async def _run_all(transport: Transport, context: CheckContext, deadline: float)
     if late:
         names = ", ".join(name for name in CHECKS if name in late)
         message = f"not checked within {context.timeout:g} s: {names}"
-        remedy = (
-            f"Streams are slow to read while a node is down. {_FIND_LOST_NODE}\n"
-            "To wait longer, use --timeout."
-        )
-        findings.append(Finding("timeout", Level.ERROR, message, remedy))
+        findings.append(Finding("timeout", Level.ERROR, message, _BUSY))
     return findings
 
 
-def _diagnose_connect_error(error: ConnectError) -> list[Finding]:
+def _diagnose_node(error: Exception, *, has_working_peer: bool) -> list[Finding]:
     message = str(error)
+    if isinstance(error, TimeoutError):
+        return [Finding(_BROKER, Level.ERROR, message, _BUSY)]
+    if has_working_peer and isinstance(error, AuthenticationError | VhostAccessError):
+        message = f"one node refuses a login that another accepts:\n{message}"
+        return [Finding(_BROKER, Level.ERROR, message, _REPAIR_NODE)]
     if isinstance(error, AuthenticationError):
-        remedy = "Check the user and password in SEATWARDEN_AMQP_URL (`rabbitmqctl list_users`)."
+        remedy = (
+            "Check the user and password (`rabbitmqctl authenticate_user USER`). If they are right:"
+            f"\n{_REPAIR_NODE}"
+        )
         return [_CONNECTED[0], Finding(_USER, Level.ERROR, message, remedy)]
     if isinstance(error, VhostAccessError):
         remedy = (
@@ -222,6 +260,20 @@ async def check_resources(connection: Connection, _: CheckContext) -> list[Findi
     return [Finding("resources", Level.OK, "no memory or disk alarm")]
 
 
+async def check_disk(connection: Connection, context: CheckContext) -> list[Finding]:
+    """State how far the service's data can grow. AMQP does not reveal the size of the disk."""
+    active = await layout.find(connection)
+    journals = (active or Layout(1, context.options.shards)).journals()
+    queues = (*shared_topology(context.options.audit).queues, *journals.queues)
+    # The layout stream holds a few small records, whatever its limit.
+    gib = sum(queue.max_bytes or 0 for queue in queues if queue.name != LAYOUT) // GIB
+    message = (
+        f"not checked: each node needs {gib} GiB for retention, beyond its disk_free_limit;\n"
+        "a smaller disk will fill up and stop all decisions (see SEATWARDEN_AUDIT_GIB)"
+    )
+    return [Finding("disk", Level.OK, message)]
+
+
 async def _temporary_queue(connection: Connection) -> str:
     name = f"seatwarden.doctor.{uuid4().hex}"
     await connection.declare(Topology(queues=(Queue(name, "private"),)))
@@ -239,13 +291,15 @@ async def check_shards(connection: Connection, context: CheckContext) -> list[Fi
     while await connection.queue_stats(newest.queue(count)):
         count += 1
 
+    seconds = SHARD_SHARE * context.timeout
+
     async def responds(shard: int) -> bool:
         probes = (
             Message("", newest.queue(shard), b"", kind=PROBE_TYPE, expires=1),
             Message("", newest.journal(shard), b"", kind=PROBE_TYPE),
         )
         with suppress(TimeoutError):
-            async with asyncio.timeout(SHARD_SHARE * context.timeout):
+            async with asyncio.timeout(seconds):
                 results = await asyncio.gather(*map(connection.publish, probes))
                 return PublishResult.NACKED not in results
         return False
@@ -254,9 +308,8 @@ async def check_shards(connection: Connection, context: CheckContext) -> list[Fi
     if stalled := [
         str(shard) for shard, has_responded in enumerate(responses) if not has_responded
     ]:
-        message = f"stalled, because the queue or journal confirms nothing: {', '.join(stalled)}"
-        remedy = f"{_FIND_LOST_NODE}\nWorkers resume once a majority has elected new leaders."
-        return [Finding("shards", Level.ERROR, message, remedy)]
+        message = f"the queue or journal confirmed nothing in {seconds:g} s: {', '.join(stalled)}"
+        return [Finding("shards", Level.ERROR, message, _BUSY)]
     return [Finding("shards", Level.OK, "queues and journals respond")] if count else []
 
 
@@ -314,10 +367,14 @@ async def check_workers(connection: Connection, context: CheckContext) -> list[F
     active = await layout.find(connection)
     if active is None:
         return []
+    started = context.clock.now()  # A slow read must not count as the workers' lag.
     ownership = await owners.read_ownership(connection, active)
     if not ownership.workers:
         message = "no workers are connected, so no decisions are being made"
         return [Finding("workers", Level.ERROR, message, "Start a worker with `seatwarden run`.")]
+    if lagging := [each for each in ownership.shards if (each.lag(started) or 0) > STALLED_SECONDS]:
+        await asyncio.sleep(PROGRESS_SECONDS)
+        return [_assess_lag(lagging, await owners.read_ownership(connection, active), started)]
     return [_assess_ownership(ownership, context.clock.now()), *_assess_publishers(ownership)]
 
 
@@ -331,23 +388,30 @@ def _assess_publishers(ownership: Ownership) -> list[Finding]:
     return [Finding("publishers", Level.OK, "authorized")] if owned else []
 
 
+def _assess_lag(lagging: list[ShardStatus], later: Ownership, now: int) -> Finding:
+    """Tell a backlog from a stall, by whether the shards have committed since they were read."""
+    stalled = [status for status in lagging if later.shards[status.shard].offset == status.offset]
+    shards = stalled or lagging
+    summary = (
+        f"up to {max(status.lag(now) or 0 for status in shards):.0f} s:"
+        f" {', '.join(str(status.shard) for status in shards)} (last owners:"
+        f" {_format_owners(shards)}; {pluralize(later.workers, 'worker')} connected)"
+    )
+    if not stalled:
+        message = f"shards working through a backlog of {summary}"
+        remedy = "If it does not shrink, add workers and check this machine's clock."
+        return Finding("workers", Level.WARNING, message, remedy)
+    remedy = (
+        "1. Check the owner's /live endpoint. If it hangs, restart it (kill -9 if needed).\n"
+        "2. Look for journal errors above and in the worker logs.\n"
+        "3. Look for other programs consuming the shard queue: `rabbitmqctl list_consumers`."
+    )
+    return Finding("workers", Level.ERROR, f"shards stalled for {summary}", remedy)
+
+
 def _assess_ownership(ownership: Ownership, now: int) -> Finding:
     connected = f"{pluralize(ownership.workers, 'worker')} connected"
     shards = ownership.shards
-    if stalled := [status for status in shards if (status.lag(now) or 0) > STALLED_SECONDS]:
-        numbers = ", ".join(str(status.shard) for status in stalled)
-        longest = max(status.lag(now) or 0 for status in stalled)
-        message = (
-            f"shards stalled for up to {longest:.0f} s: {numbers}"
-            f" (last owners: {_format_owners(stalled)}; {connected})"
-        )
-        remedy = (
-            "1. Check the owner's /live endpoint. If it hangs, restart it (kill -9 if needed).\n"
-            "2. Look for journal errors above and in the worker logs.\n"
-            "3. Look for other programs consuming the shard queue: `rabbitmqctl list_consumers`.\n"
-            "4. Check that this machine's clock is correct."
-        )
-        return Finding("workers", Level.ERROR, message, remedy)
     if ahead := [status for status in shards if status.owner and status.is_ahead(now)]:
         message = f"worker clocks are ahead of this machine's: {_format_owners(ahead)}"
         return Finding("workers", Level.ERROR, message, _SYNC_CLOCKS)
@@ -398,6 +462,7 @@ CHECKS: Mapping[str, Check] = {
     "version": check_version,
     "permissions": check_permissions,
     "resources": check_resources,
+    "disk": check_disk,
     "shards": check_shards,
     "topology": check_topology,
     "journals": check_journals,

@@ -5,11 +5,10 @@ Times are microseconds since the Unix epoch.
 """
 
 import shlex
-from collections import Counter, defaultdict, deque
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import partial
 
 from actors.admin import topology
 from actors.admin.dead_letters import get_remedy
@@ -28,6 +27,7 @@ from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.messages.outputs import EventRefused
 from statecharts.messages.payloads import EVENT_TYPES, Producer, full_type
+from statecharts.model.clock import Interval
 from statecharts.model.presence import Presence, SessionResets, SessionStatus
 from statecharts.model.seat import Seat
 from statecharts.policies.policy import Policies, Policy
@@ -41,7 +41,11 @@ MAX_FINDINGS = 10
 """The most findings that one check reports."""
 MAX_SKEW = SECOND
 SKEW_SAMPLES = 20
-"""A clock is judged by this many of its source's latest events, so that a correction shows soon."""
+"""A clock is ahead only by this many of its latest events, so that a correction shows soon."""
+MAX_RECOVERY = 300 * SECOND
+"""A backlog is assumed to drain in as long as its outage lasted, but at most in this time."""
+MAX_TICK_LAG = 5 * SECOND
+"""A shard whose latest tick is older than this has a backlog."""
 MIN_OCCURRENCES = 3
 """Fewer occurrences may be no more than delayed or reordered events."""
 MAX_DELAY = 2 * SECOND
@@ -57,10 +61,11 @@ class Traffic:
 
     Attributes:
         since: The start of the period.
+        disruptions: The periods in which the service was down or had a backlog.
         sources: The role and `source` of each engine and gateway.
         refusals: The number of refused events, by source and code.
         refusal_details: The latest reason for each of those.
-        delays: By source, how long after their own time its latest events arrived.
+        delays: By source, how long after their own time its events arrived.
         sessionless: The seats at which a player had a turn without any reported session.
         acted_while_disconnected: The seat of each turn that a disconnected player played.
         outlived_resets: By gateway digest, the seats of sessions that were active after its reset.
@@ -75,12 +80,11 @@ class Traffic:
     """
 
     since: int
+    disruptions: list[Interval] = field(default_factory=list)
     sources: set[tuple[Producer, str]] = field(default_factory=set)
     refusals: Counter[tuple[str, str]] = field(default_factory=Counter)
     refusal_details: dict[tuple[str, str], str] = field(default_factory=dict)
-    delays: defaultdict[str, deque[int]] = field(
-        default_factory=lambda: defaultdict(partial(deque, maxlen=SKEW_SAMPLES))
-    )
+    delays: defaultdict[str, list[int]] = field(default_factory=lambda: defaultdict(list))
     sessionless: set[str] = field(default_factory=set)
     acted_while_disconnected: list[str] = field(default_factory=list)
     outlived_resets: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
@@ -93,17 +97,31 @@ class Traffic:
     defaults: set[str] = field(default_factory=set)
     unreadable: int = 0
 
+    def add_disruptions(self, state: Record, now: int) -> None:
+        """Add a shard's outages and backlog. Call this for every shard before adding evidence."""
+        for start, end in state.changes.outages:
+            self.disruptions.append((start, end + min(end - start, MAX_RECOVERY)))
+        if state.last_tick and now - state.last_tick > MAX_TICK_LAG:
+            self.disruptions.append((state.last_tick, max(now, state.changes.watermark)))
+
+    def is_disrupted(self, start: int, end: int) -> bool:
+        """Return whether the service may have delayed or reordered events in a period.
+
+        The timing of such events says nothing about the backend.
+        """
+        return any(start <= until and since <= end for since, until in self.disruptions)
+
     def add_record(self, record: Event) -> None:
         """Add a refusal, late disconnect or timeline from the audit stream."""
-        data = record["data"]
-        if from_rfc3339(record["time"]) < self.since:
+        data, at = record["data"], from_rfc3339(record["time"])
+        if at < self.since:
             return  # A stream cannot be read from an exact time.
         if record["type"] == _REFUSAL:
             key = data["refused_source"] or "an unknown source", data["code"]
             self.refusal_details[key] = data["detail"]
             self.refusals[key] += 1
         elif record["type"] == late_disconnects.TYPE:
-            if data["missed"] != "nothing":
+            if data["missed"] != "nothing" and not self.is_disrupted(at, at):
                 self.late_disconnects[data["gateway"]].append(record["subject"])
         else:
             self._add_turn(record["subject"], data)
@@ -121,12 +139,12 @@ class Traffic:
             self._add_seat(entry.value, resets)
             for event in entry.timeline.entries if entry.timeline else ():
                 if isinstance(event, EventEntry) and event.name and event.timestamp:
-                    self._add_event(event.name, event.source, event.arrival - event.timestamp)
+                    self._add_event(event.name, event.source, event.timestamp, event.arrival)
         for gateway in state.changes.gateways:
             self.sources.add((Producer.GATEWAY, gateway.source))
             if gateway.status is GatewayStatus.LIVE and gateway.expires_at and gateway.published:
                 ttl_start = gateway.expires_at - gateway.ttl  # No later than the arrival.
-                self.delays[gateway.source].append(ttl_start - gateway.published)
+                self._add_delay(gateway.source, gateway.published, ttl_start)
 
     def _add_seat(self, seat: Seat, resets: SessionResets) -> None:
         if _lacks_session(seat):
@@ -155,10 +173,13 @@ class Traffic:
             return  # A decided turn is written again when it closes.
         for event in events:
             if event["type"]:  # An undecodable message has no type or time.
-                delay = from_rfc3339(event["arrival"]) - from_rfc3339(event["time"])
-                self._add_event(event["type"], event["source"], delay)
+                sent, arrival = from_rfc3339(event["time"]), from_rfc3339(event["arrival"])
+                self._add_event(event["type"], event["source"], sent, arrival)
         if has_no_session(data):
             self.sessionless.add(seat)
+        arrivals = [from_rfc3339(event["arrival"]) for event in events]
+        if arrivals and self.is_disrupted(min(arrivals), max(arrivals)):
+            return
         presence = [entry["presence"] for entry in entries if "presence" in entry][-1]
         if ending.by == "player" and presence == Presence.DISCONNECTED:
             self.acted_while_disconnected.append(seat)
@@ -167,11 +188,16 @@ class Traffic:
             if waited > MAX_DELAY:
                 self.ignored[start["source"]].append(seat)
 
-    def _add_event(self, name: str, source: str, delay: int) -> None:
+    def _add_event(self, name: str, source: str, sent: int, arrival: int) -> None:
         if (declared := EVENT_TYPES.get(name)) and len(declared.producers) == 1:
             self.sources.update((role, source) for role in declared.producers)
         if name not in _BACKDATED:
-            self.delays[source].append(delay)
+            self._add_delay(source, sent, arrival)
+
+    def _add_delay(self, source: str, sent: int, arrival: int) -> None:
+        # Waiting can only make a clock seem behind.
+        if sent > arrival or not self.is_disrupted(arrival, arrival):
+            self.delays[source].append(arrival - sent)
 
 
 def _subject(seat: Seat) -> str:
@@ -217,7 +243,15 @@ async def _observe(connection: Connection, context: CheckContext) -> Traffic | N
     active = await layout.find(connection)
     if active is None:
         return None
-    traffic = Traffic(context.clock.now() - LOOKBACK_MINUTES * 60 * SECOND)
+    now = context.clock.now()
+    traffic, states = Traffic(now - LOOKBACK_MINUTES * 60 * SECOND), []
+    for journal in map(active.journal, range(active.shards)):
+        try:
+            states.append(await topology.read_journal(connection, journal, context.policies))
+        except JournalError:
+            traffic.unreadable += 1
+    for state in states:
+        traffic.add_disruptions(state, now)
     types = {_REFUSAL, late_disconnects.TYPE, timeline.TYPE}
     with suppress(StreamMissingError):  # The topology check reports it.
         async for record in topology.read_audit(
@@ -227,11 +261,8 @@ async def _observe(connection: Connection, context: CheckContext) -> Traffic | N
                 traffic.add_record(record)
             except (AttributeError, LookupError, TypeError, ValueError):
                 traffic.unreadable += 1
-    for journal in map(active.journal, range(active.shards)):
-        try:
-            traffic.add_shard(await topology.read_journal(connection, journal, context.policies))
-        except JournalError:
-            traffic.unreadable += 1
+    for state in states:
+        traffic.add_shard(state)
     return traffic
 
 
@@ -389,12 +420,12 @@ def _find_late_disconnects(traffic: Traffic) -> Iterator[Finding]:
 def _find_skewed_clocks(traffic: Traffic) -> Iterator[Finding]:
     for source, delays in sorted(traffic.delays.items()):
         # Transit only adds to a delay, so the smallest is the best estimate of the clock's offset.
-        offset = min(delays)
+        offset = min(delays[-SKEW_SAMPLES:])
         remedy = "Synchronize its clock and the workers' with NTP, and check its UTC offset."
         if offset < -MAX_SKEW:
             message = f"the clock of {source} is {-offset / SECOND:.1f} s ahead of the workers'"
             yield Finding("clock skew", Level.WARNING, message, remedy)
-        elif offset > MAX_SKEW and len(delays) >= MIN_OCCURRENCES:
+        elif (offset := min(delays)) > MAX_SKEW and len(delays) >= MIN_OCCURRENCES:
             message = (
                 f"the clock of {source} is {offset / SECOND:.1f} s behind the workers',"
                 " or all its events are that late"

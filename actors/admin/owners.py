@@ -28,6 +28,8 @@ class ShardStatus(NamedTuple):
     """When the shard last processed a clock tick."""
     error: str | None = None
     """Why the journal could not be read."""
+    offset: int | None = None
+    """The position of the latest journal record, which advances with every commit."""
 
     def lag(self, now: int) -> float | None:
         """Return the seconds since the last tick, or None if there is none."""
@@ -72,7 +74,7 @@ async def _read_status(connection: Connection, layout: Layout, shard: int) -> Sh
             return status._replace(error="journal empty")
         record = records.parse(last.body)
         owner = records.load_owner(record["owner"])
-        return status._replace(owner=owner, last_tick=record["last_tick"])
+        return status._replace(owner=owner, last_tick=record["last_tick"], offset=last.last)
     except StreamMissingError:
         return status._replace(error="journal missing")
     except (SnapshotError, KeyError, TypeError):

@@ -25,6 +25,8 @@ _CLOSED_WITH_TLS = (
     "the broker closed the TLS connection; it may require a client certificate"
     " (SEATWARDEN_AMQP_CERT_FILE) or have rejected the one provided. See the broker's log"
 )
+# A node whose disk has filled up refuses correct passwords until it is restarted.
+_LOGIN_REFUSED = "wrong user name or password, or the node's disk has been full ({})"
 # aiormq does not expose the broker's reply text for this error.
 _VHOST_DENIED = (
     "access to the virtual host was refused: it does not exist, the user has no permission, or its"
@@ -35,7 +37,7 @@ _STALLED = "timed out opening the virtual host; the broker is overloaded or wait
 
 _CAUSES: tuple[tuple[type[BaseException], type[ConnectError], str], ...] = (
     (TimeoutError, ConnectError, "timed out"),
-    (amqp.ProbableAuthenticationError, AuthenticationError, "wrong user name or password ({})"),
+    (amqp.ProbableAuthenticationError, AuthenticationError, _LOGIN_REFUSED),
     (amqp.AuthenticationError, AuthenticationError, "no supported authentication mechanism ({})"),
     (amqp.InvalidFrameError, VhostAccessError, _VHOST_DENIED),
     (socket.gaierror, ConnectError, "host name not found ({})"),

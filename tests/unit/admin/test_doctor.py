@@ -3,18 +3,29 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Mapping
 
 import pytest
 
 from actors import policy as policies
 from actors.admin.doctor import (
+    check_disk,
+    check_workers,
     run_checks,
 )
 from actors.admin.findings import CheckContext, Finding, Level
 from actors.admin.integration import check_integration
 from actors.broker.memory import MemoryConnection, MemoryTransport
-from actors.broker.topology import AUDIT, LAYOUT, Layout
-from actors.broker.transport import Connection, Message, PublishResult
+from actors.broker.topology import AUDIT, LAYOUT, Layout, Retention
+from actors.broker.transport import (
+    AuthenticationError,
+    ConnectError,
+    Connection,
+    Message,
+    PublishResult,
+    Transport,
+    VhostAccessError,
+)
 from actors.shard.shard import Shard
 from actors.worker import layout
 from actors.worker.options import Options
@@ -124,3 +135,77 @@ async def test_empty_or_missing_audit_stream() -> None:
     [finding] = await check_integration(await MemoryTransport(broker).connect(), context())
     assert finding.level is Level.OK
     assert "not checked" in finding.message
+
+
+class FailingTransport:
+    """A node that refuses connections with an error or, without one, never answers."""
+
+    def __init__(self, error: ConnectError | None = None) -> None:
+        self._error = error
+
+    async def connect(self) -> Connection:
+        if self._error is None:
+            await asyncio.Event().wait()
+        raise self._error or AssertionError
+
+
+async def find_problems(nodes: Mapping[str, Transport], seconds: float = 30) -> list[Finding]:
+    checks = run_checks(nodes, context()._replace(timeout=seconds))
+    return [finding async for finding in checks if finding.level is not Level.OK]
+
+
+@pytest.mark.parametrize("error", [AuthenticationError, VhostAccessError])
+async def test_node_that_alone_refuses_the_login_is_blamed(error: type[ConnectError]) -> None:
+    nodes: dict[str, Transport] = {
+        "full": FailingTransport(error("full refused")),
+        "healthy": MemoryTransport(FaultyBroker()),
+    }
+    [finding] = [each for each in await find_problems(nodes) if each.level is Level.ERROR]
+    assert finding.check == "broker"
+    assert "full" in finding.message
+    assert "disk" in finding.remedy
+
+
+async def test_only_a_cluster_can_have_lost_a_node() -> None:
+    [single] = await find_problems({"one": FailingTransport()}, 0.1)
+    assert "cluster_status" not in single.remedy
+    cluster = await find_problems({"one": FailingTransport(), "two": FailingTransport()}, 0.1)
+    assert ["cluster_status" in finding.remedy for finding in cluster] == [True, True]
+
+
+@pytest.mark.parametrize(("is_working", "level"), [(True, Level.WARNING), (False, Level.ERROR)])
+async def test_lagging_shard_is_stalled_only_if_it_commits_nothing(
+    is_working: bool, level: Level
+) -> None:
+    async with running_worker() as harness:
+        await harness.advance(2)
+        connection = await MemoryTransport(harness.broker).connect()
+        checking = asyncio.create_task(check_workers(connection, context(seconds=600)))
+        while not checking.done():
+            await asyncio.sleep(0.1)
+            if is_working:
+                await harness.advance(1)
+    finding = checking.result()[0]
+    assert finding.level is level
+    assert ("backlog" in finding.message) is is_working
+
+
+@pytest.mark.parametrize(
+    ("host", "is_amazon"),
+    [
+        ("b-1a2b.mq.eu-west-1.amazonaws.com", True),
+        ("b-1a2b.mq.us-east-2.on.aws", True),
+        ("ec2-1-2-3-4.compute-1.amazonaws.com", False),
+    ],
+)
+async def test_amazon_mq_is_a_warning(host: str, is_amazon: bool) -> None:
+    findings = await find_problems({f"amqps://{host}:5671/": MemoryTransport(FaultyBroker())})
+    assert ("streams" in {finding.check for finding in findings}) is is_amazon
+
+
+async def test_disk_requirement_follows_the_retention() -> None:
+    async with running_worker(shards=3) as harness:
+        connection = await MemoryTransport(harness.broker).connect()
+        small = context()._replace(options=Options(audit=Retention(gib=2)))
+        [finding] = await check_disk(connection, small)
+    assert " 6 GiB" in finding.message

@@ -258,3 +258,26 @@ async def test_nothing_is_checked_before_the_first_worker(harness: WorkerHarness
     connection = await MemoryTransport(MemoryBroker()).connect()
     context = CheckContext(harness.options, harness.policies, harness.clock)
     assert await check_integration(connection, context) == []
+
+
+async def test_backlog_after_an_outage_is_not_blamed_on_the_backend(harness: WorkerHarness) -> None:
+    heartbeat = {"ttl_seconds": 60}
+    await connect(harness)
+    await harness.publish("gateway.heartbeat", heartbeat, key=BROADCAST_KEY, attributes=GATEWAY)
+    await harness.advance(2)
+    await harness.stop()
+    # The gateway's reconnect is still on its way when the engine's events arrive.
+    await harness.publish("player.disconnected", SESSION, attributes=GATEWAY)
+    for turn in ("u1", "u2", "u3"):
+        await harness.start_turn(turn)
+        await act(harness, "player", turn)
+    harness.clock.advance(39 * SECOND)
+    harness.restart()
+    await harness.worker.ready.wait()
+    assert await diagnose(harness) == []
+
+    await harness.advance(45)
+    for turn in ("u4", "u5", "u6"):
+        await harness.start_turn(turn)
+        await act(harness, "player", turn)
+    assert [finding.check for finding in await diagnose(harness)] == ["sessions"]
