@@ -115,6 +115,21 @@ def with_options(url: str, **options: int | str) -> str:
     return parts._replace(query=urlencode(query)).geturl()
 
 
+def with_user(url: str, user: str) -> str:
+    """Return a URL with a user name inserted.
+
+    Raises:
+        ValueError: If the URL already has one.
+
+    >>> with_user("amqps://broker/poker", "a@b")
+    'amqps://a%40b@broker/poker'
+    """
+    parts = urlsplit(url)
+    if "@" in parts.netloc:
+        raise ValueError("has a user, but SEATWARDEN_AMQP_USER is also set; remove one of them")
+    return parts._replace(netloc=f"{quote(user, safe='')}@{parts.netloc}").geturl()
+
+
 def with_password(url: str, password: str) -> str:
     """Return a URL with a password inserted.
 

@@ -25,6 +25,7 @@ from actors.cli.archive import ArchiveOption
 from actors.cli.common import exit_with_error, stop_on_signal
 from actors.cli.connection import AmqpOption, create_transport, require_policies
 from actors.cli.settings import PREFIX, Settings, checked_by, describe_errors, load_settings
+from actors.cli.watchdog import feed_watchdog
 from actors.console.access import Access, Proxy, is_loopback
 from actors.console.projections.monitor import Monitor
 from actors.worker.telemetry.endpoint import ListenError, can_serve_http, listen, parse_address
@@ -208,6 +209,7 @@ async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive 
     for library in ("asyncio", "hypercorn"):
         logging.getLogger(library).addHandler(StructlogHandler(log))
     stopping = stop_on_signal()
+    feed_watchdog(log)
     has_broker = archive is None or "amqp_url" in settings.model_fields_set
     transport = create_transport(settings, "console", check_subscribes) if has_broker else None
     monitor = Monitor(transport, archive, require_policies(settings), SystemClock(), log)

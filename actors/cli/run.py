@@ -24,6 +24,7 @@ from actors.broker.rabbitmq import node_transports
 from actors.cli.common import PolicyDirectoryOption, PolicyOption, exit_with_error, stop_on_signal
 from actors.cli.connection import AmqpOption, require_policies
 from actors.cli.settings import Settings, describe_unknown_variables, load_settings
+from actors.cli.watchdog import feed_watchdog
 from actors.policy import PolicyError
 from actors.worker.telemetry.endpoint import can_serve_http, listen, parse_address
 from actors.worker.telemetry.logs import StructlogHandler, create_logger
@@ -102,6 +103,7 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
         ListenError: If the health endpoint cannot listen.
     """
     stopping = stop_on_signal()
+    feed_watchdog(log)
     for library in ("asyncio", "hypercorn"):
         logging.getLogger(library).addHandler(StructlogHandler(log))
     listener = None if settings.health is None else listen(*parse_address(settings.health))

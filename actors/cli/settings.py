@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import fields
 from difflib import get_close_matches
 from pathlib import Path
@@ -27,6 +27,7 @@ from actors.broker.address import (
     url_user,
     with_options,
     with_password,
+    with_user,
 )
 from actors.broker.slots import SLOTS
 from actors.broker.tls import SETTINGS, create_context, read_secret
@@ -72,7 +73,7 @@ def _check_creatable_file(file: Path) -> None:
 class Settings(BaseSettings):
     """Settings for workers and operator commands. deploy/settings.md is generated from these.
 
-    Durations are in seconds. Field order matters: the validator of `amqp_url` adds the file
+    Durations are in seconds. Field order matters: the validator of `amqp_url` adds the
     settings declared before it to each URL.
     """
 
@@ -84,6 +85,8 @@ class Settings(BaseSettings):
         allow_inf_nan=False,
     )
 
+    amqp_user: str | None = None
+    """The broker user, for a URL without one."""
     amqp_password_file: Annotated[Path, checked_by(read_secret)] | None = None
     """File containing the broker password, for a URL without one. Read once at start-up."""
     amqp_ca_file: Path | None = None
@@ -159,6 +162,8 @@ class Settings(BaseSettings):
     def _complete_url(url: str, info: ValidationInfo) -> str:
         if problem := find_url_error(url):
             raise ValueError(f"{problem}; expected amqp://user:password@host:5672/virtual-host")
+        if user := info.data.get("amqp_user"):
+            url = with_user(url, user)
         file = info.data.get("amqp_password_file")
         if file is not None:
             url = with_password(url, read_secret(file))
@@ -241,17 +246,30 @@ def load_settings(amqp_url: str | None = None, **flags: Any) -> Settings:  # noq
     """Load the settings from the environment.
 
     Args:
-        amqp_url: The value of --amqp.
+        amqp_url: The value of --amqp. Its user, password and TLS files override their variables.
         **flags: Other overrides by field name. Values of None are ignored.
 
     Raises:
         SettingsError: If any setting is invalid.
     """
     flags["amqp_url"] = amqp_url
+    given = {name: value for name, value in flags.items() if value is not None}
     try:
-        return Settings(**{name: value for name, value in flags.items() if value is not None})
+        return Settings(**dict.fromkeys(_settings_in_urls(amqp_url or "")) | given)
     except ValidationError as error:
         raise SettingsError(describe_errors(error)) from None
+
+
+def _settings_in_urls(text: str) -> Iterator[str]:
+    """Yield the names of the settings whose values some URLs contain."""
+    for url in split_urls(text):
+        if find_url_error(url):
+            continue  # Validation reports it.
+        if urlsplit(url).username is not None:
+            yield "amqp_user"
+        if urlsplit(url).password is not None:
+            yield "amqp_password_file"
+        yield from (SETTINGS[option] for option in tls_files(url))
 
 
 def describe_errors(error: ValidationError) -> str:

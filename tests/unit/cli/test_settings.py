@@ -31,6 +31,34 @@ def test_password_is_redacted(file: Path) -> None:
     assert redacted["amqp_password_file"] == file
 
 
+@pytest.mark.parametrize(
+    ("flag", "expected"),
+    [
+        ("amqp://broker/", "amqp://worker:s3%2Fcr%40t%3A%25@broker/"),
+        ("amqp://ann@broker/", "amqp://ann:s3%2Fcr%40t%3A%25@broker/"),
+        ("amqp://ann:own@broker/", "amqp://ann:own@broker/"),
+    ],
+)
+def test_credentials_in_the_flag_override_the_environment(
+    file: Path, flag: str, expected: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SEATWARDEN_AMQP_USER", "worker")
+    monkeypatch.setenv("SEATWARDEN_AMQP_PASSWORD_FILE", str(file))
+    assert load_settings(flag).amqp_url == expected
+
+
+def test_overridden_password_file_is_not_read(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SEATWARDEN_AMQP_PASSWORD_FILE", "/missing")
+    assert load_settings("amqp://ann:own@broker/").amqp_password_file is None
+
+
+def test_user_in_two_variables_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SEATWARDEN_AMQP_USER", "worker")
+    monkeypatch.setenv("SEATWARDEN_AMQP_URL", "amqp://ann@broker/")
+    with pytest.raises(SettingsError, match="SEATWARDEN_AMQP_USER"):
+        load_settings()
+
+
 def test_empty_path_is_unset() -> None:
     assert load_settings(amqp_password_file="").amqp_password_file is None
 

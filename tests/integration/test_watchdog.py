@@ -1,0 +1,30 @@
+"""Long-running commands send keep-alives to systemd, whether or not the broker is reachable."""
+
+import asyncio
+import secrets
+import socket
+from pathlib import Path
+
+import pytest
+
+from tests.support.service import TIMEOUT_SECONDS, Service
+
+
+@pytest.mark.parametrize("command", ["run", "archive run", "console"])
+async def test_keep_alives_are_repeated(command: str, tmp_path: Path) -> None:
+    name = secrets.token_hex()
+    environment = {
+        "NOTIFY_SOCKET": f"@{name}",
+        "WATCHDOG_USEC": "300000",
+        "SEATWARDEN_CONSOLE": "127.0.0.1:0",
+    }
+    if command == "archive run":
+        environment["SEATWARDEN_ARCHIVE_URL"] = str(tmp_path / "archive.db")
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as manager:
+        manager.bind(f"\0{name}")
+        async with (
+            Service("amqp://127.0.0.1:1/", environment, command=command),
+            asyncio.timeout(TIMEOUT_SECONDS),
+        ):
+            for _ in range(3):
+                assert await asyncio.get_running_loop().sock_recv(manager, 100) == b"WATCHDOG=1"
