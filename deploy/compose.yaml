@@ -25,13 +25,20 @@ x-worker: &worker
     context: ..
     dockerfile: deploy/Dockerfile
   environment: &settings
-    SEATWARDEN_AMQP_URL: amqp://seatwarden@broker:5672/seatwarden
+    SEATWARDEN_AMQP_URL: amqp://broker:5672/seatwarden
+    # For TLS, use amqps:// and port 5671, and put the files in deploy/secrets/tls.
+    # SEATWARDEN_AMQP_CA_FILE: /etc/seatwarden/tls/ca.pem
+    SEATWARDEN_AMQP_USER: seatwarden
     SEATWARDEN_AMQP_PASSWORD_FILE: /run/secrets/seatwarden
     SEATWARDEN_PUBLISHERS: engine:turns@/engines/,engine-*:turns,gateway:sessions@/gateways/,gateway-*:sessions,seatwarden:relays,operator:relays,console:redrives
     SEATWARDEN_POLICY: adda52
+    SEATWARDEN_POLICIES: /etc/seatwarden/policies
     SEATWARDEN_HEALTH: 0.0.0.0:8641
     SEATWARDEN_LOG_FORMAT: json
   secrets: [seatwarden]
+  volumes:
+    - ./policies:/etc/seatwarden/policies:ro
+    - ./secrets/tls:/etc/seatwarden/tls:ro
   depends_on:
     broker: {condition: service_healthy}
   # A worker needs up to about 15 seconds to shut down.
@@ -65,6 +72,7 @@ services:
       retries: 4
       start_period: 60s
     stop_grace_period: 90s
+    # The memory alarm in rabbitmq.conf must stay well below this.
     mem_limit: 4g
     ulimits:
       nofile: 65536
@@ -114,7 +122,7 @@ services:
     command: [archive, run]
     environment:
       <<: *settings
-      SEATWARDEN_AMQP_URL: amqp://archiver@broker:5672/seatwarden
+      SEATWARDEN_AMQP_USER: archiver
       SEATWARDEN_AMQP_PASSWORD_FILE: /run/secrets/archiver
       SEATWARDEN_ARCHIVE_URL_FILE: /run/secrets/archive_writer
     secrets: [archiver, archive_writer]
@@ -128,7 +136,7 @@ services:
     command: [console]
     environment:
       <<: *settings
-      SEATWARDEN_AMQP_URL: amqp://console@broker:5672/seatwarden
+      SEATWARDEN_AMQP_USER: console
       SEATWARDEN_AMQP_PASSWORD_FILE: /run/secrets/console
       SEATWARDEN_CONSOLE: 0.0.0.0:8642
       SEATWARDEN_CONSOLE_TOKEN_FILE: /run/secrets/console_token
@@ -149,7 +157,7 @@ services:
     command: [doctor]
     environment:
       <<: *settings
-      SEATWARDEN_AMQP_URL: amqp://operator@broker:5672/seatwarden
+      SEATWARDEN_AMQP_USER: operator
       SEATWARDEN_AMQP_PASSWORD_FILE: /run/secrets/operator
       SEATWARDEN_ARCHIVE_URL_FILE: /run/secrets/archive_reader
     secrets: [operator, archive_reader]

@@ -34,14 +34,17 @@ spec:
           envFrom:
             - configMapRef: {name: seatwarden}
           env:
-            - name: SEATWARDEN_AMQP_URL
-              value: amqp://archiver@rabbitmq.rabbitmq.svc.cluster.local:5672/seatwarden
-            - {name: SEATWARDEN_ARCHIVE_URL_FILE, value: /etc/seatwarden/secrets/archive-url}
+            - {name: SEATWARDEN_AMQP_USER, value: archiver}
+            - {name: SEATWARDEN_AMQP_PASSWORD_FILE, value: /etc/seatwarden/secrets/archiver}
+            - {name: SEATWARDEN_ARCHIVE_URL_FILE, value: /etc/seatwarden/secrets/archive_writer}
           ports:
             - {name: health, containerPort: 8641}
           livenessProbe:
             httpGet: {path: /live, port: health}
             initialDelaySeconds: 20
+            timeoutSeconds: 5
+          readinessProbe:
+            httpGet: {path: /ready, port: health}
             timeoutSeconds: 5
           resources:
             requests: {cpu: 100m, memory: 256Mi}
@@ -52,6 +55,17 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: secrets, mountPath: /etc/seatwarden/secrets, readOnly: true}
+            - {name: policies, mountPath: /etc/seatwarden/policies, readOnly: true}
+            - {name: tls, mountPath: /etc/seatwarden/tls, readOnly: true}
       volumes:
         - name: secrets
-          secret: {secretName: seatwarden-archiver, defaultMode: 0440}
+          secret:
+            secretName: seatwarden
+            defaultMode: 0440
+            items:
+              - {key: archiver, path: archiver}
+              - {key: archive_writer, path: archive_writer}
+        - name: policies
+          configMap: {name: seatwarden-policies, optional: true}
+        - name: tls
+          secret: {secretName: seatwarden-tls, defaultMode: 0440, optional: true}

@@ -31,12 +31,17 @@ spec:
           envFrom:
             - configMapRef: {name: seatwarden}
           env:
-            - {name: SEATWARDEN_AMQP_URL, value: "amqp://console@rabbitmq.rabbitmq.svc.cluster.local:5672/seatwarden"}
+            - {name: SEATWARDEN_AMQP_USER, value: console}
+            - {name: SEATWARDEN_AMQP_PASSWORD_FILE, value: /etc/seatwarden/secrets/console}
             - {name: SEATWARDEN_CONSOLE, value: "0.0.0.0:8642"}
-            - {name: SEATWARDEN_CONSOLE_TOKEN_FILE, value: /etc/seatwarden/secrets/console-token}
-            - {name: SEATWARDEN_ARCHIVE_URL_FILE, value: /etc/seatwarden/secrets/archive-url}
+            - {name: SEATWARDEN_CONSOLE_TOKEN_FILE, value: /etc/seatwarden/secrets/console_token}
+            - {name: SEATWARDEN_ARCHIVE_URL_FILE, value: /etc/seatwarden/secrets/archive_reader}
           ports:
             - {name: console, containerPort: 8642}
+          livenessProbe:
+            httpGet: {path: /sign-in, port: console}
+            initialDelaySeconds: 20
+            timeoutSeconds: 5
           readinessProbe:
             httpGet: {path: /sign-in, port: console}
             timeoutSeconds: 5
@@ -49,6 +54,18 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: secrets, mountPath: /etc/seatwarden/secrets, readOnly: true}
+            - {name: policies, mountPath: /etc/seatwarden/policies, readOnly: true}
+            - {name: tls, mountPath: /etc/seatwarden/tls, readOnly: true}
       volumes:
         - name: secrets
-          secret: {secretName: seatwarden-console, defaultMode: 0440}
+          secret:
+            secretName: seatwarden
+            defaultMode: 0440
+            items:
+              - {key: console, path: console}
+              - {key: console_token, path: console_token}
+              - {key: archive_reader, path: archive_reader}
+        - name: policies
+          configMap: {name: seatwarden-policies, optional: true}
+        - name: tls
+          secret: {secretName: seatwarden-tls, defaultMode: 0440, optional: true}

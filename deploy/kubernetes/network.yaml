@@ -19,7 +19,7 @@ metadata:
 spec:
   podSelector:
     matchExpressions:
-      - {key: app.kubernetes.io/name, operator: In, values: [seatwarden, seatwarden-archiver, seatwarden-console]}
+      - {key: app.kubernetes.io/name, operator: In, values: [seatwarden, seatwarden-archiver, seatwarden-console, seatwarden-operator]}
   policyTypes: [Ingress, Egress]
   ingress:
     # Prometheus. Kubelet probes come from the pod's node and need no rule.
@@ -29,17 +29,13 @@ spec:
       ports:
         - {protocol: TCP, port: 8641}
     # The console is reached with `kubectl port-forward`, which needs no rule.
+  # The broker, DNS and the database may be outside the cluster, so egress is limited only by port.
+  # To narrow a rule, add `to:` with a namespaceSelector or an ipBlock.
   egress:
-    - to:
-        - namespaceSelector:
-            matchLabels: {kubernetes.io/metadata.name: rabbitmq}
-      ports:
+    - ports:
         - {protocol: TCP, port: 5671}
         - {protocol: TCP, port: 5672}
-    - to:
-        - namespaceSelector:
-            matchLabels: {kubernetes.io/metadata.name: kube-system}
-      ports:
+    - ports:
         - {protocol: UDP, port: 53}
         - {protocol: TCP, port: 53}
 ---
@@ -53,11 +49,8 @@ metadata:
 spec:
   podSelector:
     matchExpressions:
-      - {key: app.kubernetes.io/name, operator: In, values: [seatwarden-archiver, seatwarden-console]}
+      - {key: app.kubernetes.io/name, operator: In, values: [seatwarden-archiver, seatwarden-console, seatwarden-operator]}
   policyTypes: [Egress]
   egress:
-    - to:
-        - namespaceSelector:
-            matchLabels: {kubernetes.io/metadata.name: postgresql}
-      ports:
+    - ports:
         - {protocol: TCP, port: 5432}

@@ -7,10 +7,14 @@ metadata:
   namespace: seatwarden
   labels: {app.kubernetes.io/name: seatwarden}
 data:
-  # For TLS, use amqps:// and port 5671. For a cluster, give each broker pod rabbitmq/advanced.config,
-  # and list their URLs here and in archiver.yaml: see "Losing a broker node" in deploy/README.md.
-  SEATWARDEN_AMQP_URL: amqp://seatwarden@rabbitmq.rabbitmq.svc.cluster.local:5672/seatwarden
-  SEATWARDEN_AMQP_PASSWORD_FILE: /etc/seatwarden/secrets/amqp-password
+  # Each broker node needs 80 GiB with the default retention, but the RabbitMQ Cluster Operator
+  # requests only 10 GiB: see "Broker requirements" in deploy/README.md. For a cluster, list the URL
+  # of each broker pod: see "Losing a broker node" in deploy/README.md.
+  SEATWARDEN_AMQP_URL: amqp://rabbitmq.rabbitmq.svc.cluster.local:5672/seatwarden
+  # For TLS, use amqps:// and port 5671, and put the files in the Secret seatwarden-tls.
+  # SEATWARDEN_AMQP_CA_FILE: /etc/seatwarden/tls/ca.pem
+  # The files of the ConfigMap seatwarden-policies, if it exists.
+  SEATWARDEN_POLICIES: /etc/seatwarden/policies
   SEATWARDEN_PUBLISHERS: engine:turns@/engines/,engine-*:turns,gateway:sessions@/gateways/,gateway-*:sessions,seatwarden:relays,operator:relays,console:redrives
   SEATWARDEN_POLICY: adda52
   SEATWARDEN_HEALTH: 0.0.0.0:8641

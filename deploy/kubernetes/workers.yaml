@@ -57,12 +57,14 @@ spec:
             matchLabels: {app.kubernetes.io/name: seatwarden}
       containers:
         - name: seatwarden
-          # Replace with the image in your registry, pinned by digest.
           image: seatwarden:0.1.0
           imagePullPolicy: IfNotPresent
           args: [run]
           envFrom:
             - configMapRef: {name: seatwarden}
+          env:
+            - {name: SEATWARDEN_AMQP_USER, value: seatwarden}
+            - {name: SEATWARDEN_AMQP_PASSWORD_FILE, value: /etc/seatwarden/secrets/seatwarden}
           ports:
             - {name: health, containerPort: 8641}
           # Restoring shards from their journals can slow start-up.
@@ -91,12 +93,19 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: secrets, mountPath: /etc/seatwarden/secrets, readOnly: true}
+            - {name: policies, mountPath: /etc/seatwarden/policies, readOnly: true}
+            - {name: tls, mountPath: /etc/seatwarden/tls, readOnly: true}
       volumes:
         - name: secrets
           secret:
             secretName: seatwarden
             defaultMode: 0440
-            items: [{key: amqp-password, path: amqp-password}]
+            items:
+              - {key: seatwarden, path: seatwarden}
+        - name: policies
+          configMap: {name: seatwarden-policies, optional: true}
+        - name: tls
+          secret: {secretName: seatwarden-tls, defaultMode: 0440, optional: true}
 ---
 # Evict at most one worker at a time.
 apiVersion: policy/v1

@@ -5,6 +5,12 @@ global:
 
 rule_files: [alerts.yaml]
 
+# Alerts notify nobody until they are sent to your Alertmanager:
+# alerting:
+#   alertmanagers:
+#     - static_configs:
+#         - targets: ["alertmanager.example.org:9093"]
+
 scrape_configs:
   - job_name: seatwarden
     static_configs:

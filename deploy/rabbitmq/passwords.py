@@ -55,6 +55,8 @@ def generate(folder: Path, database: str) -> list[str]:
     """
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     folder.chmod(0o700)
+    (folder / "tls").mkdir(exist_ok=True)  # Compose mounts it, for the site's certificates.
+    (folder / "tls").chmod(0o755)
     definitions = json.loads(DEFINITIONS.read_text())
     report = []
     for name in [*(user["name"] for user in definitions["users"]), *OTHER_SECRETS, *ARCHIVE_ROLES]:

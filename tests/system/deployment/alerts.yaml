@@ -175,6 +175,16 @@ tests:
           - {labels: '{alertname="NoEngineConsumers"}', value: 1}
           - {labels: '{alertname="BrokerDiskLow"}', value: 1}
 
+  - name: a broker on a volume of 10 GiB is reported while it is still empty
+    interval: 30s
+    input_series:
+      - {series: 'rabbitmq_disk_space_available_bytes{instance="b1"}', values: 10737418240x20}
+      - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="b1"}', values: 4000000000x20}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="BrokerDiskLow", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{}', value: 1}]
+
   - name: an engine leaves decisions unapplied, then catches up
     interval: 30s
     input_series:

@@ -8,9 +8,15 @@ from typing import Any
 
 import yaml
 
+from actors.cli.console import ConsoleSettings
+from actors.cli.settings import PREFIX, Settings
+
 ROOT = Path(__file__).parents[3]
 DEPLOY = ROOT / "deploy"
 Document = dict[str, Any]
+SETTINGS = {
+    f"{PREFIX}{name.upper()}" for name in Settings.model_fields | ConsoleSettings.model_fields
+}
 
 
 def read(name: str) -> Document:
@@ -30,7 +36,7 @@ def alerts() -> list[Document]:
 
 
 def manifests() -> list[Document]:
-    """Return all Kubernetes objects, including the secret template."""
+    """Return all Kubernetes objects."""
     files = sorted((DEPLOY / "kubernetes").glob("*.yaml"))
     return [
         resource
@@ -62,10 +68,10 @@ def final_stage() -> list[tuple[str, str]]:
     return instructions[last:]
 
 
-def unit() -> dict[str, list[str]]:
-    """Return the settings of the systemd unit, by name."""
+def unit(file: str = "seatwarden.service") -> dict[str, list[str]]:
+    """Return the settings of a systemd unit, by name."""
     settings: dict[str, list[str]] = {}
-    for line in (DEPLOY / "systemd" / "seatwarden.service").read_text().splitlines():
+    for line in (DEPLOY / "systemd" / file).read_text().splitlines():
         name, equals, value = line.partition("=")
         if equals and not line.startswith("#"):
             settings.setdefault(name, []).append(value)

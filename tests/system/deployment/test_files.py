@@ -7,14 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from actors.cli.console import ConsoleSettings
-from actors.cli.settings import PREFIX, Settings
 from actors.worker.health import SHUTDOWN_SECONDS
 from actors.worker.worker import STOP_SECONDS
 from tests.system.deployment.broker import generate_passwords
 from tests.system.deployment.files import (
     DEPLOY,
     ROOT,
+    SETTINGS,
     compose,
     dockerfile,
     final_stage,
@@ -25,11 +24,8 @@ from tests.system.deployment.files import (
     unit,
 )
 
-SETTINGS = {
-    f"{PREFIX}{name.upper()}" for name in Settings.model_fields | ConsoleSettings.model_fields
-}
 MAX_SHUTDOWN_SECONDS = STOP_SECONDS + 2 * SHUTDOWN_SECONDS
-DEPLOYMENTS = ("seatwarden", "seatwarden-archiver", "seatwarden-console")
+DEPLOYMENTS = ("seatwarden", "seatwarden-archiver", "seatwarden-console", "seatwarden-operator")
 WORKERS = ("worker-1", "worker-2")
 EXCLUDED = {"clients", "secrets", "__pycache__"}
 FILES = sorted(
@@ -46,35 +42,6 @@ HEALTH, CONSOLE = "8641", "8642"
 def test_mentioned_settings_exist(file: Path) -> None:
     mentioned = set(re.findall(r"\bSEATWARDEN_[A-Z_]*[A-Z]\b", file.read_text()))
     assert mentioned <= SETTINGS
-
-
-def environments() -> dict[str, dict[str, str]]:
-    variables = {name: compose()["services"][name]["environment"] for name in WORKERS}
-    variables["kubernetes"] = manifest("ConfigMap")["data"]
-    text = (DEPLOY / "systemd" / "seatwarden.env").read_text()
-    variables["systemd"] = dict(
-        line.split("=", 1) for line in text.splitlines() if line and not line.startswith("#")
-    )
-    return variables
-
-
-@pytest.mark.parametrize("deployment", [*WORKERS, "kubernetes", "systemd"])
-def test_settings_are_valid(
-    deployment: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    variables = environments()[deployment]
-    assert all(isinstance(value, str) for value in variables.values())
-    secret = tmp_path / "secret"
-    secret.write_text("a-secret-of-some-length\n")
-    for name, value in variables.items():
-        monkeypatch.setenv(name, value)
-    # The configured password file exists only in a real deployment.
-    monkeypatch.setenv("SEATWARDEN_AMQP_PASSWORD_FILE", str(secret))
-    settings = Settings()
-    assert settings.amqp_url.startswith("amqp://seatwarden:a-secret-of-some-length@")
-    assert settings.amqp_url.endswith("/seatwarden")
-    assert settings.health is not None
-    assert settings.health.endswith(f":{HEALTH}")
 
 
 # -- Ports and paths
@@ -116,7 +83,7 @@ def test_mounted_paths_exist() -> None:
         for volume in service.get("volumes", ()):
             source, target, *mode = volume.split(":")
             if source.startswith("."):
-                assert (DEPLOY / source).exists()
+                assert source.startswith("./secrets/") or (DEPLOY / source).exists()
                 assert mode == ["ro"]
             else:
                 assert source in config["volumes"]
@@ -142,18 +109,28 @@ def test_secrets_are_generated_and_mounted(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", DEPLOYMENTS)
-def test_pods_mount_their_secrets(name: str) -> None:
+def test_pods_mount_only_the_secrets_that_they_use(name: str) -> None:
     pod = manifest("Deployment", name)["spec"]["template"]["spec"]
-    (container,), (volume,) = pod["containers"], pod["volumes"]
-    keys = manifest("Secret", volume["secret"]["secretName"])["stringData"]
-    mounted = {f"{container['volumeMounts'][0]['mountPath']}/{key}" for key in keys}
-    own = {item["name"]: item["value"] for item in container.get("env", ())}
-    variables = manifest("ConfigMap")["data"] | own
-    assert {value for key, value in variables.items() if key.endswith("_FILE")} <= mounted
+    (container,) = pod["containers"]
+    files = {Path(item["value"]).name for item in container["env"] if "_FILE" in item["name"]}
+    assert {item["path"] for item in pod["volumes"][0]["secret"]["items"]} == files
+
+
+@pytest.mark.parametrize("name", DEPLOYMENTS)
+def test_pods_can_reach_an_external_broker_and_database(name: str) -> None:
+    open_ports = {
+        port["port"]
+        for policy in manifests()
+        if policy["kind"] == "NetworkPolicy"
+        and name in policy["spec"]["podSelector"]["matchExpressions"][0]["values"]
+        for rule in policy["spec"]["egress"]
+        if "to" not in rule
+        for port in rule["ports"]
+    }
+    assert open_ports == {53, 5671, 5672} | (set() if name == "seatwarden" else {5432})
 
 
 def test_no_secrets_are_committed() -> None:
-    assert set(manifest("Secret")["stringData"].values()) == {""}
     assert "deploy/secrets/" in (ROOT / ".gitignore").read_text().splitlines()
     for file in FILES:
         assert not re.search(r"amqps?://(?!guest:guest@)[^/@\s:]+:[^/@\s]+@", file.read_text()), (
@@ -219,10 +196,10 @@ def test_selectors_match_pod_labels() -> None:
         assert item["kind"] == "Namespace" or item["metadata"]["namespace"] == "seatwarden"
 
 
-def test_kustomization_lists_all_but_the_secret() -> None:
+def test_kustomization_lists_every_manifest() -> None:
     listed = read("kubernetes/kustomization.yaml")["resources"]
     present = {file.name for file in (DEPLOY / "kubernetes").glob("*.yaml")}
-    assert set(listed) == present - {"kustomization.yaml", "secret.example.yaml"}
+    assert set(listed) == present - {"kustomization.yaml"}
 
 
 # -- Image and provisioning

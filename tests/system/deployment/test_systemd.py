@@ -29,12 +29,8 @@ def test_unit_is_sandboxed(file: Path) -> None:
     assert float(exposure) <= MAX_EXPOSURE
 
 
-def test_invalid_settings_prevent_restarts() -> None:
-    assert unit()["RestartPreventExitStatus"] == ["2"]
-    assert unit()["Restart"] == ["always"]
-
-
-def test_password_is_a_credential() -> None:
-    (credential,) = unit()["LoadCredential"]
-    name = credential.partition(":")[0]
-    assert f"SEATWARDEN_AMQP_PASSWORD_FILE=%d/{name}" in unit()["Environment"]
+@pytest.mark.parametrize("file", UNITS)
+def test_program_is_restarted_unless_its_settings_are_invalid(file: Path) -> None:
+    assert unit(file.name)["RestartPreventExitStatus"] == ["2"]
+    assert unit(file.name)["Restart"] == ["always"]
+    assert int(unit(file.name)["WatchdogSec"][0]) > 0

@@ -1,0 +1,61 @@
+# An idle pod in which to run commands. Unlike a worker, it can read the archive:
+#   kubectl -n seatwarden exec -it deployment/seatwarden-operator -- seatwarden doctor
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: seatwarden-operator
+  namespace: seatwarden
+  labels: {app.kubernetes.io/name: seatwarden-operator}
+spec:
+  replicas: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: seatwarden-operator}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: seatwarden-operator}
+    spec:
+      serviceAccountName: seatwarden
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      # As process 1, sleep ignores SIGTERM.
+      terminationGracePeriodSeconds: 1
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: operator
+          image: seatwarden:0.1.0
+          imagePullPolicy: IfNotPresent
+          command: [sleep, infinity]
+          envFrom:
+            - configMapRef: {name: seatwarden}
+          env:
+            - {name: SEATWARDEN_AMQP_USER, value: operator}
+            - {name: SEATWARDEN_AMQP_PASSWORD_FILE, value: /etc/seatwarden/secrets/operator}
+            - {name: SEATWARDEN_ARCHIVE_URL_FILE, value: /etc/seatwarden/secrets/archive_reader}
+          resources:
+            requests: {cpu: 10m, memory: 32Mi}
+            limits: {memory: 512Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: secrets, mountPath: /etc/seatwarden/secrets, readOnly: true}
+            - {name: policies, mountPath: /etc/seatwarden/policies, readOnly: true}
+            - {name: tls, mountPath: /etc/seatwarden/tls, readOnly: true}
+      volumes:
+        - name: secrets
+          secret:
+            secretName: seatwarden
+            defaultMode: 0440
+            items:
+              - {key: operator, path: operator}
+              - {key: archive_reader, path: archive_reader}
+        - name: policies
+          configMap: {name: seatwarden-policies, optional: true}
+        - name: tls
+          secret: {secretName: seatwarden-tls, defaultMode: 0440, optional: true}
