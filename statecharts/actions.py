@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from statecharts.admission import choice_at_start, start_hashes, sync_pauses
 from statecharts.base import money
 from statecharts.base.digests import digest64
-from statecharts.base.time import MILLISECOND, from_seconds
+from statecharts.base.time import MILLISECOND, Reading, from_seconds
 from statecharts.decision_table import find_basis, find_row
 from statecharts.guards import is_unknown, uncovered_reason
 from statecharts.messages.events import Event
@@ -22,7 +22,7 @@ from statecharts.messages.payloads import (
 )
 from statecharts.model import entitlements
 from statecharts.model.accounts import MAX_PROTECTION_USES, Account
-from statecharts.model.clock import TurnClock
+from statecharts.model.clock import START, TurnClock
 from statecharts.model.presence import Presence
 from statecharts.model.seat import Seat
 from statecharts.model.step import Step, TimerFired
@@ -181,13 +181,13 @@ def start_buffer(step: Step) -> None:
 # -- Grace period
 
 
-def grace_end(turn: Turn) -> int:
+def grace_end(turn: Turn) -> Reading:
     """Return the reading at which the extra time ends."""
     assert turn.grace is not None  # noqa: S101 - guaranteed by the state
     return turn.grace.end
 
 
-def return_end(turn: Turn) -> int:
+def return_end(turn: Turn) -> Reading:
     """Return the reading by which a player who has reconnected must act."""
     return (turn.grace and turn.grace.return_end) or grace_end(turn)
 
@@ -196,8 +196,8 @@ def start_grace(step: Step) -> None:
     """Start the grace period or, if none is owed, the minimum time after a reconnect."""
     turn = step.turn
     turn.presence_at_end = entitlements.presence_at_end(step)
-    period_end = entitlements.grace_period(step)[1] if entitlements.is_owed_grace(step) else 0
-    minimum_end = turn.minimum_end if entitlements.is_owed_minimum(step) else 0
+    period_end = entitlements.grace_period(step)[1] if entitlements.is_owed_grace(step) else START
+    minimum_end = turn.minimum_end if entitlements.is_owed_minimum(step) else START
     turn.grace = Grace(
         end=max(period_end, minimum_end, min(step.now, turn.buffer_end)),
         charged=_chargeable_period(step),
@@ -211,7 +211,7 @@ def grant_time_to_act(step: Step) -> None:
     if grace.is_settled:
         return
     end = turn.policy.deadline_after_reconnect(step.now, grace.end)
-    end = max(end, turn.buffer_end, grace.return_end or 0)
+    end = max(end, turn.buffer_end, grace.return_end or START)
     # A session from before the end of the turn may already be dead, so it forfeits no grace time.
     if end < grace.end and step.used <= turn.end:
         turn.grace = replace(grace, return_end=end)
@@ -241,7 +241,7 @@ def charge_grace(step: Step) -> None:
         _charge(step, *step.grace.charged)
 
 
-def _chargeable_period(step: Step) -> tuple[int, int] | None:
+def _chargeable_period(step: Step) -> tuple[Reading, Reading] | None:
     """Return the grace period, unless the player has none or the operator caused the disconnect."""
     if (
         entitlements.presence_at_end(step) is not Presence.DISCONNECTED
@@ -253,7 +253,7 @@ def _chargeable_period(step: Step) -> tuple[int, int] | None:
     return entitlements.grace_period(step)
 
 
-def _charge(step: Step, start: int, period_end: int) -> None:
+def _charge(step: Step, start: Reading, period_end: Reading) -> None:
     turn, policy, account = step.turn, step.turn.policy, step.account
     hand, end = digest64(turn.hand_id), min(step.used, period_end)
     if policy.grace_uses_per_hand is not None and period_end > turn.end:

@@ -27,7 +27,7 @@ from statecharts.base.states import (
     State,
     Trigger,
 )
-from statecharts.base.time import from_seconds
+from statecharts.base.time import Instant, from_seconds
 from statecharts.messages import payloads
 from statecharts.messages.errors import STALE_AFTER, EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
@@ -257,7 +257,7 @@ def _admit_extension(step: Step) -> Admission:
 def _is_within_buffer(step: Step) -> bool:
     """Return whether an event would have arrived in the buffer, had grace not started first."""
     turn, last_tick = step.turn, step.context.last_tick
-    reached = turn.clock.reading(step.at if last_tick is None else last_tick)
+    reached = turn.clock.reading(step.at if last_tick is None else Instant(last_tick))
     return reached <= turn.end + max(turn.policy.buffer, turn.policy.report_wait)
 
 
@@ -421,7 +421,7 @@ def _update_sessions(step: Step) -> Sessions:
             known = step.context.resets.get(source, ())
             same = (reset for reset in known if reset.timestamp == event.timestamp)
             reset = next(same, None) or SessionReset.of(event, step.at, step.date, step.date)
-            step.date = reset.end.date
+            step.date = Instant(reset.end.date)
             return tuple(presence.reset(session, reset) for session in sessions)
         case Trigger.GATEWAY_EXPIRED:
             end = SessionEnd(step.date, step.at)

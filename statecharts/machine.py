@@ -16,7 +16,7 @@ from transitions.extensions.nesting import HierarchicalMachine, NestedState
 from statecharts.actions import header
 from statecharts.admission import Admission, admit, forget_departed
 from statecharts.base.states import OPEN_STATES, Signal, State, Trigger
-from statecharts.base.time import MILLISECOND, date_event
+from statecharts.base.time import MILLISECOND, Instant, date_event
 from statecharts.chart import CHART, PATHS, TRANSITIONS
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import (
@@ -65,8 +65,8 @@ class Outcome(Struct, frozen=True):
     context: ShardContext
     """The context after the step. Store its `table`, which holds the players' accounts."""
     cause: Cause
-    at: int
-    date: int
+    at: Instant
+    date: Instant
     """When the input happened: an event's timestamp, capped at its arrival time."""
     admission: Admission
     effects: tuple[Change | TurnOutput, ...] = ()
@@ -156,6 +156,7 @@ def step(seat: Seat, cause: Cause, at: int, policy: Policy, context: ShardContex
     Raises:
         EventRefusedError: If the event cannot be applied.
     """
+    at = Instant(at)
     date = date_event(cause.timestamp, at, context.latest_date) if isinstance(cause, Event) else at
     draft = Step(copy(seat), cause, at, date, policy, context, context.table)
     draft.seat.turn = seat.turn and copy(seat.turn)

@@ -7,6 +7,7 @@ from dataclasses import KW_ONLY, dataclass
 from functools import cached_property
 
 from statecharts.base.states import Signal, State
+from statecharts.base.time import Reading
 from statecharts.model.step import Step
 from statecharts.model.turn import Turn
 from statecharts.policies.policy import Policy
@@ -41,7 +42,7 @@ class Timer:
     """A state's timer, which sends the signal `timeout`."""
 
     label: str
-    expiry: Callable[[Turn], int]
+    expiry: Callable[[Turn], Reading]
     """Returns the reading of the turn's clock at which it expires."""
 
 

@@ -12,7 +12,7 @@ from enum import IntEnum
 from msgspec.structs import replace
 
 from statecharts.base.states import Trigger
-from statecharts.base.time import SECOND, from_seconds
+from statecharts.base.time import SECOND, Instant, Reading, from_seconds
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
 from statecharts.messages.payloads import GatewayHeartbeat
@@ -42,7 +42,7 @@ class Gateway(Stored, frozen=True):
     seen_at: int
     """The heartbeat's date, but at most one TTL before its TTL started."""
     ttl: int
-    expires_at: int | None
+    expires_at: Instant | None
     previous_seen_at: int | None = None
     """`seen_at` of the preceding heartbeat, for a reset that this one has overtaken."""
     status: GatewayStatus = GatewayStatus.LIVE
@@ -51,6 +51,10 @@ class Gateway(Stored, frozen=True):
     published: int | None = None
     """The timestamp as published, which differs from `timestamp` if it was in the future."""
     user: str | None = None
+
+
+def _add_running_time(start: int, duration: int, outages: tuple[Interval, ...]) -> Instant:
+    return TurnClock(Instant(start), outages).instant(Reading(duration))
 
 
 class GatewayMonitor:
@@ -93,7 +97,7 @@ class GatewayMonitor:
         # A heartbeat that ticks have overtaken must not hide a crash for any longer.
         earliest = min(last_tick, max(event.stored_after or last_tick, last_tick - ttl))
         start = max(min(timestamp, arrival), earliest)
-        seen_at, expires_at = max(timestamp, start - ttl), TurnClock(start, outages).instant(ttl)
+        seen_at, expires_at = max(timestamp, start - ttl), _add_running_time(start, ttl, outages)
         previous = last.seen_at if last and last.status is GatewayStatus.LIVE else None
         gateway = Gateway(event.source, event.id, timestamp, seen_at, ttl, expires_at, previous)
         self._store(replace(gateway, published=event.timestamp, user=event.user))
@@ -103,7 +107,7 @@ class GatewayMonitor:
         """Schedule another expiry if an expired gateway has opened a session."""
         gateway = self._gateways.get(source)
         if gateway and gateway.status is GatewayStatus.EXPIRED and gateway.expires_at is None:
-            expires_at = TurnClock(arrival, outages).instant(gateway.ttl)
+            expires_at = _add_running_time(arrival, gateway.ttl, outages)
             self._store(replace(gateway, expires_at=expires_at))
 
     def record_reset(self, event: Event, date: int) -> int:

@@ -25,7 +25,7 @@ from actors.shard.timeline import (
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.states import OPEN_STATES, PRESENCE_TRIGGERS, TURN_TIME_STATES, State, Trigger
-from statecharts.base.time import to_rfc3339
+from statecharts.base.time import Instant, to_rfc3339
 from statecharts.machine import ABANDONED, Outcome
 from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event
@@ -93,7 +93,7 @@ def record_abandoned(actor: SeatActor, before: Seat, notice: TurnUncovered) -> T
     change = at, before.state, State.IDLE, Trigger.DEADLINE, None, ABANDONED, before.presence()
     timeline = timeline.add(_output_entry(notice), TransitionEntry(*change, None))
     if before.turn:
-        facts = find_facts(timeline.tally, before, before.turn.clock.reading(at))
+        facts = find_facts(timeline.tally, before, before.turn.clock.reading(Instant(at)))
         timeline = replace(timeline, facts=facts)
     return replace(timeline, at=at)
 

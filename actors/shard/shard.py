@@ -26,7 +26,7 @@ from actors.shard.timeline import Timeline, empty_timeline
 from statecharts import machine, ownership
 from statecharts.admission import Admission
 from statecharts.base.states import OPEN_STATES, State, Trigger
-from statecharts.base.time import MILLISECOND, SECOND, date_event
+from statecharts.base.time import MILLISECOND, SECOND, Instant, date_event
 from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
@@ -253,7 +253,7 @@ class Shard:
         Returns:
             The messages that announce the new deadlines.
         """
-        old = TurnClock(0, self.outages)
+        old = TurnClock(Instant(0), self.outages)
         if (offset := outage.end - outage.start) < 0:
             new = old.shift(offset)
             self.watermark, self._last_tick = self.watermark + offset, self._last_tick + offset
@@ -303,7 +303,10 @@ class Shard:
                 seat = actor.seat
                 context = self._context(seat.table_id)
                 self._record(
-                    actor, Outcome(seat, seat, context, event, arrival, date, Admission.DUPLICATE)
+                    actor,
+                    Outcome(
+                        seat, seat, context, event, Instant(arrival), date, Admission.DUPLICATE
+                    ),
                 )
             return Admission.DUPLICATE
         if isinstance(event.data, TurnStarted):
@@ -329,7 +332,7 @@ class Shard:
                 for record in table_records.find_records(before, table, event, arrival):
                     self.observer(record)
 
-    def _date(self, event: Event, arrival: int) -> int:
+    def _date(self, event: Event, arrival: int) -> Instant:
         return date_event(event.timestamp, arrival, self._latest_date)
 
     def _update_shared_state(self, event: Event, arrival: int) -> bool:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from actors.shard.timeline import Facts, Tally
 from statecharts.admission import Admission
 from statecharts.base.states import PRESENCE_TRIGGERS, Trigger
-from statecharts.base.time import MILLISECOND, from_seconds, to_rfc3339
+from statecharts.base.time import MILLISECOND, Instant, from_seconds, to_rfc3339
 from statecharts.machine import Outcome
 from statecharts.messages.payloads import TurnExtended
 from statecharts.model.entitlements import is_in_doubt
@@ -121,7 +121,7 @@ def _was_abandoned(expiry: Outcome, turn: Turn) -> bool:
 
 def _cut_off(tally: Tally, turn: Turn, failed_at: int) -> Tally:
     tally = replace(tally, gateway_failed=True, is_cut_off=True)
-    return _excuse(tally, turn.clock.reading(failed_at)) if turn.grace else tally
+    return _excuse(tally, turn.clock.reading(Instant(failed_at))) if turn.grace else tally
 
 
 def _find_loss(seat: Seat) -> Session | None:

@@ -3,6 +3,32 @@
 import re
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
+from typing import TYPE_CHECKING, Self, overload
+
+# Unlike a `NewType`, these keep their type when a duration is added, and cannot be compared with
+# each other. At run time both are `int`.
+if TYPE_CHECKING:
+
+    class _Time(int):
+        def __add__(self, duration: int) -> Self: ...
+        @overload
+        def __sub__(self, other: Self) -> int: ...  # type: ignore[overload-overlap]
+        @overload
+        def __sub__(self, other: int) -> Self: ...
+        def __sub__(self, other: int) -> int: ...
+        def __lt__(self, other: Self) -> bool: ...  # type: ignore[override]
+        def __le__(self, other: Self) -> bool: ...  # type: ignore[override]
+        def __gt__(self, other: Self) -> bool: ...  # type: ignore[override]
+        def __ge__(self, other: Self) -> bool: ...  # type: ignore[override]
+
+    class Instant(_Time):
+        """A moment, in microseconds since the Unix epoch."""
+
+    class Reading(_Time):
+        """The microseconds for which a turn's clock has run. See `statecharts.model.clock`."""
+
+else:
+    Instant = Reading = int
 
 SECOND = 1_000_000
 MILLISECOND = 1_000
@@ -61,10 +87,10 @@ def from_seconds(seconds: float) -> int:
     return round(seconds * SECOND)
 
 
-def date_event(timestamp: int, arrival: int, latest_date: int) -> int:
+def date_event(timestamp: int, arrival: int, latest_date: int) -> Instant:
     """Return an event's *date*, which orders it: its timestamp, capped at its arrival time.
 
     After the shard's time has been set back, the cap stays above the dates already given.
     Otherwise new events would seem outdated, and duplicates new.
     """
-    return min(timestamp, arrival if latest_date <= arrival else latest_date + 1)
+    return Instant(min(timestamp, arrival if latest_date <= arrival else latest_date + 1))

@@ -29,7 +29,7 @@ Count = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0})]
 _UTC_PATTERN = r"^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\.[0-9]{6}Z$"
 TIMESTAMP_SCHEMA = {"type": "string", "format": "date-time", "pattern": _UTC_PATTERN}
 Timestamp = Annotated[str, WithJsonSchema(TIMESTAMP_SCHEMA)]
-Instant = Annotated[int, PlainSerializer(to_rfc3339, Timestamp)]
+PublishedTime = Annotated[int, PlainSerializer(to_rfc3339, Timestamp)]
 """Microseconds since the Unix epoch, which are published as a timestamp."""
 SeatNumber = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0, "maximum": 10})]
 T = TypeVar("T")
@@ -232,10 +232,10 @@ class SeatChanged(TurnOutput):
     broker had failed).
     """
 
-    until: Instant | None
+    until: PublishedTime | None
     """The new state's deadline. Null if there is none or the table is paused."""
 
-    act_by: Instant | None
+    act_by: PublishedTime | None
     """When the service will decide the turn if no more events arrive, after any time bank, buffer
     and grace period. Null if `until` is.
     """

@@ -6,12 +6,14 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
+from statecharts.base.time import Instant
 from statecharts.model.stored import Stored
 from statecharts.policies.fields import Budget
 
 MAX_ACCOUNTS = 64
 MAX_PROTECTION_USES = 64
 """How many of a player's most recent uses of all-in protection are stored."""
+_EPOCH = Instant(0)
 
 
 class Account(Stored, frozen=True):
@@ -24,7 +26,7 @@ class Account(Stored, frozen=True):
     """Whether `spent` resets when the player leaves the seat."""
     hands: int = 0
     """Completed hands that count towards refilling the budget."""
-    charged_until: int = 0
+    charged_until: Instant = _EPOCH
     """The end of the last charged period, so that no time is charged twice."""
     hand: int = 0
     """The hand that `hand_spent` and `hand_uses` refer to."""

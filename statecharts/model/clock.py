@@ -11,8 +11,11 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
+from statecharts.base.time import Instant, Reading
 from statecharts.model.stored import Stored
 
+START = Reading(0)
+"""The reading at which a turn starts."""
 MAX_STOPS = 64
 
 Interval = tuple[int, int]
@@ -42,26 +45,26 @@ class TurnClock(Stored, frozen=True):
     (5, 10, 135)
     """
 
-    started: int
+    started: Instant
     stops: tuple[Interval, ...] = ()
     """The union of the table pauses and outages whose end is known."""
     paused_at: int | None = None
     """The start of a table pause that has not ended."""
 
-    def reading(self, instant: int) -> int:
+    def reading(self, instant: Instant) -> Reading:
         """Return the reading at an instant. It is negative before the start."""
         if self.paused_at is not None:
-            instant = min(instant, max(self.paused_at, self.started))
-        return self._running_time(instant) - self._running_time(self.started)
+            instant = min(instant, max(Instant(self.paused_at), self.started))
+        return Reading(self._running_time(instant) - self._running_time(self.started))
 
-    def instant(self, reading: int) -> int:
+    def instant(self, reading: Reading) -> Instant:
         """Return the last instant with this reading, disregarding a pause that has not ended."""
         instant = self._running_time(self.started) + reading
         for start, end in self.stops:
             if start > instant:
                 break
             instant += end - start
-        return instant
+        return Instant(instant)
 
     def stop(self, intervals: Iterable[Interval]) -> TurnClock:
         """Return the clock with more stopped intervals. Repeating one changes nothing."""

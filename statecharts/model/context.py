@@ -6,7 +6,7 @@ from types import MappingProxyType
 
 from msgspec import Struct
 
-from statecharts.base.time import SECOND
+from statecharts.base.time import SECOND, Instant
 from statecharts.model.clock import Interval
 from statecharts.model.presence import SessionResets
 from statecharts.model.table import Table
@@ -30,6 +30,6 @@ class ShardContext(Struct, frozen=True):
     latest_date: int = 0
     """The latest date of any event so far."""
 
-    def shard_time(self, arrival: int) -> int:
+    def shard_time(self, arrival: Instant) -> Instant:
         """Return an event's arrival time, less any wait in a backlog: it precedes the next tick."""
-        return min(arrival, self.last_tick + TICK_INTERVAL) if self.last_tick else arrival
+        return min(arrival, Instant(self.last_tick) + TICK_INTERVAL) if self.last_tick else arrival

@@ -5,8 +5,8 @@ clauses and assumptions are listed in `policies/adda52.md`.
 """
 
 from statecharts.base.digests import digest64
-from statecharts.base.time import from_seconds
-from statecharts.model.clock import TurnClock
+from statecharts.base.time import Instant, Reading, from_seconds
+from statecharts.model.clock import START, TurnClock
 from statecharts.model.presence import GATEWAY_RESET, Presence, last_ended_session
 from statecharts.model.step import Step
 from statecharts.model.turn import Turn
@@ -14,7 +14,7 @@ from statecharts.model.turn import Turn
 # -- Presence
 
 
-def turn_end_date(turn: Turn) -> int:
+def turn_end_date(turn: Turn) -> Instant:
     """Return the end of the turn by the shard's clock or the engine's, whichever is later."""
     return turn.clock.instant(turn.end) + turn.skew
 
@@ -118,7 +118,7 @@ def forfeits_grace(step: Step) -> bool:
         step.turn.policy.disconnected_before_turn == "no_grace"
         and is_disconnected(step)
         and not step.turn.buffer  # a report that arrives in the buffer takes nothing away
-        and _disconnect_reading(step) <= 0
+        and _disconnect_reading(step) <= START
     )
 
 
@@ -140,7 +140,7 @@ def grace_length(step: Step) -> int:
     return period if limit is None else min(period, limit)
 
 
-def grace_period(step: Step) -> tuple[int, int]:
+def grace_period(step: Step) -> tuple[Reading, Reading]:
     """Return the start and end of the grace period. It may be empty, or over before the turn is."""
     turn = step.turn
     if turn.policy.grace_starts_at == "turn_end":
@@ -148,7 +148,7 @@ def grace_period(step: Step) -> tuple[int, int]:
         return start, start + grace_length(step)
     disconnect = _disconnect_reading(step)
     # What an earlier turn was charged for the same disconnect is not charged again.
-    start = max(disconnect, min(_full_clock(step).reading(step.account.charged_until), 0))
+    start = max(disconnect, min(_full_clock(step).reading(step.account.charged_until), START))
     return start, min(disconnect + _tier_length(turn), start + grace_length(step))
 
 
@@ -179,14 +179,14 @@ def _grace_limit(step: Step) -> int | None:
     return min((limit for limit in limits if limit is not None), default=None)
 
 
-def _disconnect_reading(step: Step) -> int:
+def _disconnect_reading(step: Step) -> Reading:
     """Return when the player disconnected. Without a report, assume the latest possible time."""
     turn = step.turn
     if step.seat.presence() is Presence.CONNECTED:
         return turn.end
     session = last_ended_session(step.seat.sessions, step.seat.player)
     if session is None or session.end is None:  # only the engine reported it
-        return 0
+        return START
     # After a handover or a step of the shard's clock, the gateway's dates may not be comparable.
     date = session.end.counts_from(0 if turn.had_outage else turn.policy.report_wait)
     return min(turn.end, _full_clock(step).reading(date))

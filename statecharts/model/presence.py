@@ -18,6 +18,7 @@ from typing import Self
 
 from msgspec.structs import replace
 
+from statecharts.base.time import Instant
 from statecharts.messages.events import Event
 from statecharts.model.stored import Stored
 
@@ -55,12 +56,12 @@ class SessionEnd(Stored, frozen=True):
     reason: str | None = None
     """The gateway's reason if it is a recognized one, or `GATEWAY_RESET`."""
 
-    def counts_from(self, max_delay: int) -> int:
+    def counts_from(self, max_delay: int) -> Instant:
         """Return the date, but at most `max_delay` before the report.
 
         Use this wherever an earlier date costs the player time: the gateway's clock may be slow.
         """
-        return max(self.date, self.arrival - max_delay)
+        return Instant(max(self.date, self.arrival - max_delay))
 
 
 class SessionReset(Stored, frozen=True):

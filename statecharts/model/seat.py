@@ -15,6 +15,7 @@ from msgspec import Struct, ValidationError, convert, to_builtins
 
 from statecharts.base.digests import digest64
 from statecharts.base.states import State
+from statecharts.base.time import Instant
 from statecharts.messages.outputs import DecisionMade
 from statecharts.model.presence import Presence, Sessions, find_presence
 from statecharts.model.stored import Stored
@@ -70,7 +71,7 @@ class Seat(Struct, array_like=True, gc=False):
     """The latest actions that reset advice, so that a duplicate cannot reset it again."""
 
     @property
-    def deadline(self) -> int | None:
+    def deadline(self) -> Instant | None:
         """When the seat's timer fires, or None without an undecided turn or during a pause."""
         turn = self.turn
         if turn is None or turn.deadline is None or turn.clock.paused_at is not None:

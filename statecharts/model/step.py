@@ -6,6 +6,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from statecharts.base.states import State
+from statecharts.base.time import Instant, Reading
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import TurnOutput
 from statecharts.messages.payloads import PayloadT
@@ -51,7 +52,7 @@ class Change(Struct, frozen=True, gc=False):
     target: State
     transition: str
     """The id of the transition or, if only the deadline changed, of the admission."""
-    until: int | None
+    until: Instant | None
     presence: Presence
     budget_left_ms: int | None = None
 
@@ -61,9 +62,9 @@ class Step(Struct):
 
     seat: Seat
     cause: Cause
-    at: int
+    at: Instant
     """The event's arrival time, or the deadline that expired."""
-    date: int
+    date: Instant
     """The event's timestamp, capped at its arrival time. For other inputs it equals `at`."""
     policy: Policy
     """The policy for a turn that this step opens. An open turn keeps its own."""
@@ -112,16 +113,16 @@ class Step(Struct):
         return max(self.date, last_tick) < self.at - self.context.max_clock_lag
 
     @property
-    def now(self) -> int:
+    def now(self) -> Reading:
         """The reading of the turn's clock at this step. Time granted counts from here."""
         return self.turn.clock.reading(self.at)
 
     @property
-    def used(self) -> int:
+    def used(self) -> Reading:
         """The reading at an event's own date, without time in transit. Charges end here."""
         if not isinstance(self.cause, Event):
             return self.now
-        return self.turn.clock.reading(min(self.cause.timestamp - self.turn.skew, self.at))
+        return self.turn.clock.reading(min(Instant(self.cause.timestamp - self.turn.skew), self.at))
 
     @property
     def account(self) -> Account:

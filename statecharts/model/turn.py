@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from statecharts.base.time import Instant, Reading
 from statecharts.messages.outputs import DecisionMade
 from statecharts.messages.traces import TraceContext
 from statecharts.model.accounts import Account
-from statecharts.model.clock import TurnClock
+from statecharts.model.clock import START, TurnClock
 from statecharts.model.presence import Presence
 from statecharts.model.stored import Stored
 from statecharts.policies.policy import Policy
@@ -47,10 +48,10 @@ class Choice(Stored, frozen=True):
 class Grace(Stored, frozen=True):
     """The extra time after the buffer. All times are readings."""
 
-    end: int
-    charged: tuple[int, int] | None = None
+    end: Reading
+    charged: tuple[Reading, Reading] | None = None
     """The part that counts against the player's limits, or None if all of it is free."""
-    return_end: int | None = None
+    return_end: Reading | None = None
     """The deadline after a reconnect, if the policy has set one."""
     is_settled: bool = False
     """Whether a reconnect has fixed `end`. Later ones do not move it."""
@@ -68,7 +69,7 @@ class Turn(Struct, array_like=True, gc=False):
     engine: str
     """The source that receives the messages about this turn."""
     source: str
-    date: int
+    date: Instant
     """The timestamp of `turn.started`, capped at its arrival time."""
     skew: int
     """How far the engine's clock is known to be ahead of the shard's."""
@@ -84,7 +85,7 @@ class Turn(Struct, array_like=True, gc=False):
 
     # Timers, as readings of `clock` or durations on it
     clock: TurnClock
-    deadline: int | None = None
+    deadline: Reading | None = None
     """When the current state times out, or None once the turn is decided."""
     extension: int = 0
     """The time that the engine has added to the turn timer."""
@@ -95,7 +96,7 @@ class Turn(Struct, array_like=True, gc=False):
     is_bank_free: bool = False
     buffer: int = 0
     """The length of this turn's buffer, once it has started."""
-    minimum_end: int = 0
+    minimum_end: Reading = START
     """The end of the minimum time to act after a reconnect within the turn time."""
     grace: Grace | None = None
 
@@ -124,16 +125,16 @@ class Turn(Struct, array_like=True, gc=False):
     """Whether the engine has announced that it will not apply the decision."""
 
     @property
-    def timer_end(self) -> int:
+    def timer_end(self) -> Reading:
         """The reading at which the turn timer expires."""
-        return self.turn_time + self.extension
+        return START + self.turn_time + self.extension
 
     @property
-    def end(self) -> int:
+    def end(self) -> Reading:
         """The reading at the *end of the turn*: of the turn timer, or the time bank if it runs."""
         return self.timer_end + (self.bank if self.in_bank else 0)
 
     @property
-    def buffer_end(self) -> int:
+    def buffer_end(self) -> Reading:
         """The reading at which the buffer ends, once it has started."""
         return self.end + self.buffer

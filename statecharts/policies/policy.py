@@ -14,7 +14,7 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import Field, model_validator
 
 from statecharts.base.digests import digest128
-from statecharts.base.time import from_seconds
+from statecharts.base.time import Reading, from_seconds
 from statecharts.policies.fields import (
     JOURNAL_CONTEXT,
     UNIQUE_ITEMS,
@@ -253,7 +253,7 @@ class Policy(Section):
             or 0 in self.consecutive_grace_seconds
         )
 
-    def deadline_after_reconnect(self, reconnected_at: int, grace_end: int) -> int:
+    def deadline_after_reconnect(self, reconnected_at: Reading, grace_end: Reading) -> Reading:
         """Return the deadline after a player's first reconnect. All times are in microseconds."""
         deadline = grace_end
         if self.min_after_reconnect:

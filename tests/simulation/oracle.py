@@ -25,7 +25,7 @@ from actors.worker.journal.reader import FencingFilter
 from actors.worker.processor import dedup_key
 from actors.worker.ticks import TICK_TYPE
 from statecharts.base.states import Trigger
-from statecharts.base.time import from_seconds
+from statecharts.base.time import Instant, from_seconds
 from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event, decode
 from statecharts.messages.payloads import TurnStarted
@@ -253,7 +253,7 @@ class Oracle:
 
         It must not run faster than real time, during a handover or during a gap between confirms.
         """
-        clock, has_ticked = TurnClock(0), False
+        clock, has_ticked = TurnClock(Instant(0)), False
         since, gaps = 0, list[Interval]()
         for operation in history.operations:
             if isinstance(operation, LeaseBegan):
@@ -263,11 +263,11 @@ class Oracle:
                 clock = clock.shift(end - start) if end < start else clock.stop([(start, end)])
             elif isinstance(operation, DeadlinesFired):
                 known = tuple(gap for gap in gaps if gap[1] <= operation.real)
-                allowed = TurnClock(since, known).reading(operation.real)
-                if has_ticked and (ran := clock.reading(operation.before)) > allowed:
+                allowed = TurnClock(Instant(since), known).reading(Instant(operation.real))
+                if has_ticked and (ran := clock.reading(Instant(operation.before))) > allowed:
                     period = f"{_elapsed(since)} to {_elapsed(operation.real)}"
                     self._report(f"{queue}: the clock ran for {ran} us, not {allowed}, {period}")
-                clock, has_ticked = TurnClock(operation.before, clock.stops), True
+                clock, has_ticked = TurnClock(Instant(operation.before), clock.stops), True
                 since = operation.real
 
     def _check_outages(self, queue: str, history: JournalHistory) -> None:

@@ -10,7 +10,8 @@ from actors import policy as policies
 from actors.broker.slots import is_routed_correctly, routing_key, slot_of
 from actors.policy import PolicyError
 from statecharts.base import money
-from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
+from statecharts.base.time import SECOND, Instant, Reading, from_rfc3339, to_rfc3339
+from statecharts.model.clock import TurnClock
 from statecharts.policies.policy import Policy
 
 
@@ -143,3 +144,11 @@ def test_variant_is_recognized_with_any_betting_structure(template: str) -> None
     games = ("Crazy Pineapple", "CrazyPineapple", "Pineapple", "Lazy Pineapple", "")
     reasons = [policy.uncovered_reason("cash", "discard", template.format(game)) for game in games]
     assert reasons == [None, None, "variant", "variant", "variant"]
+
+
+def test_instants_and_readings_are_distinct_types() -> None:
+    """The type checker runs this test: it reports an `ignore` comment that is not needed."""
+    instant, reading = Instant(100) + 5, Reading(5) + 1
+    assert reading < instant  # type: ignore[operator]
+    assert TurnClock(instant).instant(instant) == 210  # type: ignore[arg-type]
+    assert TurnClock(instant).reading(instant + 6) == reading
