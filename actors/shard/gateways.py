@@ -42,7 +42,7 @@ class Gateway(Stored, frozen=True):
     seen_at: int
     """The heartbeat's date, but at most one TTL before its TTL started."""
     ttl: int
-    expires_at: Instant | None
+    expires_at: int | None
     previous_seen_at: int | None = None
     """`seen_at` of the preceding heartbeat, for a reset that this one has overtaken."""
     status: GatewayStatus = GatewayStatus.LIVE
@@ -130,7 +130,7 @@ class GatewayMonitor:
         """Move every expiry to where the new clock has the reading that the old one had."""
         for gateway in self.snapshot():
             if gateway.expires_at is not None:
-                expires_at = new.instant(old.reading(gateway.expires_at))
+                expires_at = new.instant(old.reading(Instant(gateway.expires_at)))
                 self._store(replace(gateway, expires_at=expires_at))
 
     def next_expiry(self, before: float = math.inf) -> tuple[int, str] | None:
