@@ -27,7 +27,6 @@ x-worker: &worker
   environment: &settings
     SEATWARDEN_AMQP_URL: amqp://seatwarden@broker:5672/seatwarden
     SEATWARDEN_AMQP_PASSWORD_FILE: /run/secrets/seatwarden
-    SEATWARDEN_PUBLISHERS: engine:turns@/engines/,engine-*:turns,gateway:sessions@/gateways/,gateway-*:sessions,seatwarden:relays,operator:relays,console:redrives
     SEATWARDEN_POLICY: adda52
     SEATWARDEN_HEALTH: 0.0.0.0:8641
     SEATWARDEN_LOG_FORMAT: json

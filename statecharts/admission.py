@@ -15,7 +15,6 @@ from zlib import crc32
 from msgspec import json
 from msgspec.structs import replace
 
-from statecharts import ownership
 from statecharts.base import money
 from statecharts.base.digests import digest64
 from statecharts.base.states import (
@@ -434,9 +433,8 @@ def _update_sessions(step: Step) -> Sessions:
 
 def _update_session(step: Step, data: payloads.SessionPayload) -> Sessions:
     seat, id_, player = step.seat, digest64(data.session_id), digest64(data.player_id)
-    named = (item for item in seat.sessions if (item.id, item.player) == (id_, player))
-    known = next((item for item in named if ownership.is_own(item, step.event)), None)
-    session = known or Session(id_, player, step.source, user=step.event.user)
+    known = next((item for item in seat.sessions if (item.id, item.player) == (id_, player)), None)
+    session = known or Session(id_, player, step.source)
     if isinstance(data, payloads.PlayerDisconnected):
         reason = data.reason if data.reason in DISCONNECT_REASONS else None
         end = SessionEnd(step.date, step.at, reason)
@@ -488,7 +486,7 @@ def _mark_back(step: Step, player: int) -> bool:
 
 
 def _admit_choice(step: Step) -> Admission:
-    """Admit `card.chosen`. Only for the turn's engine may the result depend on the cards."""
+    """Admit `card.chosen`. Only for an engine may the result depend on the cards."""
     chosen, seat, turn = step.payload(payloads.CardChosen), step.seat, step.seat.turn
     choice = _as_choice(step, chosen, chosen.card)
     if choice.hand in step.table.ended_hands:
@@ -503,9 +501,9 @@ def _admit_choice(step: Step) -> Admission:
     if is_current:
         if seat.state not in OPEN_STATES:
             return Admission.TURN_CLOSED
-        if step.event.source == step.turn.engine:
+        if step.event.role is payloads.Producer.ENGINE:
             _validate_card(step, chosen.card, step.turn.cards)
-    if any(replace(item, players=choice.players) == choice for item in seat.choices):
+    if choice in seat.choices:
         return Admission.DUPLICATE
     seat.choices = (*seat.choices, choice)[-MAX_CHOICES:]
     if not is_current:
@@ -540,7 +538,6 @@ def _valid_choices(step: Step) -> list[Choice]:
         and choice.hand == digest64(turn.hand_id)
         and choice.turn in (None, digest64(turn.turn_id))
         and choice.card in (None, *turn.cards)
-        and (choice.players is None or step.seat.player in choice.players)
     ]
 
 
@@ -554,8 +551,7 @@ def _as_choice(
     step: Step, data: payloads.CardChosen | payloads.DiscardTurn, card: str | None
 ) -> Choice:
     turn = None if data.turn_id is None else digest64(data.turn_id)
-    players = ownership.represented_players(step.event, step.table, step.seat)
-    return Choice(digest64(data.hand_id), turn, card, step.source, step.date, players)
+    return Choice(digest64(data.hand_id), turn, card, step.source, step.date)
 
 
 def _validate_card(step: Step, card: str | None, held: tuple[str, ...]) -> None:

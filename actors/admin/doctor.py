@@ -28,7 +28,6 @@ from actors.broker.transport import (
     parse_version,
 )
 from actors.worker import layout
-from actors.worker.permissions import EXAMPLE
 from statecharts.base.formatting import pluralize
 
 MIN_VERSION = (3, 10)
@@ -318,17 +317,9 @@ async def check_workers(connection: Connection, context: CheckContext) -> list[F
     if not ownership.workers:
         message = "no workers are connected, so no decisions are being made"
         return [Finding("workers", Level.ERROR, message, "Start a worker with `seatwarden run`.")]
-    return [_assess_ownership(ownership, context.clock.now()), *_assess_publishers(ownership)]
+    return [_assess_ownership(ownership, context.clock.now())]
 
 
-def _assess_publishers(ownership: Ownership) -> list[Finding]:
-    """Check the workers' own setting, which may differ from that of this command."""
-    owned = [status for status in ownership.shards if status.owner]
-    if open_ := [status for status in owned if status.owner and not status.owner.authorizes]:
-        message = f"not authorized by {_format_owners(open_)}: any publisher can fold any player"
-        remedy = f"Except in development, give every worker\nSEATWARDEN_PUBLISHERS={EXAMPLE}"
-        return [Finding("publishers", Level.WARNING, message, remedy)]
-    return [Finding("publishers", Level.OK, "authorized")] if owned else []
 
 
 def _assess_ownership(ownership: Ownership, now: int) -> Finding:

@@ -33,9 +33,9 @@ no-decision-to-make:
   cause: A turn was opened for a player who has no chips to act with.
   remedy: Stop the engine from starting turns for players with no chips.
 forbidden-publisher:
-  cause: The publisher lacks the permission, or does not own the target.
-  remedy: Check the broker user in each message's detail. If it should be allowed, correct its
-    source or SEATWARDEN_PUBLISHERS, or claim the table.
+  cause: The routing key does not prove a role that may send the event.
+  remedy: Publish directly to seatwarden.events, with an engine's or a gateway's routing key. If
+    you do not recognize the publisher, rotate the password of its broker user.
 failed:
   cause: The event could not be processed because of an internal error.
   remedy: Report this internal error with the worker log.

@@ -36,7 +36,7 @@ from actors.worker.options import Options
 from statecharts.base.formatting import escape_unprintable, format_time_of_day, pluralize
 from statecharts.base.states import State
 from statecharts.base.time import SECOND, to_datetime
-from statecharts.messages.outputs import SeatChanged, countdown_key, routing_token
+from statecharts.messages.outputs import SeatChanged, gateway_key, routing_token
 from statecharts.messages.payloads import Producer, full_type
 from statecharts.policies.policy import Policies
 
@@ -132,7 +132,7 @@ def backend_topology(role: Producer, source: str) -> Topology:
     queue, token = backend_queue(role, source), routing_token(source)
     keys = {
         Producer.ENGINE: [f"*.*.*.*.{token}"],
-        Producer.GATEWAY: [countdown_key(source), f"event.refused.*.*.{token}"],
+        Producer.GATEWAY: [gateway_key(source)],
     }
     bindings = tuple(Binding(queue, DECISIONS, key) for key in keys[role])
     return Topology((Exchange(DECISIONS),), (Queue(queue),), bindings)

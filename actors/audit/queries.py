@@ -196,11 +196,6 @@ def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> li
     return _load(db, Kind.MOVED_DEADLINE, *turns.conditions(), limit=limit)
 
 
-def describe_takeovers(db: sa.Connection, turns: TurnFilter) -> list[str]:
-    """Describe the latest takeovers, if the filter selects a table and not a part of it."""
-    events = _load(db, Kind.TAKEOVER, *turns.conditions(), limit=_MAX_EVENTS_SHOWN)
-    line = "At {0}, user {user} ({source}) took over table {table_id} from user {previous_user}."
-    return [escape_unprintable(line.format(item["time"], **item["data"])) for item in events[::-1]]
 
 
 def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:

@@ -26,7 +26,6 @@ _KINDS = {
     timeline.TYPE: Kind.TURN,
     late_disconnects.TYPE: Kind.LATE_DISCONNECT,
     shadow.TYPE: Kind.COMPARISON,
-    table_records.TAKEOVER: Kind.TAKEOVER,
     table_records.HAND_END: Kind.HAND_END,
     audit_messages.POLICY_TYPE: Kind.POLICY,
     "seatwarden.decision.made.v1": Kind.DECISION,
@@ -67,7 +66,6 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
     Kind.REFUSAL: {"turn_id": str, "code": str, "detail": str},
     Kind.POLICY: {"name": str, "digest": str, "text": str},
     Kind.STORM: {"policy": dict, "one_of_them": str},
-    Kind.TAKEOVER: {"table_id": str, "user": str, "previous_user": str, "source": str},
     Kind.HAND_END: {"table_id": str, "hand_id": str},
 }
 _INTEGERS = {column.name for column in records.c if isinstance(column.type, sa.Integer)}
@@ -98,7 +96,7 @@ def to_record(event: Event, now: int = 0) -> Record | None:
             raise TypeError(f"{name} must be of type {expected.__name__}")
     time = now if kind is Kind.POLICY else from_rfc3339(event["time"])
     row: dict[str, Any] = {"id": event["id"], "time": time}
-    if kind in {Kind.TAKEOVER, Kind.HAND_END}:
+    if kind is Kind.HAND_END:
         row |= {name: data.get(name) for name in _IDS}
     elif "turn_id" in _REQUIRED[kind]:
         row |= {name: data.get(name) for name in _IDS} | extract_facts(event)

@@ -22,7 +22,6 @@ class Kind(StrEnum):
     MOVED_DEADLINE = "moved_deadline"
     REFUSAL = "refusal"
     STORM = "storm"
-    TAKEOVER = "takeover"
     HAND_END = "hand_end"
     POLICY = "policy"
     GAP = "gap"

@@ -34,10 +34,9 @@ def group_of(table_id: str) -> str:
     return [*GROUPS][slot_of(table_id) // GROUP_SIZE]
 
 
-def routing_key(table_id: str) -> str:
-    """Return the routing key for a table's events."""
-    # Only the slot affects routing. The id is shortened to fit AMQP's limit of 255 bytes.
-    return f"{slot_of(table_id)}.{table_id[:60].replace('.', '-')}"
+def routing_key(table_id: str, role: str = "engine") -> str:
+    """Return the routing key with which an `engine` or a `gateway` publishes a table's events."""
+    return f"{slot_of(table_id)}.{role}"
 
 
 def is_routed_correctly(key: str, table_id: str) -> bool:

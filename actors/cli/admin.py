@@ -31,7 +31,6 @@ from actors.cli.connection import (
 from actors.cli.settings import Settings, SettingsError, describe_unknown_variables, load_settings
 from actors.policy import PolicyError
 from actors.worker import layout
-from actors.worker.permissions import PERMISSIONS
 from actors.worker.telemetry.logs import create_logger
 from statecharts.base.formatting import escape_unprintable, pluralize
 from statecharts.base.time import to_rfc3339
@@ -134,14 +133,6 @@ def _add_backends(role: Producer, sources: list[str], amqp_url: str | None) -> N
         exit_with_error(f"a source needs 1 to {MAX_STRING_LENGTH} printable characters")
 
     settings = load_settings(amqp_url)
-    if publishers := settings.options.publishers:
-        needed = PERMISSIONS[role]
-        for source in sources:
-            if needed not in publishers.permissions_of(publishers.owner_of(source)):
-                exit_with_error(
-                    f"no user with the permission {needed} owns the source {source};"
-                    " name it /USER/NAME, or check the prefixes in SEATWARDEN_PUBLISHERS"
-                )
 
     async def add(connection: Connection) -> None:
         for source in sources:

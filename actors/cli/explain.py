@@ -109,8 +109,6 @@ def _find_turns(db: sa.Connection, turns: TurnFilter, limit: int, subject: str) 
     if len(found) <= limit:  # Otherwise this could scan years of a table's records.
         for line in queries.describe_refusals(db, turns):
             typer.echo(line, err=True)
-    for line in queries.describe_takeovers(db, turns):
-        typer.echo(line, err=True)
     return _latest(db, found, limit, missing)
 
 

@@ -33,7 +33,6 @@ from actors.broker.tls import SETTINGS, create_context, read_secret
 from actors.broker.topology import DEFAULT_RETENTION, Retention
 from actors.policy import DEFAULT
 from actors.worker.options import COMMIT_INTERVAL_SECONDS, Options
-from actors.worker.permissions import parse_publishers
 from actors.worker.telemetry.endpoint import parse_address
 from statecharts.messages.errors import format_errors
 
@@ -96,8 +95,6 @@ class Settings(BaseSettings):
     """File containing the private key's password."""
     amqp_url: str = Field("amqp://guest:guest@127.0.0.1:5672/", validate_default=True, repr=False)
     """The broker's URL with its virtual host, or a comma-separated URL for each node."""
-    publishers: str | None = None
-    """What each broker user may publish, such as `engine:turns`. Unrestricted if unset."""
     policy: str = DEFAULT
     """Name or file of the policy for turns that do not specify one."""
     policies: Annotated[Path, checked_by(_check_readable_directory)] | None = None
@@ -180,13 +177,6 @@ class Settings(BaseSettings):
         file = info.data.get("archive_url_file")
         return url or (read_secret(file, "URL") if file else None)
 
-    @field_validator("publishers")
-    @classmethod
-    def _normalize_publishers(cls, text: str | None, info: ValidationInfo) -> str | None:
-        if text is None or "amqp_url" not in info.data:
-            return text
-        return str(parse_publishers(text, url_user(split_urls(info.data["amqp_url"])[0])))
-
     @model_validator(mode="after")
     def _check_tls_files(self) -> Self:
         for url in self.amqp_urls:
@@ -203,10 +193,6 @@ class Settings(BaseSettings):
     def options(self) -> Options:
         """The settings that a `Worker` uses."""
         values = self.model_dump(include={option.name for option in fields(Options)})
-        if self.publishers is not None:
-            url = self.amqp_urls[0]
-            password = unquote(urlsplit(url).password or "")
-            values["publishers"] = parse_publishers(self.publishers, url_user(url), password)
         return Options(**values, audit=Retention(self.audit_days, self.audit_gib))
 
     def without_secrets(self) -> dict[str, Any]:

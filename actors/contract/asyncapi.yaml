@@ -21,7 +21,7 @@ servers:
 
 channels:
   events:
-    address: "{slot}.{suffix}"
+    address: "{slot}.{role}"
     title: Seat and table events
     description: >-
       Publish to the exchange $EVENTS as persistent and mandatory, with publisher confirms. Resend
@@ -32,7 +32,10 @@ channels:
           `crc32(utf8(table_id)) % $SLOTS` in decimal: 4 for `table-7`, 55 for `t1`. A batch for
           several slots uses their slot group instead: $GROUPS.
         examples: ["55", 32-63]
-      suffix: {description: "Any text, such as the table id.", examples: [t1]}
+      role:
+        description: The publisher's role. An event that this role may not send is refused.
+        enum: [engine, gateway]
+        examples: [engine]
     messages: $TABLE_EVENTS
     bindings: &events
       amqp:
@@ -94,7 +97,9 @@ output_channel:
       examples: [t1]
     seat: {description: "The seat number, starting at 1.", examples: ["4"]}
     recipient:
-      description: The `source` of the turn's engine, or of a refused event, encoded like `table`.
+      description: >-
+        The `source` of the turn's engine, or of an engine's refused event, encoded like `table`. A
+        gateway binds `gateway.<source>` instead, for its countdowns and refusals.
       examples: [/engine/1]
   bindings:
     amqp:

@@ -12,6 +12,7 @@ from actors.broker.transport import Message
 from actors.demo.game import BettingTurn, Game, Turn
 from actors.demo.hand_history import MAX_SEATS
 from statecharts.base.states import Trigger
+from statecharts.messages.payloads import EVENT_TYPES, Producer
 from statecharts.base.time import to_rfc3339
 
 NAMES = (
@@ -78,7 +79,9 @@ class InputEvent:
     def message(self) -> Message:
         """The message for the broker."""
         is_broadcast = self.trigger is Trigger.GATEWAY_RESET
-        key = BROADCAST_KEY if is_broadcast else routing_key(self.table_id)
+        is_engine = Producer.ENGINE in EVENT_TYPES[self.trigger].producers
+        role = Producer.ENGINE if is_engine else Producer.GATEWAY
+        key = BROADCAST_KEY if is_broadcast else routing_key(self.table_id, role.value)
         return Message(EVENTS, key, json.dumps(self.cloud_event).encode())
 
     @property

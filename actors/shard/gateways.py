@@ -1,7 +1,7 @@
 """Detect dead gateways from their heartbeats. Times are microseconds since the Unix epoch.
 
 A heartbeat's TTL runs on a clock that outages stop, like a turn's. It starts at the heartbeat's
-date, but not before the last tick (or `Event.stored_after`, if that is earlier), so a wrong clock
+date, but not before the last tick (or `stored_after`, if that is earlier), so a wrong clock
 on the gateway hardly affects it.
 """
 
@@ -11,6 +11,7 @@ from enum import IntEnum
 
 from msgspec.structs import replace
 
+from actors.shard.published import PublishedEvent
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.errors import EventRefusedError, RefusalCode
@@ -20,7 +21,7 @@ from statecharts.model.clock import Interval, TurnClock
 from statecharts.model.stored import Stored
 
 MAX_GATEWAYS = 1024
-"""The number of gateways whose resets are remembered, or whose heartbeats per broker user."""
+"""The number of gateways whose resets or heartbeats are remembered."""
 CLOCK_STEP_EVIDENCE = 5 * SECOND
 """Outdated heartbeats that keep pace with time for this long mean that a clock was set back."""
 
@@ -50,7 +51,6 @@ class Gateway(Stored, frozen=True):
     """The timestamp and delay of the first in a series of equally delayed, outdated heartbeats."""
     published: int | None = None
     """The timestamp as published, which differs from `timestamp` if it was in the future."""
-    user: str | None = None
 
 
 class GatewayMonitor:
@@ -77,7 +77,7 @@ class GatewayMonitor:
         """Renew a gateway's TTL. Return False if the heartbeat is a duplicate or outdated.
 
         Raises:
-            EventRefusedError: If `MAX_GATEWAYS` other gateways of its user are live.
+            EventRefusedError: If `MAX_GATEWAYS` other gateways are live.
         """
         timestamp, last = date, self._gateways.get(event.source)
         if last is None:
@@ -91,12 +91,13 @@ class GatewayMonitor:
                 return False
         ttl = from_seconds(event.payload(GatewayHeartbeat).ttl_seconds)
         # A heartbeat that ticks have overtaken must not hide a crash for any longer.
-        earliest = min(last_tick, max(event.stored_after or last_tick, last_tick - ttl))
+        stored_after = event.stored_after if isinstance(event, PublishedEvent) else None
+        earliest = min(last_tick, max(stored_after or last_tick, last_tick - ttl))
         start = max(min(timestamp, arrival), earliest)
         seen_at, expires_at = max(timestamp, start - ttl), TurnClock(start, outages).instant(ttl)
         previous = last.seen_at if last and last.status is GatewayStatus.LIVE else None
         gateway = Gateway(event.source, event.id, timestamp, seen_at, ttl, expires_at, previous)
-        self._store(replace(gateway, published=event.timestamp, user=event.user))
+        self._store(replace(gateway, published=event.timestamp))
         return True
 
     def record_connect(self, source: str, arrival: int, outages: tuple[Interval, ...]) -> None:
@@ -157,11 +158,10 @@ class GatewayMonitor:
             self._no_expiry_before = min(self._no_expiry_before, gateway.expires_at)
 
     def _make_room(self, event: Event) -> None:
-        """Forget the gateway that has been down the longest, if its user has too many."""
-        own = [gateway for gateway in self.snapshot() if gateway.user == event.user]
-        if len(own) < MAX_GATEWAYS:
+        """Forget the gateway that has been down the longest, if there are too many."""
+        if len(self._gateways) < MAX_GATEWAYS:
             return
-        down = [(item.seen_at, item.source) for item in own if item.expires_at is None]
+        down = [(item.seen_at, item.source) for item in self.snapshot() if item.expires_at is None]
         if not down:
             detail = f"source: {MAX_GATEWAYS} gateways are already live; use one source per gateway"
             raise EventRefusedError(RefusalCode.INVALID, detail, event.identity)

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from actors.shard import shadow
 from actors.shard.late_disconnects import MAX_TIMEOUTS, RETENTION, LateDisconnect, find_timeout
+from actors.shard.published import user_of
 from actors.shard.seat_actor import SeatActor
 from actors.shard.tally import find_facts, start_tally, update_tally, used_time
 from actors.shard.timeline import (
@@ -17,6 +18,7 @@ from actors.shard.timeline import (
     JsonEntry,
     Payload,
     SessionSummary,
+    SessionUsers,
     Timeline,
     TransitionEntry,
     lateness,
@@ -30,7 +32,7 @@ from statecharts.machine import ABANDONED, Outcome
 from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, SeatAdvice, TurnOutput, TurnUncovered
-from statecharts.messages.payloads import CardChosen, TurnActed, TurnStarted
+from statecharts.messages.payloads import CardChosen, SessionPayload, TurnActed, TurnStarted
 from statecharts.model.presence import Presence
 from statecharts.model.seat import Seat
 from statecharts.model.step import Change, Outage, TimerFired
@@ -47,10 +49,12 @@ def record_step(
     """Add a step to its seat's timeline, and yield the audit records that it completes.
 
     Args:
-        actor: The seat's actor, whose `timeline`, `timeouts` and `shadows` are updated.
+        actor: The seat's actor, whose `timeline`, `timeouts`, `shadows` and `users` are updated.
         outcome: The record of the step.
         skip_uneventful: Whether to discard a turn that a connected player played in time.
     """
+    if isinstance(event := outcome.cause, Event) and isinstance(event.data, SessionPayload):
+        _remember_user(actor, digest64(event.data.session_id), user_of(event))
     if actor.timeouts and outcome.trigger in PRESENCE_TRIGGERS:
         yield from _find_late_disconnects(actor, outcome)
     if isinstance(outcome.cause, TimerFired):
@@ -60,14 +64,14 @@ def record_step(
     if actor.timeline:
         yield from _append(actor, actor.timeline, outcome)
     if outcome.admission is Admission.TURN_STARTED:
-        yield from _append(actor, _new_timeline(outcome), outcome)
+        yield from _append(actor, _new_timeline(actor, outcome), outcome)
     if actor.shadows or shadow.is_engine_timeout(outcome):
         actor.shadows, comparisons = shadow.follow(actor.shadows, outcome)
         yield from comparisons
 
 
 def record_refusal(
-    actor: SeatActor, refusal: EventRefusedError, at: int, event: Event | None
+    actor: SeatActor, refusal: EventRefusedError, at: int, user: str | None, event: Event | None
 ) -> None:
     """Add a refused message to its seat's timeline, if any. `event` is None if it is undecoded."""
     if (timeline := actor.timeline) is None:
@@ -82,7 +86,7 @@ def record_refusal(
         payload = _recorded_payload(event, timeline, ())
         known = _header(event, at, min(event.timestamp, at))
         entry = EventEntry(*known, "refused", None, refusal.detail, code, None, payload)
-    actor.timeline = timeline.add(replace(entry, user=identity.user))
+    actor.timeline = timeline.add(replace(entry, user=user))
 
 
 def record_abandoned(actor: SeatActor, before: Seat, notice: TurnUncovered) -> Timeline | None:
@@ -98,7 +102,7 @@ def record_abandoned(actor: SeatActor, before: Seat, notice: TurnUncovered) -> T
     return replace(timeline, at=at)
 
 
-def _new_timeline(outcome: Outcome) -> Timeline:
+def _new_timeline(actor: SeatActor, outcome: Outcome) -> Timeline:
     """Return an empty timeline for the turn that a step started or found to be uncovered."""
     assert isinstance(outcome.cause, Event)  # noqa: S101 - only events start a turn
     data, turn, last = outcome.cause.payload(TurnStarted), outcome.seat.turn, outcome.effects[-1]
@@ -107,7 +111,7 @@ def _new_timeline(outcome: Outcome) -> Timeline:
     # The start identifies a turn, also one whose event is replayed after a journal was lost.
     earliest = outcome.at - outcome.context.max_clock_lag
     started = turn.clock.started if turn else max(outcome.date, earliest)
-    sessions = _summarize_sessions(outcome.seat, data.player_id)
+    sessions = _summarize_sessions(outcome.seat, actor.users, data.player_id)
     ids = outcome.seat.table_id, outcome.seat.number, data.turn_id, data.hand_id, data.player_id
     tally = start_tally(outcome.seat)
     return Timeline(*ids, started, (policy.name, policy.digest), sessions, tally=tally)
@@ -175,7 +179,7 @@ def _remember_timeout(actor: SeatActor, outcome: Outcome) -> None:
     recent = (item for item in actor.timeouts if outcome.at <= item.ended_at + RETENTION)
     actor.timeouts = (*recent, timeout)[-MAX_TIMEOUTS:]
     if actor.timeline is not None:
-        sessions = _summarize_sessions(outcome.before, timeout.player_id)
+        sessions = _summarize_sessions(outcome.before, actor.users, timeout.player_id)
         fields = {"at": to_rfc3339(timeout.ended_at), "sessions": [s.as_json() for s in sessions]}
         actor.timeline = replace(actor.timeline, connected_timeout=fields)
 
@@ -192,17 +196,25 @@ def _find_late_disconnects(actor: SeatActor, outcome: Outcome) -> Iterator[LateD
             remaining.append(timeout)
             continue
         report = outcome.at, timeout, event.name.value, event.gateway, end.date, timeout.missed(end)
-        yield LateDisconnect(seat.table_id, seat.number, *report, event.user)
+        yield LateDisconnect(seat.table_id, seat.number, *report, user_of(event))
     actor.timeouts = tuple(remaining)
 
 
 # -- Entries
 
 
-def _summarize_sessions(seat: Seat, player_id: str) -> tuple[SessionSummary, ...]:
-    player = digest64(player_id)
+def _remember_user(actor: SeatActor, session: int, user: str | None) -> None:
+    """Note who first reported a session, and forget the sessions that the seat has evicted."""
+    users = ({session: user} if user else {}) | dict(actor.users)
+    actor.users = tuple((item.id, users[item.id]) for item in actor.seat.sessions if item.id in users)
+
+
+def _summarize_sessions(
+    seat: Seat, users: SessionUsers, player_id: str
+) -> tuple[SessionSummary, ...]:
+    player, user_by_session = digest64(player_id), dict(users)
     return tuple(
-        SessionSummary(session.id, session.since, int(session.status), session.user)
+        SessionSummary(session.id, session.since, int(session.status), user_by_session.get(session.id))
         for session in seat.sessions
         if session.player == player
     )
@@ -224,7 +236,7 @@ def _event_entry(event: Event, outcome: Outcome, timeline: Timeline) -> EventEnt
         code=None,
         presence=presence,
         payload=_recorded_payload(event, timeline, turn.cards if turn else ()),
-        user=event.user,
+        user=user_of(event),
     )
 
 

@@ -5,7 +5,7 @@ from msgspec import Struct
 from actors.shard.late_disconnects import Timeout
 from actors.shard.shadow import Shadow
 from actors.shard.storms import Player
-from actors.shard.timeline import Timeline
+from actors.shard.timeline import SessionUsers, Timeline
 from statecharts.model.seat import Seat
 
 
@@ -21,5 +21,6 @@ class SeatActor(Struct, gc=False):
     """Recent timeouts for which a disconnect may still be reported."""
     shadows: tuple[Shadow, ...] = ()
     """Recent turns that the engine timed out, and that would still be open under the policy."""
+    users: SessionUsers = ()
     player: Player | None = None
     """The player as last counted by the storm detector."""

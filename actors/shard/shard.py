@@ -16,6 +16,7 @@ from msgspec import Struct
 from actors.shard import recorder, table_records
 from actors.shard.gateways import MAX_GATEWAYS, GatewayMonitor
 from actors.shard.late_disconnects import LateDisconnect
+from actors.shard.published import user_of
 from actors.shard.queries import describe_allowances, describe_seat
 from actors.shard.seat_actor import SeatActor
 from actors.shard.shadow import Comparison
@@ -24,7 +25,7 @@ from actors.shard.store import SWEEP_INTERVAL, DeadlineQueue, Seats, SeatStore, 
 from actors.shard.storms import DISCONNECT_TRIGGERS, StormDetector
 from actors.shard.table_records import TableRecord
 from actors.shard.timeline import Timeline, empty_timeline
-from statecharts import machine, ownership
+from statecharts import machine
 from statecharts.admission import Admission
 from statecharts.base.states import OPEN_STATES, State, Trigger
 from statecharts.base.time import MILLISECOND, SECOND, date_event
@@ -32,7 +33,7 @@ from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import EventRefused, Output, TableState
-from statecharts.messages.payloads import TurnStarted
+from statecharts.messages.payloads import Producer, TurnStarted
 from statecharts.model.clock import Interval, TurnClock
 from statecharts.model.context import MAX_CLOCK_LAG, ShardContext
 from statecharts.model.presence import SessionReset
@@ -175,7 +176,7 @@ class Shard:
         try:
             admission = self._apply(event, arrival, outputs)
         except EventRefusedError as refusal:
-            self.record_refusal(refusal, arrival, event)
+            self.record_refusal(refusal, arrival, user_of(event), event)
             outputs.append(build_refusal_notice(refusal, arrival))
             return EventResult(Verdict.REFUSED, outputs, refusal.detail, refusal)
         finally:
@@ -184,13 +185,13 @@ class Shard:
             return EventResult(Verdict.IGNORED, outputs, admission.description)
         return EventResult(Verdict.APPLIED, outputs)
 
-    def query(self, event: Event, at: int, *, with_decisions: bool = True) -> TableState:
+    def query(self, event: Event, at: int) -> TableState:
         """Return the reply to `table.query`. Nothing changes.
 
-        A decision can name a card, so only the table's owner gets it.
+        A decision can name a card, so only an engine gets it.
         """
         table = self._store.table_state(event.table_id)
-        with_decisions = with_decisions and ownership.acts_as_owner(event, table)
+        with_decisions = event.role is Producer.ENGINE
         seats = tuple(
             describe_seat(actor.seat, self._context(event.table_id), with_decision=with_decisions)
             for actor in self._store.affected_actors(event)
@@ -273,14 +274,14 @@ class Shard:
         return outputs
 
     def record_refusal(
-        self, refusal: EventRefusedError, at: int, event: Event | None = None
+        self, refusal: EventRefusedError, at: int, user: str | None, event: Event | None = None
     ) -> None:
         """Add a refused message to the timeline of the seat that it names, if there is one."""
         table_id, number = refusal.identity.table_id, refusal.identity.seat
         if table_id is not None and number is not None:
             actor = self._store.actor((table_id, number))
             if actor and actor.timeline:
-                recorder.record_refusal(actor, refusal, at, event)
+                recorder.record_refusal(actor, refusal, at, user, event)
                 self._store.mark_changed((table_id, number))
 
     # -- Event handling
@@ -296,9 +297,6 @@ class Shard:
                 return Admission.DUPLICATE
             if not was_down:
                 return None
-        named = None if event.seat is None else self._store.actor((event.table_id, event.seat))
-        table = self._store.table_state(event.table_id)
-        ownership.check(event, table, named.seat if named else None)
         policy = self._resolve_policy(event)
         actors = self._store.register_arrival(event, arrival)
         if not self._update_shared_state(event, arrival):
@@ -323,7 +321,7 @@ class Shard:
     def _finish_table(self, event: Event, arrival: int, admissions: list[Admission | None]) -> None:
         """Record in a table's state, and in the audit stream, what an accepted event implies."""
         before = self._store.table_state(event.table_id)
-        table = ownership.record_owner(event, before.remember(event, arrival))
+        table = before.remember(event, arrival)
         if event.seat is None or admissions == [Admission.TURN_STARTED]:
             table = table_records.follow_hand(table, event, self._date(event, arrival))
         if table is not before:
@@ -429,7 +427,7 @@ class Shard:
         except Exception as error:  # noqa: BLE001 - one seat must not stop the others
             self.observer(error)
             if isinstance(cause, Event):
-                recorder.record_refusal(actor, _failure(cause), at, cause)
+                recorder.record_refusal(actor, _failure(cause), at, user_of(cause), cause)
             self._abandon(actor, at, "failed", outputs)
             return None
         if outcome.context is not context:
@@ -579,7 +577,6 @@ def build_refusal_notice(
         recipient=identity.source,
         refused_source=identity.source,
         refused_id=identity.id,
-        refused_user=identity.user,
         hand_id=identity.hand_id,
         turn_id=identity.turn_id,
         player_id=identity.player_id,

@@ -14,7 +14,7 @@ from actors.shard import shadow, timeline
 from actors.shard.gateways import Gateway
 from actors.shard.late_disconnects import Timeout
 from actors.shard.shadow import Shadow
-from actors.shard.timeline import Timeline
+from actors.shard.timeline import SessionUsers, Timeline
 from statecharts.model import seat as seats
 from statecharts.model.clock import Interval
 from statecharts.model.context import ShardContext, Storm
@@ -40,6 +40,7 @@ class SnapshotEntry(Struct, Generic[Value], frozen=True, array_like=True, gc=Fal
     """A seat's recent timeouts for which a disconnect may still be reported."""
     shadows: tuple[Shadow, ...] = ()
     """A seat's recent turns that are still being compared with the policy."""
+    users: SessionUsers = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,11 +90,11 @@ def load_seat(data: Sequence[Any], policies: Mapping[str, Policy]) -> SnapshotEn
     Raises:
         SnapshotError: If the seat cannot be restored.
     """
-    seat_data, last_arrival, timeline_data, timeout_data, shadow_data, *_ = data
+    seat_data, last_arrival, timeline_data, timeout_data, shadow_data, user_data, *_ = data
     timeouts = convert(timeout_data, tuple[Timeout, ...]) if timeout_data else ()
     shadows = tuple(shadow.load(values, policies) for values in shadow_data)
-    seat = seats.load(seat_data, policies)
-    return SnapshotEntry(seat, last_arrival, timeline.load(timeline_data), timeouts, shadows)
+    seat, users = seats.load(seat_data, policies), tuple(map(tuple, user_data))
+    return SnapshotEntry(seat, last_arrival, timeline.load(timeline_data), timeouts, shadows, users)
 
 
 def dumped_seat_key(data: Sequence[Any]) -> SeatKey:

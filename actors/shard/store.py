@@ -170,7 +170,7 @@ class SeatStore:
         for key in seat_entries:
             if (table := self.tables.get(key[0])) and (actor := table.seats.get(key[1])):
                 seat_entries[key] = SnapshotEntry(
-                    actor.seat, actor.last_arrival, actor.timeline, actor.timeouts, actor.shadows
+                    actor.seat, actor.last_arrival, actor.timeline, actor.timeouts, actor.shadows, actor.users
                 )
         table_entries: Tables = dict.fromkeys(tables)
         for table_id in table_entries:
@@ -197,7 +197,7 @@ class SeatStore:
                 actor = SeatActor(seat.value, seat.last_arrival)
                 if keep_timelines:
                     actor.timeline, actor.timeouts = seat.timeline, seat.timeouts
-                    actor.shadows = seat.shadows
+                    actor.shadows, actor.users = seat.shadows, seat.users
                 self.tables[table_id].seats[number] = actor
                 yield (table_id, number), actor
 

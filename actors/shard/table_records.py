@@ -11,14 +11,12 @@ from statecharts.messages.outputs import to_cloudevent
 from statecharts.messages.payloads import DiscardTurn, HandEnded, TurnStarted
 from statecharts.model.table import Table
 
-TAKEOVER = "seatwarden.table.takeover.v1"
-"""A table has passed from one broker user to another."""
 HAND_END = "seatwarden.hand.end.v1"
 """A hand with a discard has ended, so the cards in its records may be shown."""
 
 
 class TableRecord(NamedTuple):
-    """A record of the type `TAKEOVER` or `HAND_END`."""
+    """A record of the type `HAND_END`."""
 
     type: str
     table_id: str
@@ -49,10 +47,6 @@ def follow_hand(table: Table, event: Event, date: int) -> Table:
 def find_records(before: Table, after: Table, event: Event, at: int) -> list[TableRecord]:
     """Return the records of the changes that an event has made to its table."""
     records = []
-    if before.owner not in (None, after.owner):
-        users = {"user": after.owner, "previous_user": before.owner}
-        claim = {**users, "source": event.source, "event_id": event.id}
-        records.append(TableRecord(TAKEOVER, event.table_id, at, claim))
     if before.discard_hand and before.discard_hand != after.discard_hand:
         hand = {"hand_id": before.discard_hand[0]}
         records.append(TableRecord(HAND_END, event.table_id, at, hand))

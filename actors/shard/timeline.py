@@ -146,6 +146,10 @@ class JsonEntry(_Entry, frozen=True):
 Entry = EventEntry | TransitionEntry | JsonEntry
 
 
+SessionUsers = tuple[tuple[int, str], ...]
+"""The broker user that reported each of a seat's sessions, by the digest of its id."""
+
+
 class SessionSummary(Stored, frozen=True):
     """One of the player's sessions at one instant. `id` is a digest of the session id."""
 

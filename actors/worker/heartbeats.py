@@ -15,7 +15,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from actors.broker.transport import Delivery
-from actors.worker.permissions import Publishers, authorize
+from actors.worker.roles import authorize
 from actors.worker.ticks import Ticker
 from statecharts.base.states import Trigger
 from statecharts.messages.events import Event, decode
@@ -38,8 +38,7 @@ class DecodedHeartbeat(NamedTuple):
 class HeartbeatDecoder:
     """Decodes and authorizes heartbeats, and dates them on the worker's clock."""
 
-    def __init__(self, publishers: Publishers | None) -> None:
-        self._publishers = publishers
+    def __init__(self) -> None:
         self._skews: dict[str, tuple[int, ...]] = {}
         """How far ahead each gateway's last heartbeats were dated, least recently seen first."""
 
@@ -54,9 +53,9 @@ class HeartbeatDecoder:
         with suppress(Exception):  # The first shard decodes it again, and reports the error.
             event = decode(delivery.body)
             if event.name is Trigger.GATEWAY_HEARTBEAT:
-                event = authorize(event, delivery, self._publishers)
+                published = authorize(event, delivery)
                 date = self._date(event, stored_after, now)
-                return replace(event, timestamp=date, stored_after=stored_after)
+                return replace(published, timestamp=date, stored_after=stored_after)
         return None
 
     def _date(self, event: Event, stored_after: int, now: int) -> int:

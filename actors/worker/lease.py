@@ -178,7 +178,7 @@ class Lease:
         self._heartbeats = HeartbeatQueue(self._ticker)
         self._invalid: deque[Delivery] = deque()
         self._invalid_dropped = 0
-        self._owner = Owner(context.name, clock.now(), options.publishers is not None)
+        self._owner = Owner(context.name, clock.now())
 
     async def hold(
         self,

@@ -13,7 +13,7 @@ from actors.worker.ticks import is_tick
 class Mailbox:
     """Unprocessed deliveries in queue order."""
 
-    def __init__(self, options: Options) -> None:
+    def __init__(self, options: Options, service_user: str) -> None:
         self.wakeup = asyncio.Event()
         """Set on every delivery and cleared by the consumer."""
         self.urgent = asyncio.Event()
@@ -21,7 +21,7 @@ class Mailbox:
         self._full_batch = min(options.commit_batch_size, options.prefetch - options.max_retained)
         self.last_tag = 0
         """The tag of the latest delivery."""
-        self._publishers = options.publishers
+        self._service_user = service_user
         self._received: deque[Delivery] = deque()
 
     def __len__(self) -> int:
@@ -29,7 +29,7 @@ class Mailbox:
 
     def put(self, delivery: Delivery) -> None:
         """Append a delivery."""
-        self._received.append(sanitize(delivery, self._publishers))
+        self._received.append(sanitize(delivery, self._service_user))
         self.last_tag = delivery.tag
         self.wakeup.set()
         if is_tick(delivery) or len(self._received) >= self._full_batch:

@@ -8,14 +8,15 @@ import pydantic_core
 from msgspec.structs import replace
 from pydantic_core import to_json
 
-from actors.broker.slots import BROADCAST_KEY, GROUPS, SLOTS, routing_key, slot_of
+from actors.broker.slots import BROADCAST_KEY, GROUPS, SLOTS, slot_of
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Headers, Message
-from actors.worker.permissions import Publishers
+from actors.worker import roles
 from statecharts.base.time import to_rfc3339
 from statecharts.messages import batches, events
 from statecharts.messages.errors import EventRefusedError
-from statecharts.messages.outputs import Output, SeatChanged, countdown_key
+from statecharts.messages.outputs import EventRefused, Output, SeatChanged, gateway_key
+from statecharts.messages.payloads import Producer
 
 REROUTED = "seatwarden-rerouted"
 """Header that marks a rerouted event, which is refused if it reaches the wrong shard again."""
@@ -28,7 +29,7 @@ _SENDER = "seatwarden-sender"
 PUBLISHER = "publisher"
 """Dead-letter header with the authenticated broker user that published the event."""
 
-_BOUND_PREFIXES = {*GROUPS, *map(str, range(SLOTS))}
+_BOUND_PREFIXES = {BROADCAST_KEY, *GROUPS, *map(str, range(SLOTS))}
 _SOURCE = re.compile(rb'"source"\s*:\s*("(?:[^"\\]|\\.){1,2048}+")')
 
 
@@ -36,11 +37,23 @@ def output_message(output: Output, gateways: Iterable[str] = ()) -> Message:
     """Return the message that publishes an output, with a copy for each of these gateways."""
     # Subscribing to state changes is optional, and a return doubles the cost of a publish.
     mandatory = not isinstance(output, SeatChanged)
-    bcc = tuple(map(countdown_key, gateways))
+    bcc = tuple(map(gateway_key, gateways))
     event = output.cloudevent()
     return Message(
         DECISIONS, output.routing_key, to_json(event), id=event["id"], mandatory=mandatory, bcc=bcc
     )
+
+
+def refusal_message(notice: EventRefused, refused: Delivery) -> Message:
+    """Return the message that sends a refusal to its publisher's queue.
+
+    A gateway can name an engine's source and turn, and that engine would then give the turn up. So
+    only a publisher that the broker lets use an engine's keys is addressed as an engine.
+    """
+    if roles.is_key_checked(refused) and roles.role_of(refused.routing_key) is not Producer.GATEWAY:
+        return output_message(notice)
+    gateways = [notice.recipient] if notice.recipient else []
+    return output_message(notice.model_copy(update={"recipient": None}), gateways)
 
 
 def size_limit(body: bytes) -> int:
@@ -48,10 +61,9 @@ def size_limit(body: bytes) -> int:
     return batches.MAX_BYTES if batches.is_batch(body[: batches.MAX_BYTES]) else events.MAX_BYTES
 
 
-def sanitize(delivery: Delivery, publishers: Publishers | None) -> Delivery:
-    """Remove a new delivery's untrusted headers, and truncate it if it is oversized."""
-    trusted = publishers.drop_untrusted_headers(delivery) if publishers else delivery
-    return truncate_oversized(trusted)
+def sanitize(delivery: Delivery, service_user: str) -> Delivery:
+    """Resolve a new delivery's publisher, and truncate it if it is oversized."""
+    return truncate_oversized(roles.resolve_publisher(delivery, service_user))
 
 
 def truncate_oversized(delivery: Delivery) -> Delivery:
@@ -77,8 +89,7 @@ def find_sender(delivery: Delivery) -> str | None:
 def dead_letter(
     delivery: Delivery,
     refusal: EventRefusedError,
-    received: int,
-    principal: str | None = None,
+    received: int
 ) -> Message:
     """Return a dead letter with the body, truncated if oversized, and the refusal.
 
@@ -86,13 +97,12 @@ def dead_letter(
         delivery: The refused delivery.
         refusal: The error code and details.
         received: When the worker processed the delivery, in microseconds since the epoch.
-        principal: The broker user that originally published the event, if known.
     """
     headers: dict[str, str | int] = {
         "code": refusal.code.value,
         "detail": refusal.detail,
         "received": to_rfc3339(received),
-        **({} if principal is None else {PUBLISHER: principal}),
+        **({} if delivery.user is None else {PUBLISHER: delivery.user}),
     }
     delivery = truncate_oversized(delivery)  # An element of a batch is still complete.
     if isinstance(size := delivery.headers.get(TRUNCATED), int):
@@ -129,26 +139,22 @@ def _slot_in_group(body: bytes, group: range) -> int:
     return group[0]
 
 
-def unbatch(delivery: Delivery, element: bytes, principal: str | None = None) -> Message:
+def unbatch(delivery: Delivery, element: bytes) -> Message:
     """Return a message that republishes one element of a batch to its slot or slot group."""
-    headers = relay_headers(principal)
     # Keep only the slot: replacing invalid UTF-8 may have made the rest of the key too long.
     # A batch routed by a CC header can have an unbound key, which would be retried forever.
-    slot = delivery.routing_key.partition(".")[0]
-    key = f"{slot if slot in _BOUND_PREFIXES else 0}.split"
-    return Message(EVENTS, slot if slot == BROADCAST_KEY else key, element, headers=headers)
+    prefix = delivery.routing_key.partition(".")[0]
+    return _republish(delivery, element, prefix if prefix in _BOUND_PREFIXES else "0", {})
 
 
-def reroute(delivery: Delivery, table_id: str, principal: str | None = None) -> Message:
-    """Return a message that republishes an event to its table's slot.
-
-    An empty `table_id` addresses all shards.
-    """
-    key = routing_key(table_id) if table_id else BROADCAST_KEY
-    headers = {REROUTED: 1, **relay_headers(principal)}
-    return Message(EVENTS, key, delivery.body, headers=headers)
+def reroute(delivery: Delivery, table_id: str) -> Message:
+    """Return a message that republishes an event to its table's slot, or else to all shards."""
+    prefix = str(slot_of(table_id)) if table_id else BROADCAST_KEY
+    return _republish(delivery, delivery.body, prefix, {REROUTED: 1})
 
 
-def relay_headers(principal: str | None) -> Headers:
-    """Return the headers that identify the original publisher of a republished event."""
-    return {} if principal is None else {ORIGINAL_PUBLISHER_HEADER: principal}
+def _republish(delivery: Delivery, body: bytes, prefix: str, headers: Headers) -> Message:
+    """Keep the publisher's role and user. The broker must have checked the delivery's key."""
+    role = roles.role_of(delivery.routing_key)
+    key = prefix if role is None or prefix == BROADCAST_KEY else f"{prefix}.{role.value}"
+    return Message(EVENTS, key, body, headers={**headers, ORIGINAL_PUBLISHER_HEADER: delivery.user or ""})

@@ -3,7 +3,6 @@
 from dataclasses import dataclass
 
 from actors.broker.topology import DEFAULT_RETENTION, Retention
-from actors.worker.permissions import Publishers
 from statecharts.base.time import SECOND
 from statecharts.model.context import MAX_CLOCK_LAG
 
@@ -26,7 +25,6 @@ class Options:
     outage_threshold_seconds: float = 3.0
     all_changes: bool = False
     reconnect_timeout_seconds: float = 300.0
-    publishers: Publishers | None = None
 
     @property
     def max_retained(self) -> int:

@@ -6,7 +6,6 @@ passed in, which are in microseconds since the epoch.
 
 from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Iterable
-from dataclasses import replace
 from functools import partial
 from hashlib import blake2b
 
@@ -28,13 +27,12 @@ from actors.shard.shard import (
     Verdict,
     build_refusal_notice,
 )
-from actors.shard.table_records import TAKEOVER, TableRecord
+from actors.shard.table_records import TableRecord
 from actors.shard.timeline import Timeline
-from actors.worker import messages, replies, ticks
+from actors.worker import messages, replies, roles, ticks
 from actors.worker.heartbeats import DecodedHeartbeat
 from actors.worker.journal import Record
 from actors.worker.options import Options
-from actors.worker.permissions import authorize
 from actors.worker.refusals import BatchRefusals
 from actors.worker.telemetry.metrics import UNDECODED, Metrics, SkipReason
 from statecharts.base.digests import digest128
@@ -51,7 +49,6 @@ from statecharts.messages.outputs import (
     SeatChanged,
     TurnUncovered,
 )
-from statecharts.messages.payloads import Producer
 from statecharts.model.step import Outage
 from statecharts.policies.policy import Policies
 
@@ -107,7 +104,6 @@ class DeliveryProcessor:
         self.expects_redelivery = restored.expects_redelivery
         self._metrics = metrics
         self._options = options
-        self._publishers = options.publishers
         self._log = log
         self._recent_keys = OrderedDict.fromkeys(restored.dedup_keys)
         """Recent deduplication keys, oldest first."""
@@ -167,7 +163,7 @@ class DeliveryProcessor:
             return self.fire(sent, now)
         if delivery.redelivered:
             self._count(self._metrics.redeliveries)
-        key = self._key(delivery)
+        key = dedup_key(delivery)
         is_duplicate = delivery.redelivered and key in self._recent_keys
         self._mark_processed(key)
         if is_duplicate:
@@ -206,22 +202,22 @@ class DeliveryProcessor:
         # Until the first redelivery, this header is whatever the publisher sent.
         if not delivery.redelivered or not isinstance(count, int) or count < POISON_DELIVERY_COUNT:
             return False
-        return not ticks.is_tick(delivery) and self._key(delivery) not in self._recent_keys
+        return not ticks.is_tick(delivery) and dedup_key(delivery) not in self._recent_keys
 
     def attempt_count(self, delivery: Delivery) -> int:
         """Return the number of unfinished attempts at a suspected poison message."""
-        return self.attempts.get(self._key(delivery), 0) if self.attempts else 0
+        return self.attempts.get(dedup_key(delivery), 0) if self.attempts else 0
 
     def record_attempts(self, deliveries: Iterable[Delivery]) -> None:
         """Count one attempt for each distinct delivery."""
-        for key in dict.fromkeys(map(self._key, deliveries)):
+        for key in dict.fromkeys(map(dedup_key, deliveries)):
             self.attempts[key] = self.attempts.pop(key, 0) + 1
         while len(self.attempts) > MAX_SUSPECTS:
             del self.attempts[next(iter(self.attempts))]
 
     def dead_letter_poison(self, delivery: Delivery, now: int) -> list[Message]:
         """Refuse a message that repeatedly crashed workers, without decoding it."""
-        self._mark_processed(self._key(delivery))
+        self._mark_processed(dedup_key(delivery))
         self.events += 1
         self._log.error("poison_message_dead_lettered")
         return self._refuse_as_failed(delivery, now)
@@ -231,7 +227,9 @@ class DeliveryProcessor:
 
         The events lose their place in the queue, but only the poison event is dead-lettered.
         """
-        self._mark_processed(self._key(delivery))
+        if not roles.is_key_checked(delivery):  # Republishing would vouch for its key.
+            return self.dead_letter_poison(delivery, now)
+        self._mark_processed(dedup_key(delivery))
         self.events += 1
         self._log.error("poison_batch_split")
         owned = messages.select_owned(delivery, self._slots)
@@ -240,9 +238,7 @@ class DeliveryProcessor:
         except EventRefusedError as refusal:
             return self._refuse(delivery, refusal, now)
         self._count(self._metrics.events, UNDECODED, SkipReason.SPLIT)
-        return [
-            messages.unbatch(delivery, element, self._principal(delivery)) for element in elements
-        ]
+        return [messages.unbatch(delivery, element) for element in elements]
 
     def drain_dedup_keys(self) -> tuple[str, ...]:
         """Return the keys of the deliveries processed since the last call, and reset `events`."""
@@ -335,7 +331,7 @@ class DeliveryProcessor:
         except EventRefusedError as refusal:
             return self._refuse(extract(), refusal, now)
         try:
-            event = authorize(event, delivery, self._publishers)
+            event = roles.authorize(event, delivery)
         except EventRefusedError as refusal:
             return self._refuse(extract(), refusal, now, event.name)
         # The routing key proves nothing: a CC header delivers a copy to any other shard.
@@ -351,7 +347,7 @@ class DeliveryProcessor:
             misrouted = EventRefusedError(RefusalCode.INVALID, detail, event.identity)
             return self._refuse(extract(), misrouted, now, event.name)
         self._count(self._metrics.events, event.name, SkipReason.REROUTED)
-        return [messages.reroute(extract(), event.table_id, self._principal(delivery))]
+        return [messages.reroute(extract(), event.table_id)]
 
     def _answer(
         self, query: Event, delivery: Delivery, now: int, *, is_here: bool
@@ -360,9 +356,7 @@ class DeliveryProcessor:
             replies.check_query(query, delivery, is_here=is_here)
         except EventRefusedError as refusal:
             return self._refuse(delivery, refusal, now, query.name)
-        # A decision can name a discarded card, which gateways may not read.
-        is_engine = delivery.routing_key.split(".")[1:2] != [Producer.GATEWAY.value]
-        state = self.shard.query(query, now, with_decisions=is_engine)
+        state = self.shard.query(query, now)
         self.replies.append(replies.reply_message(delivery, state))
         self._count(self._metrics.events, query.name, Verdict.APPLIED)
         return []
@@ -376,10 +370,10 @@ class DeliveryProcessor:
                 self._report_clock_skew(event, now)
         result = self.shard.apply(event, arrival)
         if (refusal := result.refusal) is not None:
-            if self._group(delivery := extract(), refusal):
-                return self._emit([o for o in result.outputs if not isinstance(o, EventRefused)])
-            letter = self._dead_letter(delivery, refusal, now, event.name)
-            return [*self._emit(result.outputs), letter]
+            outgoing = self._emit([o for o in result.outputs if not isinstance(o, EventRefused)])
+            if not self._group(delivery := extract(), refusal):
+                outgoing += self._report(delivery, refusal, now, event.name)
+            return outgoing
         self._count(self._metrics.events, event.name, result.verdict)
         if result.verdict is Verdict.IGNORED:
             self._log.debug("event_ignored", type=event.name, id=event.id, reason=result.reason)
@@ -404,8 +398,7 @@ class DeliveryProcessor:
         self, delivery: Delivery, refusal: EventRefusedError, now: int, name: str = UNDECODED
     ) -> list[Message]:
         """Refuse a message that was not applied to the shard."""
-        refusal.identity = replace(refusal.identity, user=self._user(delivery))
-        self.shard.record_refusal(refusal, now)
+        self.shard.record_refusal(refusal, now, delivery.user)
         if self._group(delivery, refusal):
             return []
         return self._report(delivery, refusal, now, name)
@@ -424,13 +417,12 @@ class DeliveryProcessor:
         if is_copy and refusal.code is not RefusalCode.FAILED:
             return []
         notice = build_refusal_notice(refusal, now, digest128(delivery.body.hex()))
-        source, user = notice.recipient or messages.find_sender(delivery), self._user(delivery)
-        if source and self._publishers is not None and self._publishers.owner_of(source) != user:
-            source = None  # Its owner would take the refusal for one of its own events.
-        notice = notice.model_copy(update={"recipient": source, "refused_user": user})
+        source = notice.recipient or messages.find_sender(delivery)
+        notice = notice.model_copy(update={"recipient": source, "refused_user": delivery.user})
         if replies.can_reply(delivery):
             self.replies.append(replies.reply_message(delivery, notice))
-        return [*self._emit([notice]), self._dead_letter(delivery, refusal, now, name, count)]
+        letter = self._dead_letter(delivery, refusal, now, name, count)
+        return [messages.refusal_message(notice, delivery), letter]
 
     def _dead_letter(
         self, delivery: Delivery, refusal: EventRefusedError, now: int, name: str, count: int = 1
@@ -443,36 +435,17 @@ class DeliveryProcessor:
             detail=refusal.detail,
             source=refusal.identity.source,
             id=refusal.identity.id,
-            user=self._user(delivery),
+            user=delivery.user,
         )
-        return messages.dead_letter(delivery, refusal, now, self._user(delivery))
-
-    # -- Publisher identity
-
-    def _user(self, delivery: Delivery) -> str | None:
-        """Return the user to name in records."""
-        return delivery.user if self._publishers is None else self._principal(delivery)
-
-    def _principal(self, delivery: Delivery) -> str | None:
-        """Return the original publisher, or None if it is unknown or permissions are disabled."""
-        return None if self._publishers is None else self._publishers.principal(delivery)
-
-    def _key(self, delivery: Delivery) -> str:
-        return dedup_key(delivery, self._principal(delivery))
+        return messages.dead_letter(delivery, refusal, now)
 
     # -- Outputs
 
     def _observe(self, observation: Observation) -> None:
         """Derive audit records, metrics and logs from what the shard has done."""
         match observation:
-            case Timeline() | Comparison():
+            case Timeline() | Comparison() | TableRecord():
                 self.audit.append(observation)
-            case TableRecord():
-                self.audit.append(observation)
-                if observation.type == TAKEOVER:
-                    self._log.info(
-                        "table_taken_over", table=observation.table_id, **observation.data
-                    )
             case LateDisconnect():
                 self.audit.append(observation)
                 gateway = self._metrics.gateway_label(observation.gateway)
@@ -499,15 +472,9 @@ class DeliveryProcessor:
         return self.shard.gateways_at(output.table_id) if isinstance(output, SeatChanged) else ()
 
 
-def dedup_key(delivery: Delivery, principal: str | None = None) -> str:
-    """Return the digest by which a redelivery is recognized.
-
-    It includes the publisher, if given. Otherwise an authorized event could be skipped as a
-    duplicate of a refused copy from another user.
-    """
+def dedup_key(delivery: Delivery) -> str:
+    """Return the digest by which a redelivery is recognized."""
     digest = blake2b(delivery.routing_key.encode(), digest_size=8)
-    if principal is not None:
-        digest.update(b"\0\0" + principal.encode())
     digest.update(b"\0" + delivery.body)
     return digest.hexdigest()
 

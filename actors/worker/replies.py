@@ -37,7 +37,7 @@ def check_query(query: Event, delivery: Delivery, *, is_here: bool) -> None:
             " queue named reply.<name>; any correlation_id must be UTF-8"
         )
     elif not is_here:
-        # Rerouting would replace the routing key, whose role limits what the reply reveals.
+        # A rerouted query would lose its reply address, and its place behind earlier events.
         detail = f"routing key: a query for this table needs the slot {slot_of(query.table_id)}"
     else:
         return

@@ -115,7 +115,7 @@ class ShardSupervisor:
         self._release = asyncio.Event()
         self._lost_last_lease = False
         self._journal_unreadable = False
-        self._mailbox = Mailbox(context.options)
+        self._mailbox = Mailbox(context.options, context.connection.user)
         self.lease: Lease | None = None
         """The lease, from the restore until this worker stops owning the shard."""
 
@@ -167,7 +167,7 @@ class ShardSupervisor:
     async def _subscribe(self) -> float:
         """Subscribe and hold at most one lease. Return the seconds to wait before resubscribing."""
         context, options = self._context, self._context.options
-        mailbox = self._mailbox = Mailbox(options)
+        mailbox = self._mailbox = Mailbox(options, context.connection.user)
         wakeup = mailbox.wakeup
         consumer = await context.connection.consume(
             self._queue, mailbox.put, prefetch=options.prefetch

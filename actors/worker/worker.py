@@ -95,7 +95,7 @@ class Worker:
         self._options = options
         self._log = log
         self._name = name
-        self._heartbeats = HeartbeatDecoder(options.publishers)
+        self._heartbeats = HeartbeatDecoder()
         self._roster = Roster(uuid4().hex, clock, self._update_readiness, self._forward_heartbeat)
         self._layout: Layout | None = None
         """The layout, unless the broker has been unreachable since it was read."""
@@ -271,9 +271,9 @@ class Worker:
 
     def _forward_heartbeat(self, delivery: Delivery, stored_after: int) -> None:
         """Pass a heartbeat to the leases. Until a shard is restored, no TTL is running in it."""
-        if is_probe(delivery):
+        if is_probe(delivery) or self._connection is None:
             return
-        delivery = sanitize(delivery, self._options.publishers)
+        delivery = sanitize(delivery, self._connection.user)
         event = self._heartbeats.decode(delivery, stored_after, self._clock.now())
         for supervisor in self.supervisors:
             if supervisor.lease and event:

@@ -11,7 +11,6 @@ data:
   # and list their URLs here and in archiver.yaml: see "Losing a broker node" in deploy/README.md.
   SEATWARDEN_AMQP_URL: amqp://seatwarden@rabbitmq.rabbitmq.svc.cluster.local:5672/seatwarden
   SEATWARDEN_AMQP_PASSWORD_FILE: /etc/seatwarden/secrets/amqp-password
-  SEATWARDEN_PUBLISHERS: engine:turns@/engines/,engine-*:turns,gateway:sessions@/gateways/,gateway-*:sessions,seatwarden:relays,operator:relays,console:redrives
   SEATWARDEN_POLICY: adda52
   SEATWARDEN_HEALTH: 0.0.0.0:8641
   SEATWARDEN_LOG_FORMAT: json

@@ -1,8 +1,7 @@
 """Decode batches: JSON arrays of events (the CloudEvents 1.0 JSON batch format).
 
-Elements are validated independently, so one that is invalid, too large or not even JSON does not
-affect the others. The whole batch is refused only if it is empty, exceeds a batch limit or cannot
-be split into elements.
+Elements are validated independently, so one that is invalid or too large does not affect the
+others. The whole batch is refused only if it is empty, exceeds a batch limit or is not JSON.
 """
 
 import re
@@ -17,28 +16,9 @@ CONTENT_TYPE = "application/cloudevents-batch+json"
 MAX_BYTES = 256 * 1024
 MAX_EVENTS = 256
 """A worker processes a batch without yielding, so this bounds the delay to its other work."""
-MAX_SCANNED_TOKENS = 50_000
-"""Bounds the time spent on splitting a batch that is not valid JSON."""
 
 _RAW_ELEMENTS = msgspec.json.Decoder(list[msgspec.Raw])
 _ARRAY = re.compile(rb"[ \t\n\r]*\[")
-_STRING = rb'"(?>[^"\\]++|\\.)*+"'
-
-
-def _container_pattern(levels: int) -> bytes:
-    """Return a pattern for an object or array with at most `levels` further levels of nesting."""
-    inner = rb'[^"\[\]{}]++|' + _STRING + (b"|" + _container_pattern(levels - 1) if levels else b"")
-    # Atomic groups and possessive quantifiers prevent backtracking on a truncated batch.
-    return rb"\{(?>" + inner + rb")*+\}|\[(?>" + inner + rb")*+\]"
-
-
-_TOKEN = re.compile(_container_pattern(3) + b"|" + _STRING + rb'|[\[\]{},"]', re.DOTALL)
-"""Matches a shallow object or array, a string, or a single delimiter.
-
-Most events match as one token. A lone quote means an unterminated string.
-"""
-_CLOSED_BY = {b"[": b"]", b"{": b"}"}
-_SPACE = b" \t\n\r"
 
 
 def is_batch(body: bytes) -> bool:
@@ -59,9 +39,9 @@ class Batch:
         """Split a batch.
 
         Raises:
-            EventRefusedError: If it is empty, too large or cannot be split into elements.
+            EventRefusedError: If it is empty, too large or not JSON.
         """
-        self.elements = split(body, MAX_SCANNED_TOKENS)
+        self.elements = split(body)
         """The original bytes of each element."""
 
     def __len__(self) -> int:
@@ -81,13 +61,11 @@ class Batch:
             raise
 
 
-def split(body: bytes, max_tokens: int = MAX_BYTES) -> list[bytes]:
+def split(body: bytes) -> list[bytes]:
     """Return the original bytes of each element, without decoding them.
 
-    If the batch is not valid JSON, at most `max_tokens` of its tokens are scanned.
-
     Raises:
-        EventRefusedError: If the batch is empty, too large or cannot be split into elements.
+        EventRefusedError: If the batch is empty, too large or not JSON.
 
     >>> split(b'[{"id": "1"}, {"id": "[2"} ]')
     [b'{"id": "1"}', b'{"id": "[2"}']
@@ -96,65 +74,13 @@ def split(body: bytes, max_tokens: int = MAX_BYTES) -> list[bytes]:
         detail = f"the batch has {len(body)} bytes; the limit is {MAX_BYTES}"
         raise EventRefusedError(RefusalCode.TOO_LARGE, detail)
     try:
-        elements = [*map(bytes, _RAW_ELEMENTS.decode(body)[: MAX_EVENTS + 1])]
-    except (msgspec.DecodeError, RecursionError):
-        elements = _split(body, max_tokens)
-    _check_length(len(elements))
-    return elements
-
-
-def _check_length(length: int) -> None:
-    if not length:
-        raise EventRefusedError(
-            RefusalCode.MALFORMED, "the batch is empty; send at least one event"
-        )
-    if length > MAX_EVENTS:
-        raise EventRefusedError(
-            RefusalCode.TOO_LARGE, f"the batch has more than {MAX_EVENTS} events"
-        )
-
-
-def _split(body: bytes, max_tokens: int) -> list[bytes]:
-    """Split an array at its top-level commas, even if the elements are not valid JSON."""
-    opening = _ARRAY.match(body)
-    if opening is None:
-        raise _split_error()
-    elements: list[bytes] = []
-    closing = [b"]"]
-    start = opening.end()
-    for index, token in enumerate(_TOKEN.finditer(body, start)):
-        if index > max_tokens:
-            break
-        if token.end() - token.start() > 1:
-            continue
-        delimiter = token[0]
-        if delimiter in _CLOSED_BY:
-            closing.append(_CLOSED_BY[delimiter])
-        elif delimiter == b"," and len(closing) == 1:
-            elements.append(body[start : token.start()].strip(_SPACE))
-            _check_length(len(elements))
-            start = token.end()
-        elif delimiter == b'"' or (delimiter != b"," and closing.pop() != delimiter):
-            break
-        elif not closing:
-            return _finish_split(body, elements, start, token)
-    raise _split_error()
-
-
-def _finish_split(
-    body: bytes, elements: list[bytes], start: int, last: re.Match[bytes]
-) -> list[bytes]:
-    """Append the last element, and refuse empty elements or data after the closing bracket."""
-    element = body[start : last.start()].strip(_SPACE)
-    if element or elements:
-        elements.append(element)
-    if body[last.end() :].strip(_SPACE) or not all(elements):
-        raise _split_error()
-    return elements
-
-
-def _split_error() -> EventRefusedError:
-    detail = (
-        "not a JSON array of events: check for truncation, stray commas and unbalanced brackets"
-    )
-    return EventRefusedError(RefusalCode.MALFORMED, detail)
+        elements = _RAW_ELEMENTS.decode(body)
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise EventRefusedError(RefusalCode.MALFORMED, f"not a JSON array: {error}") from None
+    if not elements:
+        detail = "the batch is empty; send at least one event"
+        raise EventRefusedError(RefusalCode.MALFORMED, detail)
+    if len(elements) > MAX_EVENTS:
+        detail = f"the batch has more than {MAX_EVENTS} events"
+        raise EventRefusedError(RefusalCode.TOO_LARGE, detail)
+    return [*map(bytes, elements)]

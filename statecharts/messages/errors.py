@@ -57,8 +57,6 @@ class EventIdentity:
     turn_id: str | None = None
     player_id: str | None = None
     trace: TraceContext | None = None
-    user: str | None = None
-    """The broker user that published the event."""
 
 
 @dataclass(slots=True)

@@ -3,7 +3,6 @@
 import re
 from base64 import b64decode
 from collections.abc import Iterable, Mapping
-from enum import StrEnum
 from functools import cache
 from typing import Any
 
@@ -29,6 +28,7 @@ from statecharts.messages.payloads import (
     GatewayReset,
     Payload,
     PayloadT,
+    Producer,
     Scope,
     TurnStarted,
     full_type,
@@ -37,28 +37,7 @@ from statecharts.messages.traces import TraceContext
 
 MAX_BYTES = 64 * 1024
 MAX_DEPTH = 16
-MAX_DIGITS = 4300
-"""The JSON parser's limit on the digits in a number."""
 MAX_REPORTED_ERRORS = 3
-_COMPRESSION_MAGIC = (
-    (b"\x1f\x8b", "gzip"),
-    (b"\x28\xb5\x2f\xfd", "zstd"),
-    (b"BZh", "bzip2"),
-    (b"\xfd7zXZ\x00", "xz"),
-    (b"\x04\x22\x4d\x18", "lz4"),
-    (b"\x78\x01", "deflate"),
-    (b"\x78\x5e", "deflate"),
-    (b"\x78\x9c", "deflate"),
-    (b"\x78\xda", "deflate"),
-    (b"PK\x03\x04", "zip"),
-)
-"""Magic bytes of common compression formats, used only to improve the error message."""
-_ENCODING_MAGIC = (
-    (b"\xef\xbb\xbf", "starts with a byte order mark"),
-    (b"\xff\xfe", "encoded in UTF-16"),
-    (b"{\x00", "encoded in UTF-16"),
-    (b"\x00\x53", "an AMQP 1.0 map, list or other typed value instead of a string"),
-)
 BLANK = (None, "")
 """The values that mean an optional attribute or field is absent."""
 CONTENT_TYPE = "application/cloudevents+json"
@@ -66,21 +45,6 @@ CONTENT_TYPE = "application/cloudevents+json"
 TABLE_ID_PATTERN = r"[^/\x00-\x1f\x7f-\x9f]{1,64}"
 _SUBJECT = re.compile(rf"({TABLE_ID_PATTERN})(?:/(10|[0-9]))?")
 _BY_FULL_TYPE = {full_type(name): event_type for name, event_type in EVENT_TYPES.items()}
-
-
-class Permission(StrEnum):
-    """What a broker user may publish."""
-
-    TURNS = "turns"
-    """Turn, hand, seat and table events."""
-    TAKEOVERS = "takeovers"
-    """`table.claimed` for a table that another user owns."""
-    SESSIONS = "sessions"
-    """Connects, disconnects, and gateway heartbeats and resets."""
-    RELAYS = "relays"
-    """Any event in any user's name, which `reshard` needs."""
-    REDRIVES = "redrives"
-    """Unchanged dead letters, in the name of their publishers."""
 
 
 class Event(Struct, frozen=True, gc=False):
@@ -96,10 +60,7 @@ class Event(Struct, frozen=True, gc=False):
         data: The payload. Use `payload` to narrow its type.
         arrival: The `arrival` extension attribute. Only simulations use it; workers ignore it.
         trace: The `traceparent` and `tracestate` extension attributes.
-        user: The broker user that published the event, if known. Never read from the body.
-        permissions: That user's permissions, or None if publishers are not authorized.
-        stored_after: For an event that bypassed the shard's queue, a time before it reached the
-            broker, on the worker's clock.
+        role: The role of its publisher, which the caller has checked. Never read from the body.
     """
 
     id: str
@@ -111,9 +72,7 @@ class Event(Struct, frozen=True, gc=False):
     data: Payload
     arrival: int | None = None
     trace: TraceContext | None = None
-    user: str | None = None
-    permissions: frozenset[Permission] | None = None
-    stored_after: int | None = None
+    role: Producer = Producer.ENGINE
 
     def payload(self, model: type[PayloadT]) -> PayloadT:
         """Return the payload, typed as `model`.
@@ -142,7 +101,7 @@ class Event(Struct, frozen=True, gc=False):
         names = ("hand_id", "turn_id", "player_id")
         ids = {name: getattr(self.data, name, None) for name in names}
         where = self.table_id or None, self.seat
-        return EventIdentity(self.source, self.id, *where, **ids, trace=self.trace, user=self.user)
+        return EventIdentity(self.source, self.id, *where, **ids, trace=self.trace)
 
 
 def decode(body: bytes) -> Event:
@@ -163,7 +122,7 @@ def decode(body: bytes) -> Event:
     try:
         raw = pydantic_core.from_json(body, allow_inf_nan=False)
     except ValueError as error:
-        raise _json_error(body, str(error)) from None
+        raise _json_error(error) from None
     if not isinstance(raw, dict):
         raise EventRefusedError(
             RefusalCode.MALFORMED, "not a JSON object; send a CloudEvent in structured mode"
@@ -210,7 +169,7 @@ def _decode_data(data: object, encoded: object) -> object:
     try:
         return pydantic_core.from_json(body, allow_inf_nan=False)
     except ValueError as error:
-        cause = _json_error(body, str(error))
+        cause = _json_error(error)
         raise EventRefusedError(cause.code, f"data: {cause.detail}") from None
 
 
@@ -334,22 +293,11 @@ def _check_limits(value: dict[str, Any] | list[Any], depth: int) -> None:
             _check_limits(item, depth + 1)
 
 
-def _json_error(body: bytes, description: str) -> EventRefusedError:
+def _json_error(error: ValueError) -> EventRefusedError:
     """Translate a JSON parser error into a refusal."""
-    if "recursion limit" in description:
+    if "recursion limit" in str(error):
         return _depth_error()
-    if "number out of range" in description:
-        return EventRefusedError(
-            RefusalCode.TOO_LARGE, f"a number has more than {MAX_DIGITS} digits"
-        )
-    for magic, name in _COMPRESSION_MAGIC:
-        if body.startswith(magic):
-            detail = f"compressed ({name}): compression is not supported; send plain JSON in UTF-8"
-            return EventRefusedError(RefusalCode.MALFORMED, detail)
-    for magic, cause in _ENCODING_MAGIC:
-        if body.startswith(magic):
-            return EventRefusedError(RefusalCode.MALFORMED, f"{cause}; send plain JSON in UTF-8")
-    return EventRefusedError(RefusalCode.MALFORMED, f"not JSON in UTF-8: {description}")
+    return EventRefusedError(RefusalCode.MALFORMED, f"not uncompressed JSON in UTF-8: {error}")
 
 
 def _depth_error() -> EventRefusedError:

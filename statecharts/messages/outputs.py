@@ -52,9 +52,9 @@ def routing_token(value: str | int | None) -> str:
     return token
 
 
-def countdown_key(gateway: str) -> str:
-    """Return the extra routing key of `seat.changed` for a gateway with a session at the table."""
-    return f"countdown.{routing_token(gateway)}"
+def gateway_key(gateway: str) -> str:
+    """Return the extra routing key that sends a gateway its tables' countdowns and its refusals."""
+    return f"gateway.{routing_token(gateway)}"
 
 
 def to_cloudevent(

@@ -1,7 +1,7 @@
 """The event types that game engines and gateways publish, and their payloads.
 
 Each type is declared once, with `event_type`. Its decoding, JSON Schema, AsyncAPI entry, routing,
-publisher permissions and audit record are all derived from that declaration.
+permitted roles and audit record are all derived from that declaration.
 
 Unknown fields are ignored, because a publisher may be newer than the service. Values are never
 coerced: `true` is not an amount and `"5"` is not a number. Class and field docstrings become the

@@ -11,7 +11,6 @@ and times are microseconds since the Unix epoch.
 """
 
 import math
-from collections import Counter
 from collections.abc import Iterable, Mapping
 from enum import IntEnum, StrEnum
 from typing import Self
@@ -95,8 +94,6 @@ class Session(Stored, frozen=True):
     end: SessionEnd | None = None
     disconnects: tuple[SessionEnd, ...] = ()
     """The most recent disconnects, kept so that a duplicate cannot end a reopened session."""
-    user: str | None = None
-    """The broker user that reported the session, if known. See `statecharts.ownership`."""
 
     @property
     def since(self) -> int:
@@ -236,15 +233,10 @@ def resume(session: Session, source: str) -> Session:
 
 
 def add_session(others: Iterable[Session], session: Session, acting_player: int) -> Sessions:
-    """Append a session. If there are too many, evict one of the user that has the most.
-
-    The acting player's sessions are evicted last.
-    """
+    """Append a session. If there are too many, evict one, and the acting player's last."""
     kept = [*others]
     if len(kept) >= MAX_SESSIONS:
-        user = Counter(other.user for other in kept).most_common(1)[0][0]
-        own = (other for other in kept if other.user == user)
-        kept.remove(max(own, key=lambda other: (other.player != acting_player, other.status)))
+        kept.remove(max(kept, key=lambda other: (other.player != acting_player, other.status)))
     return (*kept, session)
 
 

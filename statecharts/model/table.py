@@ -91,8 +91,6 @@ class Table(Stored, frozen=True):
     """The latest takeover. Arrival order cannot identify a delayed claim, so its date does."""
     future_events: tuple[tuple[int, int], ...] = ()
     """The timestamps and checksums of recent events that were dated after their arrival."""
-    owner: str | None = None
-    """The broker user whose engines run the table. See `statecharts.ownership`."""
     discard_hand: tuple[str, int] | None = None
     """The id of a running hand whose audit records may name cards, and its first discard's date."""
 

@@ -40,8 +40,6 @@ class Choice(Stored, frozen=True):
     card: str | None
     source: str
     date: int
-    players: tuple[int, ...] | None = None
-    """The players for whom the publisher could choose, or None for all."""
 
 
 class Grace(Stored, frozen=True):

@@ -41,7 +41,7 @@ from tests.support.telemetry import counts
 BATCH_ERROR_PREFIX = re.compile(r"batch element at index \d+: ")
 LOG = structlog.wrap_logger(structlog.ReturnLogger())
 QUEUE = "shard"
-KEYS = st.sampled_from([routing_key("t1")] * 8 + [routing_key("another"), BROADCAST_KEY])
+KEYS = st.sampled_from([routing_key("t1"), routing_key("t1", "gateway")] * 4 + [routing_key("another"), BROADCAST_KEY])
 
 
 @st.composite
@@ -227,16 +227,17 @@ def _without(events: dict[tuple[str, str], int], duplicates: tuple[str, str]) ->
 def test_split_preserves_element_bytes(
     values: list[object], indent: int | str | None, ascii_: bool
 ) -> None:
-    """The values include NaN, lone surrogates and arbitrarily large numbers."""
+    """The values include NaN and lone surrogates, which can make the whole batch invalid."""
     elements = [
         json.dumps(value, indent=indent, ensure_ascii=ascii_).encode("utf-8", "surrogatepass")
         for value in values
     ]
     for separator in (b",", b" ,\r\n\t"):
         body = b"[ " + separator.join(elements) + b"\n] "
-        assert split(body) == elements
-        batch = Batch(body)
-        assert batch.elements == elements
+        try:
+            assert split(body) == Batch(body).elements == elements
+        except EventRefusedError:
+            assert re.search(rb"NaN|Infinity|\\ud|\xed", body)
 
 
 @given(BODIES, st.binary(max_size=4), st.binary(max_size=4))

@@ -15,7 +15,6 @@ from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import (
     MAX_BYTES,
     MAX_DEPTH,
-    MAX_DIGITS,
     Event,
     decode,
 )
@@ -177,8 +176,7 @@ def test_number_length_limit(digits: int, field: str) -> None:
     body = json.dumps({**to_cloudevent(START_OF_TURN), "data": data})
     for number in ("9" * digits, "-" + "9" * digits, "0." + "9" * digits, f"1e{digits}"):
         code = refusal_code(body.replace('"NUMBER"', number).encode())
-        assert code in ("invalid", "too-large", None)
-        assert (code == "too-large") == (digits > MAX_DIGITS and number.lstrip("-").isdigit())
+        assert code in ("invalid", "malformed", None)
         assert code or number == "9" * 38 or "." in number
 
 

@@ -358,8 +358,7 @@ def _elements(body: bytes) -> list[bytes]:
     """
     if not body.startswith(b"[") or body == b"[]":
         return [body]
-    # Latin-1 and a same-length substitute for the invalid element preserve byte offsets.
-    text = body.decode("latin-1").replace("{\xff}", "[1]")
+    text = body.decode("latin-1")  # This preserves byte offsets.
     elements, position = [], 1
     while True:
         position += len(text[position:]) - len(text[position:].lstrip())

@@ -13,7 +13,8 @@ import random
 from dataclasses import dataclass
 from typing import Any
 
-from actors.broker.slots import BROADCAST_KEY, GROUPS, routing_key
+from actors.broker.slots import BROADCAST_KEY, GROUPS
+from tests.support.workers import key_for
 from actors.worker.options import Options
 from statecharts.base.digests import digest128
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339, to_rfc3339
@@ -56,7 +57,7 @@ REQUIRES_FIFO = {"actors.worker.journal.records.MAX_PART_BYTES"}
 """Overrides that require FIFO scheduling, because a separate task publishes each record part."""
 SHARD_FAULTS = frozenset({"failover", "freeze-and-failover", "requeue"})
 GARBAGE = (b"", b"\xff{", b"[]", b'{"specversion": "1.0"}')
-INVALID_ELEMENTS = (b"null", b"[]", b'"]"', b'{"specversion": "1.0"}', b'{"a": NaN}', b"{\xff}")
+INVALID_ELEMENTS = (b"null", b"[]", b'"]"', b'{"specversion": "1.0"}')
 """Invalid elements to insert into batches."""
 
 
@@ -343,7 +344,7 @@ class _TableGenerator:
         body = json.dumps(event).encode()
         if key is None:
             table = self._table if rng.random() > 0.02 else f"t{rng.randrange(99)}"
-            key = routing_key(table)
+            key = key_for(name, table)
         self.messages.append(ScheduledMessage(at + late, key, body))
         while rng.random() < 0.08:
             duplicate = json.dumps(event | _trace(f"{event['id']} {len(self.messages)}")).encode()
@@ -378,33 +379,33 @@ def _batched(messages: list[ScheduledMessage], seed: int) -> tuple[ScheduledMess
     max_wait = rng.choice((1.0, 4.0, 8.0))
     groups = {str(slot): name for name in GROUPS for slot in GROUPS[name]} if seed % 4 else {}
     scheduled: list[ScheduledMessage] = []
-    waiting: dict[str, list[ScheduledMessage]] = {}
+    waiting: dict[tuple[str, str], list[ScheduledMessage]] = {}
 
-    def flush(slot: str) -> None:
-        batch = waiting.pop(slot)
+    def flush(route: tuple[str, str]) -> None:
+        batch, (slot, role) = waiting.pop(route), route
         elements = [item.body for item in batch]
         if rng.random() < 0.1:
             elements.insert(rng.randint(0, len(elements)), rng.choice(INVALID_ELEMENTS))
         space = rng.choice((b"", b" ", b"\n"))
         body = b"[" + (b"," + space).join(elements) + space + b"]"
-        key = f"{slot}.engine" if slot in GROUPS else batch[0].key
+        key = f"{slot}.{role}" if slot in GROUPS else batch[0].key
         scheduled.append(ScheduledMessage(batch[-1].at, key, body))
 
     for message in messages:
-        slot = message.key.partition(".")[0]
-        slot = groups.get(slot, slot)
-        if rng.random() < 0.03 and waiting:  # Misroute the message.
-            slot = rng.choice([*waiting])
-        if waiting.get(slot) and message.at - waiting[slot][0].at > max_wait:
-            flush(slot)
+        slot, _, role = message.key.partition(".")
+        route = groups.get(slot, slot), role or "gateway"
+        if rng.random() < 0.03:  # Misroute the message.
+            route = rng.choice([route, *(other for other in waiting if other[1] == route[1])])
+        if waiting.get(route) and message.at - waiting[route][0].at > max_wait:
+            flush(route)
         if message.body in GARBAGE or rng.random() >= share:
             scheduled.append(message)
             continue
-        waiting.setdefault(slot, []).append(message)
-        if len(waiting[slot]) == max_size:
-            flush(slot)
-    for slot in [*waiting]:
-        flush(slot)
+        waiting.setdefault(route, []).append(message)
+        if len(waiting[route]) == max_size:
+            flush(route)
+    for route in [*waiting]:
+        flush(route)
     return tuple(sorted(scheduled, key=lambda message: message.at))
 
 

@@ -1,4 +1,4 @@
-"""The publisher permissions of the bundled deployments, and publishers that are subject to them."""
+"""Engines and gateways that publish as the bundled broker users."""
 
 import json
 from collections.abc import Mapping
@@ -10,15 +10,13 @@ from uuid import uuid4
 import yaml
 
 from actors.broker.memory import MemoryTransport
-from actors.broker.slots import BROADCAST_KEY, slot_of
+from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import EVENTS, Layout
 from actors.broker.transport import Delivery, Message, PublishResult, Queue, Topology
 from actors.worker.options import Options
 from actors.worker.permissions import parse_publishers
 from tests.support.workers import TURN, WorkerHarness, encode_event, settle
 
-_COMPOSE = yaml.safe_load((Path(__file__).parents[2] / "deploy" / "compose.yaml").read_text())
-BUNDLED: str = _COMPOSE["x-worker"]["environment"]["SEATWARDEN_PUBLISHERS"]
 DISCARD = {
     "hand_id": "h1", "turn_id": "u1", "player_id": "p1", "turn_seconds": 2, "format": "cash",
     "kind": "discard", "variant": "Crazy Pineapple",
@@ -26,9 +24,6 @@ DISCARD = {
 """A `turn.started` payload without `cards`."""
 
 
-def bundled_options(extra: str = "") -> Options:
-    """Return a worker's options with the bundled permissions, followed by `extra`."""
-    return Options(publishers=parse_publishers(BUNDLED + extra, "guest", "secret"))
 
 
 def foreign_slot(table_id: str, shards: int) -> int:
@@ -39,7 +34,7 @@ def foreign_slot(table_id: str, shards: int) -> int:
 
 @dataclass
 class Backend:
-    """An engine or gateway that publishes to an in-memory broker as its own user."""
+    """An engine or gateway that publishes to an in-memory broker as the user named after its role."""
 
     harness: WorkerHarness
     user: str
@@ -55,12 +50,12 @@ class Backend:
         self, name: str, data: Mapping[str, Any], subject: str = "t1/1", source: str = ""
     ) -> None:
         """Publish an event with the correct routing key, and let 1 ms pass."""
-        key = f"{slot_of(subject.partition('/')[0])}.engine" if subject else BROADCAST_KEY
+        key = routing_key(subject.partition("/")[0], self.user) if subject else BROADCAST_KEY
         await self.send_body(self.encode(name, data, subject, source), key)
 
-    async def send_body(self, body: bytes, key: str = f"{slot_of('t1')}.engine") -> None:
+    async def send_body(self, body: bytes, key: str = "") -> None:
         """Publish an encoded event, and let 1 ms pass."""
-        await self.publish(Message(EVENTS, key, body, user=self.user))
+        await self.publish(Message(EVENTS, key or routing_key("t1", self.user), body, user=self.user))
 
     async def publish(self, message: Message) -> None:
         """Publish a message, and let 1 ms pass."""
@@ -80,13 +75,13 @@ class Backend:
         await self.send("player.connected", session | data)
 
     async def query(self) -> dict[str, Any]:
-        """Return the `table.state` event of table t1, asking with an engine's routing key."""
+        """Return the `table.state` event of table t1."""
         replies: list[Delivery] = []
         queue = f"reply.{uuid4().hex}"
         connection = await MemoryTransport(self.harness.broker, user=self.user).connect()
         await connection.declare(Topology(queues=(Queue(queue),)))
         await connection.consume(queue, replies.append, prefetch=1)
-        body, key = self.encode("table.query", {}, "t1"), f"{slot_of('t1')}.engine"
+        body, key = self.encode("table.query", {}, "t1"), routing_key("t1", self.user)
         await self.publish(Message(EVENTS, key, body, user=self.user, reply_to=queue))
         await connection.close()
         reply: dict[str, Any] = json.loads(replies[0].body)

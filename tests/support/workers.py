@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import json
+import re
 from collections.abc import Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -73,6 +74,12 @@ def encode_event(
         "data": data,
     }
     return json.dumps(event).encode()
+
+
+def key_for(event_type: str, subject: str = "t1") -> str:
+    """Return the routing key of an event type's usual publisher. The type may be short or full."""
+    is_gateway = re.search(r"player\.(dis)?connected|gateway\.", event_type)
+    return routing_key(subject.partition("/")[0], "gateway" if is_gateway else "engine")
 
 
 def turn_started(turn_id: str = "u1", subject: str = "t1/1", **changes: Any) -> bytes:
@@ -186,7 +193,7 @@ class WorkerHarness:
         body = encode_event(
             name, f"e{next(self._ids)}", data, subject, timestamp, **(attributes or {})
         )
-        await self.publish_raw(body, key or routing_key(subject.partition("/")[0]))
+        await self.publish_raw(body, key or key_for(name, subject))
 
     async def publish_raw(self, body: bytes, key: str, **headers: str) -> None:
         """Publish a message body and let the worker process it."""

@@ -87,17 +87,18 @@ class Turn:
 
     def _event(self, offset: float, name: str, data: dict[str, Any]) -> TimedEvent:
         time = self.start + from_seconds(offset)
+        role = "gateway" if name.startswith("player.") else "engine"
         event = {
             "specversion": "1.0",
             "id": f"bench-{next(self.event_ids)}",
-            "source": "/gateways/eu-1" if name.startswith("player.") else "/engines/ring-3",
+            "source": "/gateways/eu-1" if role == "gateway" else "/engines/ring-3",
             "type": f"seatwarden.{name}.v1",
             "time": to_rfc3339(time),
             "subject": f"{self.table_id}/{self.seat}",
             "data": data,
         }
         body = json.dumps(event, separators=(",", ":")).encode()
-        return TimedEvent(time, routing_key(self.table_id), body)
+        return TimedEvent(time, routing_key(self.table_id, role), body)
 
 
 @dataclass(frozen=True)

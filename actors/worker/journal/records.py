@@ -66,8 +66,6 @@ class Owner(NamedTuple):
 
     worker: str
     since: int
-    authorizes: bool = False
-    """Whether it authorizes publishers."""
 
 
 @dataclass(frozen=True, slots=True)

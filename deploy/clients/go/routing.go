@@ -37,7 +37,7 @@ func bindingKeys(role, source string) []string {
 	if role == "engine" {
 		return []string{"*.*.*.*." + tokenOf(source)}
 	}
-	return []string{"countdown." + tokenOf(source), "event.refused.*.*." + tokenOf(source)}
+	return []string{"gateway." + tokenOf(source)}
 }
 
 func digest(text string) string {

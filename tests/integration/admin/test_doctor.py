@@ -295,7 +295,7 @@ async def test_worker_count_and_clock(
     [no_workers] = await check("workers", broker)
     assert no_workers.level is Level.ERROR
     assert "no workers" in no_workers.message
-    environment = {"SEATWARDEN_SHARDS": "2", "SEATWARDEN_PUBLISHERS": "engine:turns+sessions"}
+    environment = {"SEATWARDEN_SHARDS": "2"}
     async with Service(broker.url, environment) as service:
         await service.wait_for("ready")
         settings = OPTIONS

@@ -20,7 +20,7 @@ from tests.support.service import TIMEOUT_SECONDS, Service
 from tests.system.deployment import files
 from tests.system.deployment.broker import DeployedBroker, deploy
 
-SETTINGS = {"SEATWARDEN_SHARDS": "1", "SEATWARDEN_PUBLISHERS": BUNDLED}
+SETTINGS = {"SEATWARDEN_SHARDS": "1"}
 
 
 @pytest.fixture(scope="module")

@@ -25,7 +25,7 @@ from statecharts.messages.batches import Batch, is_batch
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 from tests.property.fuzz.decoder import FuzzError
 from tests.support.telemetry import counts
-from tests.support.workers import QUEUE, WorkerHarness, settle
+from tests.support.workers import QUEUE, WorkerHarness, key_for, settle
 
 USERS = ("engine", "gateway", "stranger")
 SEPARATOR = b"\n"
@@ -131,8 +131,7 @@ class WorkerTarget:
         if self._harness is not None and self._inputs_run % INPUTS_PER_WORKER:
             return self._harness
         await self.close()
-        publishers = parse_publishers("engine:turns+sessions@/,gateway:sessions", "guest")
-        harness = self._harness = WorkerHarness(Options(publishers=publishers))
+        harness = self._harness = WorkerHarness()
         await harness.connect_backend()
         for user in USERS:
             self._senders[user] = await MemoryTransport(harness.broker, user=user).connect()
@@ -157,13 +156,13 @@ class WorkerTarget:
 def _choose_routing_key(line: bytes, checksum: int) -> str:
     """Return the routing key of the message's table, or occasionally a wrong one."""
     if checksum // 2048 % 8 == 0:
-        return BROADCAST_KEY if checksum // 16384 % 2 else "7.wrong"
+        return (BROADCAST_KEY, "7.engine", "7.gateway", "7.none")[checksum // 16384 % 4]
     try:
         parsed = json.loads(line)
-        subject = (parsed[0] if isinstance(parsed, list) else parsed)["subject"]
-        return routing_key(subject.partition("/")[0])
+        first = parsed[0] if isinstance(parsed, list) else parsed
+        return key_for(first["type"], first["subject"])
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
-        return "0.unreadable"
+        return "0.engine"
 
 
 def _count_events(line: bytes) -> int:

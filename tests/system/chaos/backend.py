@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Self
 
 from actors.broker.rabbitmq import RabbitTransport
-from actors.broker.slots import routing_key
+from tests.support.workers import key_for
 from actors.broker.topology import DECISIONS, EVENTS, shared_topology
 from actors.broker.transport import (
     Binding,
@@ -161,7 +161,7 @@ class Backend:
     async def send(self, turn: Turn, body: bytes) -> None:
         """Publish an event, retrying until the broker confirms it."""
         plan = turn.plan
-        message = Message(EVENTS, routing_key(plan.table), body)
+        message = Message(EVENTS, key_for(json.loads(body)["type"], plan.table), body)
         async with self._locks[plan.table]:
             turn.sent.setdefault(body, None)
             for wait in itertools.chain((0.1, 0.2), itertools.repeat(0.4)):

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from actors import policy as policies
-from actors.broker.slots import routing_key
+from tests.support.workers import key_for
 from actors.broker.topology import EVENTS
 from actors.broker.transport import Delivery
 from actors.policy.simulate import END_OF_TIME
@@ -140,7 +140,7 @@ def _is_late_start(sent: _Sent) -> bool:
 
 def event_key(table: str, body: bytes) -> str:
     """Return the deduplication key by which the journal refers to an event."""
-    return dedup_key(Delivery(1, EVENTS, routing_key(table), body))
+    return dedup_key(Delivery(1, EVENTS, key_for(decode(body).name, table), body))
 
 
 def _possible_decisions(

@@ -76,9 +76,8 @@ def deployed_node(installation: Installation) -> Iterator[DeployedBroker]:
 
 @pytest.fixture
 async def deployed(deployed_node: DeployedBroker) -> AsyncIterator[DeployedBroker]:
-    """Provide a broker with the bundled users, and a worker that checks each event's user."""
-    publishers = {"SEATWARDEN_PUBLISHERS": BUNDLED}
-    async with Service(deployed_node.url("seatwarden"), SETTINGS | publishers) as service:
+    """Provide a broker with the bundled users, and a worker."""
+    async with Service(deployed_node.url("seatwarden"), SETTINGS) as service:
         await service.wait_for("ready")
         yield deployed_node
 

@@ -21,7 +21,7 @@ from tests.support.service import Service
 from tests.support.tools import run_tool
 from tests.system.deployment.broker import deploy
 
-SETTINGS = {"SEATWARDEN_SHARDS": "2", "SEATWARDEN_PUBLISHERS": BUNDLED}
+SETTINGS = {"SEATWARDEN_SHARDS": "2"}
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from actors.admin.topology import backend_queue
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import DECISIONS
 from actors.broker.transport import Delivery, Message, PublishResult
-from statecharts.messages.outputs import countdown_key, routing_token
+from statecharts.messages.outputs import gateway_key, routing_token
 from statecharts.messages.payloads import Producer
 from tests.support.cli import invoke
 from tests.system.deployment.broker import DeployedBroker
@@ -18,7 +18,7 @@ async def publish(deployed: DeployedBroker, name: str, bodies: list[tuple[str, b
     """Publish an output for each pair of recipient and body, as a worker would."""
     connection = await RabbitTransport(deployed.url("seatwarden")).connect()
     for recipient, body in bodies:
-        bcc = (countdown_key("/gateway/1"),) if name == "seat.changed" else ()
+        bcc = (gateway_key("/gateway/1" if name == "seat.changed" else recipient),)
         message = Message(DECISIONS, f"{name}.t1.1.{routing_token(recipient)}", body, bcc=bcc)
         assert await connection.publish(message) is PublishResult.CONFIRMED
     await connection.close()

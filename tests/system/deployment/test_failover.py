@@ -26,8 +26,7 @@ from tests.system.deployment.broker import DeployedBroker
 
 @pytest.fixture(autouse=True)
 async def worker(deployed: DeployedBroker) -> AsyncIterator[Service]:
-    settings = {"SEATWARDEN_PUBLISHERS": BUNDLED}
-    async with Service(deployed.url("seatwarden"), settings) as service:
+    async with Service(deployed.url("seatwarden")) as service:
         await service.wait_for("ready")
         yield service
         assert await service.stop() == 0

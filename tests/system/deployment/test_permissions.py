@@ -31,7 +31,7 @@ SERVICE_QUEUES = (
     WORKERS,
     DEAD_LETTERS,
 )
-BACKEND_USERS = ("engine", "gateway", "reader")
+BACKEND_USERS = ("engine", "gateway", "backend", "reader")
 BACKEND_QUEUES = ("engine./engine/1", "gateway./gateway/1", "reader.decisions")
 ENGINE_KEYS = ("4.engine", "255.engine.ring-3.t1")
 GATEWAY_KEYS = ("4.gateway", "0.gateway.eu-1", "all", "heartbeat")
@@ -87,6 +87,7 @@ async def publish(
     [
         ("engine", ENGINE_KEYS, GATEWAY_KEYS + OTHER_KEYS),
         ("gateway", GATEWAY_KEYS, ENGINE_KEYS + OTHER_KEYS),
+        ("backend", ENGINE_KEYS + GATEWAY_KEYS, OTHER_KEYS),
         ("reader", (), ENGINE_KEYS + GATEWAY_KEYS + OTHER_KEYS),
         ("archiver", (), ENGINE_KEYS + GATEWAY_KEYS),
         ("seatwarden", ENGINE_KEYS + GATEWAY_KEYS, ()),
@@ -152,18 +153,38 @@ async def test_backends_cannot_touch_service_queues(connection: AbstractConnecti
 
 
 @pytest.mark.parametrize("user", BACKEND_USERS)
-async def test_backends_cannot_declare_or_bind(connection: AbstractConnection, user: str) -> None:
-    for name in (f"{user}.x", f"{user}.decisions", "seatwarden.shard.1.9", DECISIONS, "x"):
+async def test_backends_declare_only_their_roles_queues(
+    connection: AbstractConnection, user: str
+) -> None:
+    roles = {"backend": ("engine", "gateway"), "reader": ()}.get(user, (user,))
+    for prefix in ("engine", "gateway", "reader", "reply", "seatwarden"):
+        async with allowed(connection) if prefix in roles else refused(connection) as channel:
+            await channel.queue_declare(f"{prefix}.x", durable=True)
+    for role in roles:
         async with refused(connection) as channel:
-            await channel.queue_declare(name, durable=True)
+            await channel.queue_bind(f"{role}.x", EVENTS, "#")
+        for exchange in ("", DECISIONS, DEAD_LETTER_EXCHANGE):  # The first would forge ticks.
+            async with refused(connection) as channel:
+                await channel.queue_declare(
+                    f"{role}.y", durable=True, arguments={"x-dead-letter-exchange": exchange}
+                )
+            async with refused(connection) as channel:
+                await channel.exchange_declare(
+                    f"{role}.y", durable=True, arguments={"alternate-exchange": exchange}
+                )
+
+
+@pytest.mark.parametrize("user", ["gateway"])
+async def test_gateway_cannot_bind_to_decisions(connection: AbstractConnection) -> None:
+    async with allowed(connection) as channel:
+        await channel.exchange_declare("gateway.x", exchange_type="topic")
+        for key in ("gateway./gateway/1", "seat.changed.t1.#"):
+            await channel.queue_bind("gateway./gateway/1", DECISIONS, key)
+    for key in ("#", "*.*.*.*./engine/1", "decision.made.#", "event.refused.#", "seat.#", "#.gateway.x"):
         async with refused(connection) as channel:
-            await channel.exchange_declare(name, exchange_type="topic", durable=True)
-    for exchange in (EVENTS, DECISIONS):
+            await channel.queue_bind("gateway./gateway/1", DECISIONS, key)
         async with refused(connection) as channel:
-            await channel.queue_bind(BACKEND_QUEUES[BACKEND_USERS.index(user)], exchange, "#")
-    for source in (DECISIONS, "amq.topic"):
-        async with refused(connection) as channel:
-            await channel.exchange_bind(EVENTS, source, "#")
+            await channel.exchange_bind("gateway.x", DECISIONS, key)
 
 
 @pytest.mark.parametrize(
@@ -171,6 +192,7 @@ async def test_backends_cannot_declare_or_bind(connection: AbstractConnection, u
     [
         ("engine", ("engine./engine/1",)),
         ("gateway", ("gateway./gateway/1",)),
+        ("backend", BACKEND_QUEUES[:2]),
         ("reader", ("reader.decisions",)),
         ("archiver", (AUDIT,)),
         ("console", (AUDIT, LAYOUT, DEAD_LETTERS, *SERVICE_QUEUES[:2])),
@@ -185,7 +207,7 @@ async def test_queue_access(
         async with allowed(connection) if queue in readable else refused(connection) as channel:
             await channel.basic_consume(queue, AsyncMock())
     for queue in BACKEND_QUEUES:
-        may_delete = user == "operator" and queue != "reader.decisions"
+        may_delete = (user == "operator" or queue in readable) and queue != "reader.decisions"
         async with allowed(connection) if may_delete else refused(connection) as channel:
             await channel.queue_delete(queue)
 
@@ -199,14 +221,3 @@ async def test_archiver_cannot_change_the_audit_stream(connection: AbstractConne
     # Read permission allows a purge, but streams do not support it.
     async with refused(connection, "NOT_IMPLEMENTED") as channel:
         await channel.queue_purge(AUDIT)
-
-
-async def test_declaring_an_exchange_would_bypass_the_key_check(deployed: DeployedBroker) -> None:
-    """Only the first exchange checks the routing key, so engines must not declare exchanges."""
-    own = r"^engine\..+$"
-    deployed.node.ctl("set_permissions", "-p", VHOST, "engine", own, f"{own}|^{EVENTS}$", own)
-    connection = await aio_pika.connect(deployed.url("engine"))
-    async with connection, allowed(connection) as channel:
-        await channel.exchange_declare("engine.x", exchange_type="topic")
-        await channel.exchange_bind(EVENTS, "engine.x", "#")
-        await publish(channel, "engine.x", "4.gateway")

@@ -46,7 +46,7 @@ async def running_worker(deployed: DeployedBroker, settings: dict[str, str]) -> 
 
 
 async def publish(
-    deployed: DeployedBroker, user: str, name: str, data: dict[str, Any], *, user_id: bool = True
+    deployed: DeployedBroker, user: str, name: str, data: dict[str, Any]
 ) -> None:
     """Publish any event with the routing key that the broker permits this user."""
     event = {
@@ -58,7 +58,7 @@ async def publish(
         "subject": "t1/1",
         "data": data,
     }
-    message = aio_pika.Message(json.dumps(event).encode(), user_id=user if user_id else None)
+    message = aio_pika.Message(json.dumps(event).encode(), user_id=user)
     async with await aio_pika.connect(deployed.url(user)) as connection:
         channel = await connection.channel(on_return_raises=True)
         exchange = await channel.get_exchange(EVENTS, ensure=False)
@@ -122,19 +122,16 @@ async def test_full_turn_with_restricted_users(deployed: DeployedBroker) -> None
 
 
 async def test_publisher_roles_are_enforced(deployed: DeployedBroker) -> None:
-    roles = {"SEATWARDEN_PUBLISHERS": BUNDLED}
     code = "forbidden-publisher"
 
     async def next_refusal() -> str:
         return str((await receive(deployed, "event.refused", code=code))["detail"])
 
-    async with running_worker(deployed, roles):
+    async with running_worker(deployed, {}):
         await publish(deployed, "gateway", "turn.started", TURN)
-        assert "'gateway'" in await next_refusal()
+        assert "role engine" in await next_refusal()
         await publish(deployed, "engine", "player.disconnected", SESSION)
-        assert "'engine'" in await next_refusal()
-        await publish(deployed, "engine", "turn.started", TURN, user_id=False)
-        assert "user_id" in await next_refusal()
+        assert "role gateway" in await next_refusal()
 
         assert "user gateway" in await run_as_operator(
             deployed, "dead-letters", "show", "--code", code

@@ -1,4 +1,4 @@
-"""Validation of the TLS and publisher settings, and safe loading of YAML."""
+"""Validation of the TLS settings, and safe loading of YAML."""
 
 import ast
 from pathlib import Path
@@ -13,7 +13,6 @@ from tests.support.rabbitmq.certificates import CertificateAuthority, KeyPair
 
 ROOT = Path(__file__).parents[3]
 URL = "amqps://seat%40warden:s3cret@broker.example/"
-PUBLISHERS = "engine:turns,gateway:sessions,operator:relays"
 KEY_PASSWORD = "test key p4ss"  # noqa: S105 - protects a generated test key
 
 
@@ -132,40 +131,12 @@ def test_unsupported_url_options(option: str) -> None:
     assert "?cafile=" in settings_error(amqp_url=f"{URL}?{option}")
 
 
-def test_publisher_checks_are_off_by_default() -> None:
-    assert load_settings().options.publishers is None
-    assert load_settings(publishers="").options.publishers is None
 
 
-def test_service_user_comes_from_the_url() -> None:
-    publishers = load_settings(publishers=PUBLISHERS, amqp_url=URL).options.publishers
-    assert publishers is not None
-    assert publishers.service_user == "seat@warden"
-    assert publishers.allowed["engine"] == {Permission.TURNS}
 
 
-def test_config_shows_publishers() -> None:
-    result = invoke("config", SEATWARDEN_PUBLISHERS=PUBLISHERS, SEATWARDEN_AMQP_URL=URL)
-    assert result.exit_code == 0
-    assert f"SEATWARDEN_PUBLISHERS={PUBLISHERS}\n" in result.output
 
 
-@pytest.mark.parametrize(
-    ("text", "message"),
-    [
-        ("engine=turns", "'engine=turns' must be user:permission"),
-        ("engine:turns", "no user has the permission sessions"),
-        (f"{PUBLISHERS},seat@warden:turns", "user 'seat@warden' is the service's own"),
-    ],
-)
-def test_invalid_publishers_prevent_start_up(text: str, message: str) -> None:
-    with pytest.raises(SettingsError, match=r"^SEATWARDEN_PUBLISHERS: ") as caught:
-        load_settings(publishers=text, amqp_url=URL)
-    assert message in str(caught.value)
-    assert "s3cret" not in str(caught.value)
-    result = invoke("run", SEATWARDEN_PUBLISHERS=text, SEATWARDEN_AMQP_URL=URL)
-    assert result.exit_code == 2
-    assert message in result.output
 
 
 UNSAFE = {

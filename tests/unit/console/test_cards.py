@@ -1,4 +1,4 @@
-"""Cards stay secret from gateways and other engines, and from staff until the hand has ended."""
+"""Cards stay secret from gateways, and from staff until the hand has ended."""
 
 from collections.abc import AsyncIterator
 from itertools import product
@@ -10,7 +10,7 @@ from actors.audit.queries import HIDDEN_CARD
 from actors.console.dead_letters import WITHHELD
 from tests.support.cli import invoke
 from tests.support.console.client import Client
-from tests.support.publishers import DISCARD, Backend, bundled_options
+from tests.support.publishers import DISCARD, Backend
 from tests.support.telemetry import counts
 from tests.support.workers import WorkerHarness, running_worker
 
@@ -20,14 +20,14 @@ HAND = ["As", "Kh", "Qs"]
 
 @pytest.fixture
 async def harness() -> AsyncIterator[WorkerHarness]:
-    async with running_worker(bundled_options(",engine-standby:turns+takeovers")) as running:
+    async with running_worker() as running:
         yield running
 
 
 async def probe(cards: list[str], guesses: list[str], *, in_advance: bool) -> list[Any]:
-    """Attack a discard, and return everything that others than its engine could observe."""
-    async with running_worker(bundled_options()) as harness:
-        gateway, rival = Backend(harness, "gateway"), Backend(harness, "engine-blue")
+    """Attack a discard, and return everything that a gateway could observe."""
+    async with running_worker() as harness:
+        gateway = Backend(harness, "gateway")
         engine, start = Backend(harness, "engine"), {**DISCARD, "cards": cards}
         await gateway.connect()
         if not in_advance:
@@ -40,13 +40,13 @@ async def probe(cards: list[str], guesses: list[str], *, in_advance: bool) -> li
             await gateway.send_body(outdated)
         if in_advance:
             await engine.send("turn.started", start)
-        await rival.send("card.chosen", {"hand_id": "h1", "card": "As"})
-        await rival.send("turn.started", {**DISCARD, "cards": HAND})
+        await gateway.send("card.chosen", {"hand_id": "h1", "card": "As"}, source="/engine/1")
+        await gateway.send("turn.started", {**DISCARD, "cards": HAND}, source="/engine/1")
         await harness.advance(6)
         assert (await engine.query())["data"]["seats"][0]["decision"]["data"]["card"] in cards
         metrics = harness.worker.metrics
         return [
-            [await gateway.query(), await rival.query()],
+            await gateway.query(),
             [event for event in harness.outputs if "decision.made" not in event["type"]],
             [(letter.body, letter.headers) for letter in harness.dead_letters()],
             [counts(item) for item in (metrics.events, metrics.refusals, metrics.decisions)],
@@ -131,21 +131,16 @@ async def test_console_withholds_a_dead_letter_with_cards(
     assert [example["body"] for example in group["examples"]] == [WITHHELD]
 
 
-async def test_explain_shows_a_takeover(harness: WorkerHarness, console: Client) -> None:
-    await Backend(harness, "engine").send("table.resumed", {}, "t1")
-    await Backend(harness, "engine-standby").send("table.claimed", {}, "t1")
-    await harness.advance(1)
-    await console.update_archive()
-    assert console.monitor.archive
-    result = invoke("explain", "--table", "t1", "--archive", console.monitor.archive.name)
-    assert "user engine-standby (/engine-standby/1) took over table t1" in result.output
 
 
 async def test_explain_names_the_user_of_an_earlier_session(
     harness: WorkerHarness, console: Client
 ) -> None:
-    await Backend(harness, "gateway-blue").connect()
+    await Backend(harness, "gateway").connect()
+    await harness.stop()
+    harness.restart()
+    await harness.advance(1)
     await Backend(harness, "engine").send("turn.started", {**DISCARD, "cards": HAND})
     await harness.advance(7)
     _, verbose, *_ = await staff_views(console)
-    assert "reported by user gateway-blue" in verbose
+    assert "reported by user gateway" in verbose

@@ -56,12 +56,12 @@ def test_channels_match_the_topology(document: dict[str, Any]) -> None:
 
 def test_addresses_match_the_routing_keys(document: dict[str, Any]) -> None:
     channels = document["channels"]
-    slot, suffix = (
+    slot, role = (
         channels["events"]["parameters"]["slot"],
-        channels["events"]["parameters"]["suffix"],
+        channels["events"]["parameters"]["role"],
     )
     key = channels["events"]["address"].format(
-        slot=slot["examples"][0], suffix=suffix["examples"][0]
+        slot=slot["examples"][0], role=role["examples"][0]
     )
     assert key == routing_key("t1")
     for name, outputs in examples.OUTPUT_EXAMPLES.items():

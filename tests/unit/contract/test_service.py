@@ -6,7 +6,8 @@ import json
 from typing import Any
 
 from actors import policy as policies
-from actors.broker.slots import BROADCAST_KEY, routing_key
+from actors.broker.slots import BROADCAST_KEY
+from tests.support.workers import key_for
 from actors.contract import asyncapi, examples
 from actors.contract.messages import OUTPUTS
 from actors.policy import simulate
@@ -31,7 +32,7 @@ EVENTS = [shift_time(event) for event in examples.EVENTS]
 
 
 def event_routing_key(event: dict[str, Any]) -> str:
-    return routing_key(event["subject"].partition("/")[0]) if "subject" in event else BROADCAST_KEY
+    return key_for(event["type"], event["subject"]) if "subject" in event else BROADCAST_KEY
 
 
 def assert_valid(outputs: list[dict[str, Any]]) -> None:

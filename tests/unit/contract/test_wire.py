@@ -77,9 +77,9 @@ def test_blank_optional_values_are_absent(name: str, blank: str | None) -> None:
         (with_attributes(data=json.dumps({"a": "x" * 300})), "invalid", "twice"),
         (with_attributes(data_base64="e30="), "invalid", "both"),
         (with_attributes(data=..., data_base64="é"), "invalid", "Base64"),
-        (with_attributes(data=..., data_base64=b64encode(b"BZh").decode()), "malformed", "bzip2"),
-        ("{}".encode("utf-8-sig"), "malformed", "byte order mark"),
-        ("{}".encode("utf-16"), "malformed", "UTF-16"),
+        (with_attributes(data=..., data_base64=b64encode(b"BZh").decode()), "malformed", "uncompressed"),
+        ("{}".encode("utf-8-sig"), "malformed", "UTF-8"),
+        ("{}".encode("utf-16"), "malformed", "UTF-8"),
         (to_structured(b'{}, "id": "2"', to_binary(turn_started())[1]), "malformed", "data: "),
     ],
 )
@@ -125,4 +125,3 @@ async def test_extreme_binary_event_survives_rerouting_and_restart(blind: Any, p
         audit = str(audit_records(harness.broker.messages(AUDIT)))
     assert f"'pots': [{pot!r}]" in audit
     assert (decision["table_id"], decision["seat"], decision["to_call"]) == (table, 0, pot)
-    assert len(routing_key(table).encode()) <= 255

@@ -94,13 +94,6 @@ def test_only_dead_gateways_are_forgotten(shard: Shard, monkeypatch: pytest.Monk
     assert [gateway.source for gateway in shard.gateways.snapshot()] == ["/b", "/c"]
 
 
-def test_one_user_cannot_crowd_out_another(shard: Shard, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("actors.shard.gateways.MAX_GATEWAYS", 1)
-    verdicts = []
-    for user, source in (("a", "/a/1"), ("a", "/a/2"), ("b", "/b/1")):
-        body = encode_event("e", START, "gateway.heartbeat", {"ttl_seconds": 9, "source": source})
-        verdicts.append(shard.apply(replace(decode(body), user=user), START).verdict)
-    assert verdicts == [Verdict.APPLIED, Verdict.REFUSED, Verdict.APPLIED]
 
 
 @pytest.mark.parametrize("recovers", [False, True])

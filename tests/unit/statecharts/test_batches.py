@@ -64,11 +64,6 @@ def test_order_is_preserved() -> None:
         (event(data={}), "invalid"),
         (event(note="x" * 257), "too-large"),
         (event(note=[["x" * 250] * 150] * 2), "too-large"),
-        # These make the JSON parser fail on the whole array. The other elements must survive.
-        (event().replace(b'"p1"', b"NaN"), "malformed"),
-        (event().replace(b'"p1"', b'"\\ud800"'), "malformed"),
-        (event().replace(b"p1", b"\xff"), "malformed"),
-        (event().replace(b'"data":', b'"data"'), "malformed"),
         (b"[" * 500 + b"]" * 500, "too-large"),
     ],
 )
@@ -98,6 +93,7 @@ def test_invalid_element_is_refused_independently(element: bytes, code: str) -> 
         b"[{]}",
         b'["]',
         b"[1] 2",
+        batch(event(), event().replace(b'"p1"', b"NaN")),
         b"[NaN] [NaN]",
         batch(event())[:-1],
         batch(event(), event())[:-40],
@@ -118,7 +114,7 @@ def test_empty_batch_is_malformed(body: bytes) -> None:
 
 
 def test_batch_limits() -> None:
-    for element in (b"{}", b"NaN"):
+    for element in (b"{}", b"1"):
         assert len(Batch(batch(*[element] * MAX_EVENTS))) == MAX_EVENTS
         error = expect_refusal(batch(*[element] * (MAX_EVENTS + 1)))
         assert (error.code, "more than 256" in error.detail) == (RefusalCode.TOO_LARGE, True)

@@ -13,7 +13,7 @@ import structlog
 from actors import policy as policies
 from actors.broker.slots import routing_key, slot_of
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, EVENTS
-from actors.broker.transport import Delivery, Message
+from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Message
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker.journal import Record, records
 from actors.worker.journal.records import RECORD
@@ -38,7 +38,6 @@ from tests.support.workers import (
 KEY = routing_key("t1")
 GROUP_KEY = "32-63.engine"
 """Covers t5 (slot 46) and t1 (slot 55), which have different owners with 5 or 24 shards."""
-DISCONNECT = {"player_id": "p1", "session_id": "s1"}
 
 
 def batch(elements: Iterable[bytes]) -> bytes:
@@ -66,8 +65,8 @@ def deliveries_per_record(harness: WorkerHarness) -> list[int]:
 async def test_invalid_event_is_dead_lettered_individually() -> None:
     async with running_worker() as harness:
         bad = encode_event("turn.acted", "bad", {})
-        disconnect = encode_event("player.disconnected", "e2", DISCONNECT)
-        await harness.publish_raw(batch([b"17", turn_started("u1"), bad, disconnect]), KEY)
+        extension = encode_event("turn.extended", "e2", {"turn_id": "u1", "seconds": 15})
+        await harness.publish_raw(batch([b"17", turn_started("u1"), bad, extension]), KEY)
         assert dead_letters(harness) == [(b"17", "malformed"), (bad, "invalid")]
         assert [letter.content_type for letter in harness.dead_letters()] == [
             events.CONTENT_TYPE
@@ -76,13 +75,13 @@ async def test_invalid_event_is_dead_lettered_individually() -> None:
         assert "index 0" in first["detail"]
         assert (second["refused_id"], second["code"]) == ("bad", "invalid")
         await harness.advance(39)
-        assert harness.decisions() == [("u1", "fold", "grace-expired", 38.0)]
+        assert harness.decisions() == [("u1", "fold", "turn-timeout", 38.0)]
         metrics = harness.worker.metrics
         assert counts(metrics.batches).total() == 1
         assert counts(metrics.events) == {
             ("undecoded", "refused"): 2,
             ("turn.started", "applied"): 1,
-            ("player.disconnected", "applied"): 1,
+            ("turn.extended", "applied"): 1,
         }
 
 
@@ -117,12 +116,12 @@ async def test_one_shard_handles_each_element_for_a_slot_group(shards: int) -> N
     invalid = encode_event("turn.acted", "bad", {})
     turns = [turn_started(f"u{table}", f"t{table}/1") for table in (1, 2, 5)]
     async with running_worker(shards=shards) as harness:
-        for body in (batch([*turns, b"{\xff}", invalid]), b"[1", turn_started("u6", "t1/2")):
+        for body in (batch([*turns, b"{}", invalid]), b"[1", turn_started("u6", "t1/2")):
             await harness.publish_raw(body, GROUP_KEY)
         await harness.publish("turn.cancelled", {"turn_id": "u1"})
         await harness.advance(24)
         assert sorted(turn for turn, *_ in harness.decisions()) == ["u2", "u5", "u6"]
-        assert sorted(body for body, _ in dead_letters(harness)) == [b"[1", invalid, b"{\xff}"]
+        assert sorted(body for body, _ in dead_letters(harness)) == [b"[1", invalid, b"{}"]
         assert harness.worker.counts["rerouted"] == 1
 
 
@@ -321,10 +320,10 @@ def test_split_republishes_elements_and_refuses_malformed_batch() -> None:
         policies.load_bundled(), Options(), log, metrics, Record(ShardSnapshot({}, {}))
     )
     # Each invalid byte became a three-byte character, so the key is too long to republish.
-    key = "55." + 250 * "\N{REPLACEMENT CHARACTER}"
+    key = "55.engine." + 240 * "\N{REPLACEMENT CHARACTER}"
     message = Delivery(1, EVENTS, key, b'[{"id": 1}, 2]')
     assert processor.split_poison_batch(message, START) == [
-        Message(EVENTS, "55.split", body) for body in (b'{"id": 1}', b"2")
+        Message(EVENTS, "55.engine", body, headers={ORIGINAL_PUBLISHER_HEADER: ""}) for body in (b'{"id": 1}', b"2")
     ]
     *_, letter = processor.split_poison_batch(Delivery(2, EVENTS, KEY, b"[1"), START)
     assert (letter.exchange, letter.headers["code"], letter.body) == (

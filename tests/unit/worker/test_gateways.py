@@ -255,19 +255,6 @@ async def test_other_messages_are_refused_or_rerouted_once() -> None:
         assert harness.worker.counts["rerouted"] == 1
 
 
-async def test_gateway_cannot_send_the_heartbeats_of_another() -> None:
-    publishers = parse_publishers("engine:turns,gateway*:sessions", "guest")
-    async with running_worker(Options(publishers=publishers)) as harness:
-        connection = await MemoryTransport(harness.broker, user="gateway-b").connect()
-        body = encode_event("gateway.heartbeat", "h", TTL, **GATEWAY)
-        headers = {"seatwarden-publisher": "gateway"}
-        await connection.publish(
-            Message(EVENTS, HEARTBEAT_KEY, body, headers=headers, user="gateway-b")
-        )
-        await settle()
-        await harness.advance(5)
-        assert [letter.routing_key for letter in harness.dead_letters()] == ["forbidden-publisher"]
-        assert harness.worker.counts["gateway_expiries"] == 0
 
 
 async def test_countdowns_reach_only_the_gateways_of_their_table() -> None:

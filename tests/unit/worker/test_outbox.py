@@ -19,7 +19,7 @@ from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.time import to_rfc3339
 
 DECISION = Message(DECISIONS, "decision.made.t1", json.dumps({"time": to_rfc3339(0)}).encode())
-REROUTED = Message(EVENTS, "55.t1", b"{}")
+REROUTED = Message(EVENTS, "55.engine", b"{}")
 RECORD = Message("", AUDIT, b"")
 REFUSAL = [Message(DECISIONS, "event.refused.t1", b"{}"), Message(DEAD_LETTER_EXCHANGE, "", b"1")]
 

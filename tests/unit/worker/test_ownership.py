@@ -222,7 +222,7 @@ async def test_only_poison_messages_are_dead_lettered(
         await harness.start_turn("u1", subject="t1/1")
         crashes = 0
         for body in (b"1 poison", b"2 poison"):
-            await harness.publish_raw(body, "55.t1")
+            await harness.publish_raw(body, "55.engine")
         await harness.start_turn("u2", subject="t2/2")
         while harness.running is not None and harness.running.done():
             assert isinstance(harness.running.exception(), BaseExceptionGroup)
@@ -244,7 +244,7 @@ def test_identical_deliveries_count_as_one_attempt() -> None:
     log = structlog.wrap_logger(structlog.ReturnLogger())
     empty = Record(ShardSnapshot({}, {}))
     owner = DeliveryProcessor(policies.load_bundled(), Options(), log, Metrics(), empty)
-    copies = [Delivery(tag, EVENTS, "55.t1", b"the same") for tag in (1, 2)]
+    copies = [Delivery(tag, EVENTS, "55.engine", b"the same") for tag in (1, 2)]
     owner.record_attempts(copies)
     assert owner.attempt_count(copies[0]) == owner.attempt_count(copies[1]) == 1
 

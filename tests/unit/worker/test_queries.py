@@ -81,16 +81,12 @@ async def test_reply_has_the_deadlines_and_later_the_original_decision() -> None
         assert (seat["state"], seat["decision"]) == ("idle", None)
 
 
-@pytest.mark.parametrize(
-    ("role", "user", "sees_discard"),
-    [("engine", "engine", True), ("gateway", "engine", False), ("engine", "gateway", False)],
-)
-async def test_only_an_engine_sees_a_card(role: str, user: str, *, sees_discard: bool) -> None:
-    options = Options(publishers=parse_publishers("engine:turns,gateway:sessions", "guest"))
-    async with running_worker(options) as harness:
+@pytest.mark.parametrize(("role", "sees_discard"), [("engine", True), ("gateway", False)])
+async def test_only_an_engine_sees_a_card(role: str, *, sees_discard: bool) -> None:
+    async with running_worker() as harness:
         await send(harness, turn_started(kind="discard", cards=["As", "Kh", "Qs"], turn_seconds=1))
         await harness.advance(5)
-        [reply] = await send(harness, key=f"55.{role}", user=user)
+        [reply] = await send(harness, key=f"55.{role}")
         visible = [card in json.dumps(reply) for card in ("As", "Kh", "Qs")]
         assert visible == [False, False, sees_discard]
 

@@ -8,7 +8,7 @@ from statecharts.messages.batches import is_batch, split
 from tests.support.telemetry import counts
 from tests.support.workers import START, TURN, encode_event, running_worker, turn_started
 
-KEY = "55.t1"
+KEY = "55.engine"
 LONG_AGO = START - 10**10
 
 

@@ -30,5 +30,5 @@ export function queueName(role, source) {
 export function bindingKeys(role, source) {
   const token = tokenOf(source);
   if (role === 'engine') return [`*.*.*.*.${token}`];
-  return [`countdown.${token}`, `event.refused.*.*.${token}`];
+  return [`gateway.${token}`];
 }

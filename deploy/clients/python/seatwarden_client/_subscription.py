@@ -232,6 +232,5 @@ class Subscription:
         if self._role == "engine":
             await queue.bind(exchange, f"*.*.*.*.{token(source)}")
         else:
-            await queue.bind(exchange, f"countdown.{token(source)}")
-            await queue.bind(exchange, f"event.refused.*.*.{token(source)}")
+            await queue.bind(exchange, f"gateway.{token(source)}")
         self._undeclared.discard(source)

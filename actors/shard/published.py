@@ -1,0 +1,31 @@
+"""What the worker knows about an event besides its content. The statechart reads none of it."""
+
+from typing import Self
+
+from msgspec.structs import astuple, replace
+
+from statecharts.messages.events import Event
+from statecharts.messages.payloads import Producer
+
+
+class PublishedEvent(Event, frozen=True, gc=False):
+    """An event that came through the broker, unlike those of scenarios and simulations.
+
+    Attributes:
+        user: The broker user that published it, or None if the message had no `user_id`.
+        stored_after: For an event that bypassed the shard's queue, a time before it reached the
+            broker, in microseconds on the worker's clock.
+    """
+
+    user: str | None = None
+    stored_after: int | None = None
+
+    @classmethod
+    def of(cls, event: Event, role: Producer, user: str | None) -> Self:
+        """Return a decoded event with its publisher's role and user."""
+        return replace(cls(*astuple(event)), role=role, user=user)
+
+
+def user_of(event: Event) -> str | None:
+    """Return the broker user that published an event, if it is known."""
+    return event.user if isinstance(event, PublishedEvent) else None

@@ -1,0 +1,235 @@
+"""A publisher is limited to the role in its routing key, whatever else it claims."""
+
+import json
+from collections.abc import AsyncIterator
+from dataclasses import replace
+from typing import Any
+
+import pytest
+import structlog
+
+from actors import policy as policies
+from actors.broker.slots import BROADCAST_KEY, HEARTBEAT_KEY, routing_key, slot_of
+from actors.broker.topology import AUDIT, DECISIONS, EVENTS
+from actors.broker.transport import (
+    ORIGINAL_PUBLISHER_HEADER,
+    Binding,
+    Delivery,
+    Message,
+    Queue,
+    Topology,
+)
+from actors.shard.snapshots import ShardSnapshot
+from actors.worker import messages
+from actors.worker.journal import Record
+from actors.worker.options import Options
+from actors.worker.processor import DeliveryProcessor
+from actors.worker.telemetry.metrics import Metrics
+from actors.worker.ticks import TICK_TYPE
+from statecharts.messages.payloads import EVENT_TYPES, Scope
+from tests.support.audit import audit_records
+from tests.support.publishers import Backend, foreign_slot
+from tests.support.telemetry import counts
+from tests.support.workers import START, TURN, WorkerHarness, running_worker, turn_started
+
+SHARDS = 2
+FORBIDDEN = "forbidden-publisher"
+FORGED_TURN = {**TURN, "turn_id": "u2", "turn_seconds": 0.001, "contributed": 0, "connected": False}
+SESSION = {"player_id": "p1", "session_id": "s1"}
+OWN_IDS = {"hand_id": "h1", "turn_id": "u1", "player_id": "p1"}
+GATEWAY_ONLY = {"player.connected", "player.disconnected", "gateway.reset", "gateway.heartbeat"}
+EITHER = {"card.chosen", "table.query", "player.away", "player.back"}
+WRONG_SLOT = foreign_slot("t1", SHARDS)
+
+
+@pytest.fixture
+async def harness() -> AsyncIterator[WorkerHarness]:
+    """Provide a worker at whose table t1 a connected player has 20 s to act."""
+    async with running_worker(shards=SHARDS) as running:
+        await Backend(running, "gateway").connect()
+        await Backend(running, "engine").start_turn()
+        yield running
+
+
+def refusals(harness: WorkerHarness) -> list[tuple[str, str | None]]:
+    return [(item["code"], item.get("refused_user")) for item in harness.payloads("event.refused")]
+
+
+async def assert_turn_is_unaffected(harness: WorkerHarness) -> None:
+    await harness.advance(24)
+    assert harness.decisions() == [("u1", "fold", "turn-timeout", 23.001)]
+
+
+def create_processor() -> DeliveryProcessor:
+    log = structlog.wrap_logger(structlog.ReturnLogger())
+    record = Record(ShardSnapshot({}, {}))
+    return DeliveryProcessor(policies.load_bundled(), Options(), log, Metrics(), record)
+
+
+# -- Roles
+
+
+@pytest.mark.parametrize("name", sorted(EVENT_TYPES.keys() - EITHER))
+async def test_event_of_the_other_role_is_refused(harness: WorkerHarness, name: str) -> None:
+    kind = EVENT_TYPES[name]
+    user, victim = ("engine", "gateway") if name in GATEWAY_ONLY else ("gateway", "engine")
+    attacker, subject = Backend(harness, user), "t1/1" if kind.scope is Scope.SEAT else "t1"
+    data = {**kind.example, **OWN_IDS, **SESSION}
+    body = attacker.encode(name, data, subject, source=f"/{victim}/1")
+    await attacker.send_body(body)
+    assert refusals(harness) == [(FORBIDDEN, user)]
+    assert [(item.body, item.headers["publisher"]) for item in harness.dead_letters()] == [
+        (body, user)
+    ]
+    await assert_turn_is_unaffected(harness)
+    assert counts(harness.worker.metrics.events)[name, "refused"] == 1
+
+
+@pytest.mark.parametrize(
+    "key",
+    [BROADCAST_KEY, HEARTBEAT_KEY, "55", "55.t1", "55.enginex", "55.x.engine", "55.gateway.engine"],
+)
+async def test_only_an_engine_key_starts_a_turn(harness: WorkerHarness, key: str) -> None:
+    engine = Backend(harness, "engine")
+    await engine.send_body(engine.encode("turn.started", FORGED_TURN), key)
+    await assert_turn_is_unaffected(harness)
+    assert refusals(harness) == [(FORBIDDEN, "engine")]
+
+
+async def test_each_event_of_a_batch_is_checked(harness: WorkerHarness) -> None:
+    gateway = Backend(harness, "gateway")
+    forged = gateway.encode("turn.cancelled", OWN_IDS)
+    await gateway.send_body(b"[%b,%b]" % (forged, gateway.encode("player.disconnected", SESSION)))
+    assert [letter.body for letter in harness.dead_letters()] == [forged]
+    assert (await gateway.query())["data"]["seats"][0]["connected"] is False
+
+
+@pytest.mark.parametrize(
+    ("exchange", "headers"),
+    [("amq.topic", {}), (EVENTS, {"x-death": 1})],
+    ids=["another exchange", "dead-lettered"],
+)
+async def test_key_that_the_broker_has_not_checked_is_refused(
+    harness: WorkerHarness, exchange: str, headers: dict[str, int]
+) -> None:
+    gateway, queue = Backend(harness, "gateway"), harness.broker.route(Message(EVENTS, "55", b""))
+    body = gateway.encode("turn.started", FORGED_TURN)
+    queue[0].put(Message(exchange, "55.engine", body, headers=headers, user="gateway"))
+    await assert_turn_is_unaffected(harness)
+    assert refusals(harness) == [(FORBIDDEN, "gateway")]
+
+
+@pytest.mark.parametrize("data", [FORGED_TURN, OWN_IDS], ids=["valid", "invalid"])
+@pytest.mark.parametrize(
+    ("key", "headers"),
+    [("55.gateway", {}), ("55.gateway\n", {}), ("all", {}), ("55.engine", {"x-death": 1})],
+)
+async def test_gateway_cannot_send_an_engine_a_refusal(
+    harness: WorkerHarness, data: dict[str, Any], key: str, headers: dict[str, int]
+) -> None:
+    binding = Binding("victim", DECISIONS, "*.*.*.*./engines/1")
+    await harness.declare(Topology(queues=(Queue("victim"),), bindings=(binding,)))
+    gateway = Backend(harness, "gateway")
+    body = gateway.encode("turn.started", data, source="/engines/1")
+    await gateway.publish(Message(EVENTS, key, body, headers=headers, user="gateway"))
+    assert [name for _, name in refusals(harness)] == ["gateway"]
+    assert harness.broker.depth("victim") == 0
+    await Backend(harness, "engine").send("turn.started", OWN_IDS, source="/engines/1")
+    assert harness.broker.depth("victim") == 1
+
+
+# -- The service's own messages and headers
+
+
+async def test_backend_cannot_forge_a_tick(harness: WorkerHarness) -> None:
+    forged = Message(EVENTS, "55.gateway", b"worker-1-1", kind=TICK_TYPE, user="gateway")
+    await Backend(harness, "gateway").publish(forged)
+    assert refusals(harness) == [("malformed", "gateway")]
+    await assert_turn_is_unaffected(harness)
+
+
+async def test_service_headers_from_a_backend_are_dropped(harness: WorkerHarness) -> None:
+    headers: dict[str, str | int] = {
+        messages.TRUNCATED: 10**9,
+        ORIGINAL_PUBLISHER_HEADER: "engine",
+        "seatwarden-sender": "/engines/1",
+        "x-delivery-count": 99,
+    }
+    forged = Message(EVENTS, "55.gateway", b"{", headers=headers, user="gateway")
+    await Backend(harness, "gateway").publish(forged)
+    [letter] = harness.dead_letters()
+    assert (letter.headers["code"], letter.headers["publisher"]) == ("malformed", "gateway")
+    assert not headers.keys() & letter.headers.keys()
+
+
+@pytest.mark.parametrize("headers", [{}, {messages.REROUTED: 1, ORIGINAL_PUBLISHER_HEADER: "x"}])
+async def test_shard_never_applies_another_shards_event(
+    harness: WorkerHarness, headers: dict[str, str | int]
+) -> None:
+    # Like a CC header, this delivers a correctly addressed event to the other shard.
+    engine, [other] = (
+        Backend(harness, "engine"),
+        harness.broker.route(Message(EVENTS, str(WRONG_SLOT), b"")),
+    )
+    body = engine.encode("turn.started", {**FORGED_TURN, "turn_id": "u1"})
+    other.put(Message(EVENTS, routing_key("t1"), body, headers=headers, user="engine"))
+    await assert_turn_is_unaffected(harness)
+    assert refusals(harness) == [("turn-id-reused", "engine")]
+
+
+# -- Republished events and records
+
+
+@pytest.mark.parametrize("user", ["engine", "gateway"])
+async def test_rerouted_event_keeps_its_role(harness: WorkerHarness, user: str) -> None:
+    discard = {**TURN, "turn_id": "u2", "kind": "discard", "cards": ["As", "Kd"]}
+    await Backend(harness, "engine").send("turn.started", discard)
+    sender = Backend(harness, user)
+    body = sender.encode("card.chosen", {"hand_id": "h1", "card": "2c"}, source="/engine/1")
+    await sender.send_body(body, f"{WRONG_SLOT}.{user}")
+    assert harness.worker.counts["rerouted"] == 1
+    assert refusals(harness) == ([("unknown-card", "engine")] if user == "engine" else [])
+
+
+@pytest.mark.parametrize(
+    ("key", "republished"),
+    [
+        ("55.engine.t1", "55.engine"),
+        ("0-31.gateway", "0-31.gateway"),
+        ("all", "all"),
+        ("heartbeat", "0.gateway"),
+        ("55.t1", "55"),
+    ],
+)
+def test_split_batch_keeps_its_role_and_user(key: str, republished: str) -> None:
+    batch = Delivery(1, EVENTS, key, b"[1]", user="someone")
+    headers = {ORIGINAL_PUBLISHER_HEADER: "someone"}
+    expected = Message(EVENTS, republished, b"1", headers=headers)
+    assert create_processor().split_poison_batch(batch, START) == [expected]
+
+
+def test_splitting_does_not_launder_an_unchecked_key() -> None:
+    batch = Delivery(1, "gateway.x", "55.engine", b"[%b]" % turn_started(), user="gateway")
+    notice, letter = create_processor().split_poison_batch(batch, START)
+    assert json.loads(notice.body)["data"]["refused_user"] == "gateway"
+    assert (letter.body, letter.headers["publisher"]) == (batch.body, "gateway")
+
+
+async def test_timeline_names_the_user_of_each_event(harness: WorkerHarness) -> None:
+    gateway, engine = Backend(harness, "gateway"), Backend(harness, "engine")
+    await gateway.send("player.disconnected", SESSION)
+    await gateway.send("turn.cancelled", OWN_IDS, source="/engine/1")
+    misrouted = Message(EVENTS, f"{WRONG_SLOT}.engine", b"")
+    await engine.publish(replace(misrouted, body=engine.encode("table.paused", {}, "t1")))
+    await engine.send_body(engine.encode("turn.acted", OWN_IDS), misrouted.routing_key)
+    await harness.advance(1)
+    [record] = audit_records(harness.broker.messages(AUDIT), "timeline")
+    assert [session["user"] for session in record["data"]["sessions"]] == ["gateway"]
+    events = [entry for entry in record["data"]["entries"] if entry["kind"] == "event"]
+    assert [(entry.get("user"), entry["verdict"]) for entry in events] == [
+        ("engine", "applied"),
+        ("gateway", "applied"),
+        ("gateway", "refused"),
+        (None, "applied"),
+        ("engine", "applied"),
+    ]
