@@ -30,7 +30,6 @@ _KINDS = {
     audit_messages.POLICY_TYPE: Kind.POLICY,
     "seatwarden.decision.made.v1": Kind.DECISION,
     "seatwarden.seat.changed.v1": Kind.MOVED_DEADLINE,
-    "seatwarden.connection.storm.v1": Kind.STORM,
     "seatwarden.event.refused.v1": Kind.REFUSAL,
     # Where these concern a recorded turn, its timeline has them.
     "seatwarden.seat.advice.v1": None,
@@ -65,7 +64,6 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
     Kind.MOVED_DEADLINE: {**_IDS, "to": str, "until": object},
     Kind.REFUSAL: {"turn_id": str, "code": str, "detail": str},
     Kind.POLICY: {"name": str, "digest": str, "text": str},
-    Kind.STORM: {"policy": dict, "one_of_them": str},
     Kind.HAND_END: {"table_id": str, "hand_id": str},
 }
 _INTEGERS = {column.name for column in records.c if isinstance(column.type, sa.Integer)}
@@ -114,18 +112,11 @@ def turn_key(data: Event) -> str:
     return digest128(*map(data.get, ("table_id", "seat", "hand_id", "turn_id")))
 
 
-def has_true_text(data: Event) -> bool:
-    """Return whether the text in a policy record's data has the stated name and digest."""
-    return audit_messages.is_policy_text(data["text"], data["name"], data["digest"])
-
-
 def _own_columns(kind: Kind, data: Event) -> dict[str, Any]:
     """Return the columns that only some kinds of record have."""
     row: dict[str, Any] = {}
     if kind is Kind.POLICY:
-        # A false text is kept as evidence, and must not take the id of the true one.
-        is_true = has_true_text(data)
-        row["id"] = data["digest"] if is_true else digest128(data["digest"], data["text"])
+        row["id"] = data["digest"]
     if kind is Kind.DECISION:
         row |= {"time": from_rfc3339(data["deadline"]), "late_ms": data["late_ms"]}
     if kind is Kind.COMPARISON:

@@ -21,14 +21,12 @@ class Kind(StrEnum):
     COMPARISON = "comparison"
     MOVED_DEADLINE = "moved_deadline"
     REFUSAL = "refusal"
-    STORM = "storm"
     HAND_END = "hand_end"
     POLICY = "policy"
     GAP = "gap"
     UNREADABLE = "unreadable"
     PRUNE = "prune"
     ERASURE = "erasure"
-    TOMBSTONE = "tombstone"
 
 
 class EscapedText(sa.TypeDecorator[str]):
@@ -87,7 +85,7 @@ records = sa.Table(
     ),
     sa.Index("records_by_kind", "kind", "time"),
 )
-"""The hash chain. `seq` counts from 1 without gaps. Only pruning changes or deletes rows."""
+"""The hash chain. `seq` has no gaps. Rows never change, and only pruning deletes the first ones."""
 
 players = sa.Table(
     "players",

@@ -38,7 +38,7 @@ FORGED_TURN = {**TURN, "turn_id": "u2", "turn_seconds": 0.001, "contributed": 0,
 SESSION = {"player_id": "p1", "session_id": "s1"}
 OWN_IDS = {"hand_id": "h1", "turn_id": "u1", "player_id": "p1"}
 GATEWAY_ONLY = {"player.connected", "player.disconnected", "gateway.reset", "gateway.heartbeat"}
-EITHER = {"card.chosen", "table.query", "player.away", "player.back"}
+EITHER = {"card.chosen", "table.query"}
 WRONG_SLOT = foreign_slot("t1", SHARDS)
 
 
