@@ -320,8 +320,6 @@ async def check_workers(connection: Connection, context: CheckContext) -> list[F
     return [_assess_ownership(ownership, context.clock.now())]
 
 
-
-
 def _assess_ownership(ownership: Ownership, now: int) -> Finding:
     connected = f"{pluralize(ownership.workers, 'worker')} connected"
     shards = ownership.shards

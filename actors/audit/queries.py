@@ -194,8 +194,6 @@ def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> li
     return _load(db, Kind.MOVED_DEADLINE, *turns.conditions(), limit=limit)
 
 
-
-
 def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
     """Describe the latest refused events. A turn whose start was refused has no other record."""
     query = _select(Kind.REFUSAL).limit(_MAX_EVENTS_SHOWN)

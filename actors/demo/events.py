@@ -12,8 +12,8 @@ from actors.broker.transport import Message
 from actors.demo.game import BettingTurn, Game, Turn
 from actors.demo.hand_history import MAX_SEATS
 from statecharts.base.states import Trigger
-from statecharts.messages.payloads import EVENT_TYPES, Producer
 from statecharts.base.time import to_rfc3339
+from statecharts.messages.payloads import EVENT_TYPES, Producer
 
 NAMES = (
     "Ada", "Aki", "Amir", "Ana", "Ben", "Bao", "Cleo", "Chidi", "Dana", "Dov", "Edna", "Emre",

@@ -206,7 +206,9 @@ def _find_late_disconnects(actor: SeatActor, outcome: Outcome) -> Iterator[LateD
 def _remember_user(actor: SeatActor, session: int, user: str | None) -> None:
     """Note who first reported a session, and forget the sessions that the seat has evicted."""
     users = ({session: user} if user else {}) | dict(actor.users)
-    actor.users = tuple((item.id, users[item.id]) for item in actor.seat.sessions if item.id in users)
+    actor.users = tuple(
+        (item.id, users[item.id]) for item in actor.seat.sessions if item.id in users
+    )
 
 
 def _summarize_sessions(
@@ -214,7 +216,9 @@ def _summarize_sessions(
 ) -> tuple[SessionSummary, ...]:
     player, user_by_session = digest64(player_id), dict(users)
     return tuple(
-        SessionSummary(session.id, session.since, int(session.status), user_by_session.get(session.id))
+        SessionSummary(
+            session.id, session.since, int(session.status), user_by_session.get(session.id)
+        )
         for session in seat.sessions
         if session.player == player
     )

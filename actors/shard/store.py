@@ -170,7 +170,12 @@ class SeatStore:
         for key in seat_entries:
             if (table := self.tables.get(key[0])) and (actor := table.seats.get(key[1])):
                 seat_entries[key] = SnapshotEntry(
-                    actor.seat, actor.last_arrival, actor.timeline, actor.timeouts, actor.shadows, actor.users
+                    actor.seat,
+                    actor.last_arrival,
+                    actor.timeline,
+                    actor.timeouts,
+                    actor.shadows,
+                    actor.users,
                 )
         table_entries: Tables = dict.fromkeys(tables)
         for table_id in table_entries:

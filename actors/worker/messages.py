@@ -86,11 +86,7 @@ def find_sender(delivery: Delivery) -> str | None:
         return None
 
 
-def dead_letter(
-    delivery: Delivery,
-    refusal: EventRefusedError,
-    received: int
-) -> Message:
+def dead_letter(delivery: Delivery, refusal: EventRefusedError, received: int) -> Message:
     """Return a dead letter with the body, truncated if oversized, and the refusal.
 
     Args:
@@ -157,4 +153,6 @@ def _republish(delivery: Delivery, body: bytes, prefix: str, headers: Headers) -
     """Keep the publisher's role and user. The broker must have checked the delivery's key."""
     role = roles.role_of(delivery.routing_key)
     key = prefix if role is None or prefix == BROADCAST_KEY else f"{prefix}.{role.value}"
-    return Message(EVENTS, key, body, headers={**headers, ORIGINAL_PUBLISHER_HEADER: delivery.user or ""})
+    return Message(
+        EVENTS, key, body, headers={**headers, ORIGINAL_PUBLISHER_HEADER: delivery.user or ""}
+    )

@@ -32,7 +32,7 @@ def role_of(routing_key: str) -> Producer | None:
 
 
 def is_key_checked(delivery: Delivery) -> bool:
-    """Return whether the broker has checked a delivery's routing key against its user's permissions.
+    """Return whether the broker has checked that a delivery's user may use its routing key.
 
     It does so only for the exchange that a message is published to. A user who may declare a queue
     can reach the service with any key through an exchange binding, an alternate exchange or

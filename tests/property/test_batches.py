@@ -41,7 +41,9 @@ from tests.support.telemetry import counts
 BATCH_ERROR_PREFIX = re.compile(r"batch element at index \d+: ")
 LOG = structlog.wrap_logger(structlog.ReturnLogger())
 QUEUE = "shard"
-KEYS = st.sampled_from([routing_key("t1"), routing_key("t1", "gateway")] * 4 + [routing_key("another"), BROADCAST_KEY])
+KEYS = st.sampled_from(
+    [routing_key("t1"), routing_key("t1", "gateway")] * 4 + [routing_key("another"), BROADCAST_KEY]
+)
 
 
 @st.composite

@@ -14,12 +14,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from actors.broker.slots import BROADCAST_KEY, GROUPS
-from tests.support.workers import key_for
 from actors.worker.options import Options
 from statecharts.base.digests import digest128
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339, to_rfc3339
 from statecharts.policies.fields import GraceTier
 from statecharts.policies.policy import Policies, Policy
+from tests.support.workers import key_for
 
 START = from_rfc3339("2026-03-01T12:00:00Z")
 HORIZON = 16.0

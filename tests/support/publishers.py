@@ -3,18 +3,13 @@
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 from uuid import uuid4
-
-import yaml
 
 from actors.broker.memory import MemoryTransport
 from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import EVENTS, Layout
 from actors.broker.transport import Delivery, Message, PublishResult, Queue, Topology
-from actors.worker.options import Options
-from actors.worker.permissions import parse_publishers
 from tests.support.workers import TURN, WorkerHarness, encode_event, settle
 
 DISCARD = {
@@ -22,8 +17,6 @@ DISCARD = {
     "kind": "discard", "variant": "Crazy Pineapple",
 }  # fmt: skip
 """A `turn.started` payload without `cards`."""
-
-
 
 
 def foreign_slot(table_id: str, shards: int) -> int:
@@ -34,7 +27,7 @@ def foreign_slot(table_id: str, shards: int) -> int:
 
 @dataclass
 class Backend:
-    """An engine or gateway that publishes to an in-memory broker as the user named after its role."""
+    """A backend that publishes to an in-memory broker as the user named after its role."""
 
     harness: WorkerHarness
     user: str
@@ -55,7 +48,9 @@ class Backend:
 
     async def send_body(self, body: bytes, key: str = "") -> None:
         """Publish an encoded event, and let 1 ms pass."""
-        await self.publish(Message(EVENTS, key or routing_key("t1", self.user), body, user=self.user))
+        await self.publish(
+            Message(EVENTS, key or routing_key("t1", self.user), body, user=self.user)
+        )
 
     async def publish(self, message: Message) -> None:
         """Publish a message, and let 1 ms pass."""

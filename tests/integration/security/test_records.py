@@ -15,7 +15,6 @@ from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS, Layout
 from actors.broker.transport import Message
 from tests.support.cli import invoke
-from tests.support.publishers import BUNDLED
 from tests.support.service import TIMEOUT_SECONDS, Service
 from tests.system.deployment import files
 from tests.system.deployment.broker import DeployedBroker, deploy

@@ -16,8 +16,6 @@ from actors.broker.memory import MemoryTransport
 from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import EVENTS
 from actors.broker.transport import Connection, Message, PublishResult
-from actors.worker.options import Options
-from actors.worker.permissions import parse_publishers
 from actors.worker.telemetry.metrics import SkipReason
 from actors.worker.ticks import TICK_TYPE
 from statecharts.base.time import to_rfc3339

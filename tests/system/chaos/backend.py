@@ -16,7 +16,6 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Self
 
 from actors.broker.rabbitmq import RabbitTransport
-from tests.support.workers import key_for
 from actors.broker.topology import DECISIONS, EVENTS, shared_topology
 from actors.broker.transport import (
     Binding,
@@ -29,6 +28,7 @@ from actors.broker.transport import (
     TransportError,
 )
 from statecharts.base.time import SECOND, to_rfc3339
+from tests.support.workers import key_for
 from tests.system.chaos.plans import Plan, ScriptedEvent, mixed_turns
 
 OUTPUT_QUEUE = "backend.outputs"

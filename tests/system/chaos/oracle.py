@@ -15,7 +15,6 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from actors import policy as policies
-from tests.support.workers import key_for
 from actors.broker.topology import EVENTS
 from actors.broker.transport import Delivery
 from actors.policy.simulate import END_OF_TIME
@@ -27,6 +26,7 @@ from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import DecisionMade, Output
 from statecharts.model.context import MAX_CLOCK_LAG, TICK_INTERVAL
 from statecharts.model.step import Outage
+from tests.support.workers import key_for
 from tests.system.chaos.backend import Backend, Turn
 from tests.system.chaos.journals import Entry, Journals, Step
 from tests.system.chaos.plans import POLICY

@@ -17,7 +17,6 @@ from actors.broker.node import Installation
 from seatwarden_client.testing import Seatwarden
 from tests.support.cli import invoke
 from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, FALLBACK_CASES, run
-from tests.support.publishers import BUNDLED
 from tests.support.rabbitmq.certificates import CertificateAuthority
 from tests.support.service import Service
 from tests.system.deployment.broker import DeployedBroker, deploy

@@ -16,7 +16,6 @@ from actors.broker.node import Installation
 from tests.support.cli import invoke
 from tests.support.clients import CLIENTS
 from tests.support.profiles import LONG
-from tests.support.publishers import BUNDLED
 from tests.support.service import Service
 from tests.support.tools import run_tool
 from tests.system.deployment.broker import deploy

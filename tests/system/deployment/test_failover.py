@@ -18,7 +18,6 @@ from seatwarden_client import (
     TablePaused,
 )
 from tests.support.clients import betting_turn
-from tests.support.publishers import BUNDLED
 from tests.support.service import Service
 from tests.support.workers import encode_event
 from tests.system.deployment.broker import DeployedBroker

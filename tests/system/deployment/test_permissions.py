@@ -21,7 +21,7 @@ from actors.broker.topology import (
     WORKERS,
     Layout,
 )
-from tests.system.deployment.broker import VHOST, DeployedBroker
+from tests.system.deployment.broker import DeployedBroker
 
 SERVICE_QUEUES = (
     *(Layout(1, 2).journal(shard) for shard in range(2)),
@@ -180,7 +180,14 @@ async def test_gateway_cannot_bind_to_decisions(connection: AbstractConnection) 
         await channel.exchange_declare("gateway.x", exchange_type="topic")
         for key in ("gateway./gateway/1", "seat.changed.t1.#"):
             await channel.queue_bind("gateway./gateway/1", DECISIONS, key)
-    for key in ("#", "*.*.*.*./engine/1", "decision.made.#", "event.refused.#", "seat.#", "#.gateway.x"):
+    for key in (
+        "#",
+        "*.*.*.*./engine/1",
+        "decision.made.#",
+        "event.refused.#",
+        "seat.#",
+        "#.gateway.x",
+    ):
         async with refused(connection) as channel:
             await channel.queue_bind("gateway./gateway/1", DECISIONS, key)
         async with refused(connection) as channel:

@@ -16,7 +16,6 @@ from seatwarden_client import AccessDeniedError, BettingTurn, Engine, Gateway
 from seatwarden_client.events import GatewayReset
 from tests.support.cli import invoke
 from tests.support.clients import open_engine, until
-from tests.support.publishers import BUNDLED
 from tests.support.service import Service
 from tests.system.deployment.broker import VHOST, DeployedBroker
 
@@ -45,9 +44,7 @@ async def running_worker(deployed: DeployedBroker, settings: dict[str, str]) -> 
         assert await worker.stop() == 0
 
 
-async def publish(
-    deployed: DeployedBroker, user: str, name: str, data: dict[str, Any]
-) -> None:
+async def publish(deployed: DeployedBroker, user: str, name: str, data: dict[str, Any]) -> None:
     """Publish any event with the routing key that the broker permits this user."""
     event = {
         "specversion": "1.0",

@@ -7,8 +7,6 @@ from typing import Any
 import pytest
 
 from actors.cli.settings import SettingsError, load_settings
-from statecharts.messages.events import Permission
-from tests.support.cli import invoke
 from tests.support.rabbitmq.certificates import CertificateAuthority, KeyPair
 
 ROOT = Path(__file__).parents[3]
@@ -129,14 +127,6 @@ def test_verification_cannot_be_disabled(option: str) -> None:
 @pytest.mark.parametrize("option", ["capath=/etc", "cadata=AAAA"])
 def test_unsupported_url_options(option: str) -> None:
     assert "?cafile=" in settings_error(amqp_url=f"{URL}?{option}")
-
-
-
-
-
-
-
-
 
 
 UNSAFE = {

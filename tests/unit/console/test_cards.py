@@ -131,8 +131,6 @@ async def test_console_withholds_a_dead_letter_with_cards(
     assert [example["body"] for example in group["examples"]] == [WITHHELD]
 
 
-
-
 async def test_explain_names_the_user_of_an_earlier_session(
     harness: WorkerHarness, console: Client
 ) -> None:

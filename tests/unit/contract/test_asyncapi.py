@@ -60,9 +60,7 @@ def test_addresses_match_the_routing_keys(document: dict[str, Any]) -> None:
         channels["events"]["parameters"]["slot"],
         channels["events"]["parameters"]["role"],
     )
-    key = channels["events"]["address"].format(
-        slot=slot["examples"][0], role=role["examples"][0]
-    )
+    key = channels["events"]["address"].format(slot=slot["examples"][0], role=role["examples"][0])
     assert key == routing_key("t1")
     for name, outputs in examples.OUTPUT_EXAMPLES.items():
         if name == "table.state":

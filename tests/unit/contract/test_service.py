@@ -7,7 +7,6 @@ from typing import Any
 
 from actors import policy as policies
 from actors.broker.slots import BROADCAST_KEY
-from tests.support.workers import key_for
 from actors.contract import asyncapi, examples
 from actors.contract.messages import OUTPUTS
 from actors.policy import simulate
@@ -16,7 +15,7 @@ from actors.worker.options import Options
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.messages.payloads import full_type
 from tests.support.schemas import strict_validator
-from tests.support.workers import START, WorkerHarness, running_worker
+from tests.support.workers import START, WorkerHarness, key_for, running_worker
 
 FIRST_EVENT_TIME = from_rfc3339(examples.EVENTS[0]["time"])
 NAMES = {full_type(name): name for name in OUTPUTS}

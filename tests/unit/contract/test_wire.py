@@ -10,7 +10,6 @@ import pytest
 import yaml
 
 from actors.broker.content_modes import to_structured
-from actors.broker.slots import routing_key
 from actors.broker.topology import AUDIT
 from actors.contract import examples
 from statecharts.base.time import SECOND, from_rfc3339
@@ -77,7 +76,11 @@ def test_blank_optional_values_are_absent(name: str, blank: str | None) -> None:
         (with_attributes(data=json.dumps({"a": "x" * 300})), "invalid", "twice"),
         (with_attributes(data_base64="e30="), "invalid", "both"),
         (with_attributes(data=..., data_base64="é"), "invalid", "Base64"),
-        (with_attributes(data=..., data_base64=b64encode(b"BZh").decode()), "malformed", "uncompressed"),
+        (
+            with_attributes(data=..., data_base64=b64encode(b"BZh").decode()),
+            "malformed",
+            "uncompressed",
+        ),
         ("{}".encode("utf-8-sig"), "malformed", "UTF-8"),
         ("{}".encode("utf-16"), "malformed", "UTF-8"),
         (to_structured(b'{}, "id": "2"', to_binary(turn_started())[1]), "malformed", "data: "),

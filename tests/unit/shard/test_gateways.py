@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from msgspec.structs import replace
 
 from actors.admin.resharding import repartition
 from actors.broker.topology import Layout
@@ -92,8 +91,6 @@ def test_only_dead_gateways_are_forgotten(shard: Shard, monkeypatch: pytest.Monk
     assert heartbeat(shard, 2, source="/c") is Verdict.REFUSED
     assert heartbeat(shard, 3, source="/c") is Verdict.APPLIED
     assert [gateway.source for gateway in shard.gateways.snapshot()] == ["/b", "/c"]
-
-
 
 
 @pytest.mark.parametrize("recovers", [False, True])

@@ -193,8 +193,8 @@ def test_undecodable_message_is_recorded_for_its_seat() -> None:
         table, seat = subject.split("/")
         identity = replace(refused.value.identity, table_id=table, seat=int(seat))
         refusal = EventRefusedError(refused.value.code, refused.value.detail, identity)
-        driver.shard.record_refusal(refusal, START + 5 * SECOND)
-        driver.control.record_refusal(refusal, START + 5 * SECOND)
+        driver.shard.record_refusal(refusal, START + 5 * SECOND, None)
+        driver.control.record_refusal(refusal, START + 5 * SECOND, None)
     _, entry = entries_of(driver.fail_over().finish().entries, "event")
     assert (entry["type"], entry["time"], entry["code"]) == (None, None, "invalid")
     assert entry["arrival"] == "2026-03-01T20:15:05.000000Z"

@@ -1,10 +1,7 @@
 """Size and depth limits on untrusted messages."""
 
-import bz2
 import gzip
 import json
-import lzma
-import zlib
 
 import pytest
 

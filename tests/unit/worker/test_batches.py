@@ -323,7 +323,8 @@ def test_split_republishes_elements_and_refuses_malformed_batch() -> None:
     key = "55.engine." + 240 * "\N{REPLACEMENT CHARACTER}"
     message = Delivery(1, EVENTS, key, b'[{"id": 1}, 2]')
     assert processor.split_poison_batch(message, START) == [
-        Message(EVENTS, "55.engine", body, headers={ORIGINAL_PUBLISHER_HEADER: ""}) for body in (b'{"id": 1}', b"2")
+        Message(EVENTS, "55.engine", body, headers={ORIGINAL_PUBLISHER_HEADER: ""})
+        for body in (b'{"id": 1}', b"2")
     ]
     *_, letter = processor.split_poison_batch(Delivery(2, EVENTS, KEY, b"[1"), START)
     assert (letter.exchange, letter.headers["code"], letter.body) == (

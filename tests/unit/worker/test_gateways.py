@@ -9,18 +9,17 @@ import pytest
 from structlog.testing import capture_logs
 
 from actors.admin.topology import backend_queue, backend_topology
-from actors.broker.memory import MemoryConnection, MemoryConsumer, MemoryTransport
+from actors.broker.memory import MemoryConnection, MemoryConsumer
 from actors.broker.slots import BROADCAST_KEY, HEARTBEAT_KEY
 from actors.broker.topology import EVENTS, HEARTBEATS
 from actors.broker.transport import Delivery, Message
 from actors.worker.heartbeats import HeartbeatDecoder
 from actors.worker.options import Options
 from actors.worker.outbox import Outbox
-from actors.worker.permissions import parse_publishers
 from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.payloads import Producer
 from tests.support.clients import until
-from tests.support.workers import START, WorkerHarness, encode_event, running_worker, settle
+from tests.support.workers import START, WorkerHarness, encode_event, running_worker
 
 GATEWAY = {"source": "/gateway/1"}
 TTL = {"ttl_seconds": 2.5}
@@ -198,7 +197,7 @@ async def test_gateway_with_a_wrong_clock_does_not_expire(
     ],
 )
 def test_last_heartbeat_is_dated_when_it_was_sent(skews: list[float], delays: list[float]) -> None:
-    decoder = HeartbeatDecoder(None)
+    decoder = HeartbeatDecoder()
     for second, (skew, delay) in enumerate(zip(skews, delays, strict=True)):
         sent = START + second * SECOND
         body = encode_event("gateway.heartbeat", "h", TTL, "", sent + from_seconds(skew))
@@ -210,7 +209,7 @@ def test_last_heartbeat_is_dated_when_it_was_sent(skews: list[float], delays: li
 
 def test_skews_of_the_least_recent_gateways_are_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("actors.worker.heartbeats.MAX_SOURCES", 2)
-    decoder = HeartbeatDecoder(None)
+    decoder = HeartbeatDecoder()
 
     def date(source: str, delay: int = 0) -> int:
         body = encode_event("gateway.heartbeat", "h", TTL, "", START + 60 * SECOND, source=source)
@@ -253,8 +252,6 @@ async def test_other_messages_are_refused_or_rerouted_once() -> None:
         await harness.advance(2)
         assert [letter.routing_key for letter in harness.dead_letters()] == ["invalid", "malformed"]
         assert harness.worker.counts["rerouted"] == 1
-
-
 
 
 async def test_countdowns_reach_only_the_gateways_of_their_table() -> None:

@@ -13,8 +13,6 @@ from actors.broker.transport import Delivery, Message, Queue, Topology
 from actors.policy import simulate
 from actors.shard.shard import Shard
 from actors.worker.journal import Journal, LeaseLossReason, LeaseLostError
-from actors.worker.options import Options
-from actors.worker.permissions import parse_publishers
 from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade

@@ -9,7 +9,7 @@ import pytest
 import structlog
 
 from actors import policy as policies
-from actors.broker.slots import BROADCAST_KEY, HEARTBEAT_KEY, routing_key, slot_of
+from actors.broker.slots import BROADCAST_KEY, HEARTBEAT_KEY, routing_key
 from actors.broker.topology import AUDIT, DECISIONS, EVENTS
 from actors.broker.transport import (
     ORIGINAL_PUBLISHER_HEADER,
