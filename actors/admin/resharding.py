@@ -28,7 +28,7 @@ from actors.shard.snapshots import ShardSnapshot
 from actors.worker import layout
 from actors.worker.journal import Journal, Record, initialize_journal
 from actors.worker.layout import ACTIVE, PREPARED, declare_missing
-from actors.worker.messages import relay_headers, select_owned
+from actors.worker.messages import select_owned
 from actors.worker.options import Options
 from actors.worker.processor import dedup_key
 from actors.worker.ticks import is_tick
@@ -162,15 +162,14 @@ class Resharder:
         self, connection: Connection, old: Layout, shard: int, dedup_keys: set[str]
     ) -> None:
         """Republish events that reached an old queue after it was drained."""
-        queue, publishers = old.queue(shard), self.options.publishers
+        queue = old.queue(shard)
         async with subscribe(connection, queue, PREFETCH) as subscription:
             while True:
                 try:
                     delivery = await subscription.next(QUIET_SECONDS)
                 except StreamTimeoutError:
                     return
-                principal = None if publishers is None else publishers.principal(delivery)
-                key = dedup_key(delivery, principal)
+                key = dedup_key(delivery)
                 owned = select_owned(delivery, old.slots(shard))
                 if owned and not (is_tick(delivery) or is_probe(delivery) or key in dedup_keys):
                     routing_key = delivery.routing_key
@@ -182,7 +181,6 @@ class Resharder:
                         routing_key,
                         owned.body,
                         kind=delivery.kind,
-                        headers=relay_headers(principal),
                         reply_to=delivery.reply_to,
                         correlation_id=delivery.correlation_id,
                     )
