@@ -19,6 +19,7 @@ from actors.broker.memory import Stream
 from actors.broker.slots import BROADCAST_KEY, GROUPS, is_routed_correctly, slot_of
 from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DEAD_LETTERS, DECISIONS, PROBE_TYPE
 from actors.broker.transport import Delivery, Message
+from actors.shard.published import PublishedEvent
 from actors.worker import messages
 from actors.worker.journal import records
 from actors.worker.journal.reader import FencingFilter
@@ -28,7 +29,7 @@ from statecharts.base.states import Trigger
 from statecharts.base.time import from_seconds
 from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event, decode
-from statecharts.messages.payloads import TurnStarted
+from statecharts.messages.payloads import Producer, TurnStarted
 from statecharts.model.clock import Interval, TurnClock
 from statecharts.model.context import MAX_CLOCK_LAG, TICK_INTERVAL
 from tests.simulation.plan import START
@@ -375,6 +376,8 @@ def _decode_arrival(message: Message, at: int) -> Arrival:
         event = decode(message.body)
     except EventRefusedError:
         return Arrival(message, at, None)
+    role = Producer.ENGINE if message.routing_key.endswith(".engine") else Producer.GATEWAY
+    event = PublishedEvent.of(event, role, None)
     is_correct = is_routed_correctly(message.routing_key, event.table_id)
     is_rerouted = not is_correct and messages.REROUTED not in message.headers
     return Arrival(message, at, None if is_rerouted else event, is_rerouted)

@@ -76,13 +76,11 @@ async def test_batch_and_dead_letter_examples() -> None:
         offset = from_rfc3339(examples.BATCH[-1]["time"]) - FIRST_EVENT_TIME
         await harness.advance(offset / SECOND)
         await harness.publish_raw(
-            json.dumps([*map(shift_time, examples.BATCH)]).encode(), event_routing_key(EVENTS[0])
+            json.dumps([*map(shift_time, examples.BATCH)]).encode(), key_for("turn.started")
         )
         assert harness.outputs == []  # Routine state changes are not published.
         letter = asyncapi.document()["components"]["messages"]["deadLetter"]["examples"][0]
-        await harness.publish_raw(
-            json.dumps(letter["payload"]).encode(), event_routing_key(EVENTS[0])
-        )
+        await harness.publish_raw(json.dumps(letter["payload"]).encode(), key_for("turn.started"))
         [notice] = harness.outputs
         assert_valid(harness.outputs)
         [example, _] = examples.OUTPUT_EXAMPLES["event.refused"]
