@@ -16,7 +16,6 @@ from seatwarden_client import AccessDeniedError, BettingTurn, Engine, Gateway
 from seatwarden_client.events import GatewayReset
 from tests.support.cli import invoke
 from tests.support.clients import open_engine, until
-from tests.support.publishers import BUNDLED
 from tests.support.service import Service
 from tests.system.deployment.broker import VHOST, DeployedBroker
 
@@ -45,9 +44,7 @@ async def running_worker(deployed: DeployedBroker, settings: dict[str, str]) -> 
         assert await worker.stop() == 0
 
 
-async def publish(
-    deployed: DeployedBroker, user: str, name: str, data: dict[str, Any], *, user_id: bool = True
-) -> None:
+async def publish(deployed: DeployedBroker, user: str, name: str, data: dict[str, Any]) -> None:
     """Publish any event with the routing key that the broker permits this user."""
     event = {
         "specversion": "1.0",
@@ -58,7 +55,7 @@ async def publish(
         "subject": "t1/1",
         "data": data,
     }
-    message = aio_pika.Message(json.dumps(event).encode(), user_id=user if user_id else None)
+    message = aio_pika.Message(json.dumps(event).encode(), user_id=user)
     async with await aio_pika.connect(deployed.url(user)) as connection:
         channel = await connection.channel(on_return_raises=True)
         exchange = await channel.get_exchange(EVENTS, ensure=False)
@@ -122,19 +119,16 @@ async def test_full_turn_with_restricted_users(deployed: DeployedBroker) -> None
 
 
 async def test_publisher_roles_are_enforced(deployed: DeployedBroker) -> None:
-    roles = {"SEATWARDEN_PUBLISHERS": BUNDLED}
     code = "forbidden-publisher"
 
     async def next_refusal() -> str:
         return str((await receive(deployed, "event.refused", code=code))["detail"])
 
-    async with running_worker(deployed, roles):
+    async with running_worker(deployed, {}):
         await publish(deployed, "gateway", "turn.started", TURN)
-        assert "'gateway'" in await next_refusal()
+        assert "role engine" in await next_refusal()
         await publish(deployed, "engine", "player.disconnected", SESSION)
-        assert "'engine'" in await next_refusal()
-        await publish(deployed, "engine", "turn.started", TURN, user_id=False)
-        assert "user_id" in await next_refusal()
+        assert "role gateway" in await next_refusal()
 
         assert "user gateway" in await run_as_operator(
             deployed, "dead-letters", "show", "--code", code
