@@ -30,7 +30,6 @@ x-worker: &worker
     # SEATWARDEN_AMQP_CA_FILE: /etc/seatwarden/tls/ca.pem
     SEATWARDEN_AMQP_USER: seatwarden
     SEATWARDEN_AMQP_PASSWORD_FILE: /run/secrets/seatwarden
-    SEATWARDEN_PUBLISHERS: engine:turns@/engines/,engine-*:turns,gateway:sessions@/gateways/,gateway-*:sessions,seatwarden:relays,operator:relays,console:redrives
     SEATWARDEN_POLICY: adda52
     SEATWARDEN_POLICIES: /etc/seatwarden/policies
     SEATWARDEN_HEALTH: 0.0.0.0:8641

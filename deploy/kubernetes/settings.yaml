@@ -15,7 +15,6 @@ data:
   # SEATWARDEN_AMQP_CA_FILE: /etc/seatwarden/tls/ca.pem
   # The files of the ConfigMap seatwarden-policies, if it exists.
   SEATWARDEN_POLICIES: /etc/seatwarden/policies
-  SEATWARDEN_PUBLISHERS: engine:turns@/engines/,engine-*:turns,gateway:sessions@/gateways/,gateway-*:sessions,seatwarden:relays,operator:relays,console:redrives
   SEATWARDEN_POLICY: adda52
   SEATWARDEN_HEALTH: 0.0.0.0:8641
   SEATWARDEN_LOG_FORMAT: json
