@@ -2,20 +2,23 @@
 .NOTPARALLEL:
 # The tests start many Python processes, which would each recompile everything they import.
 unexport PYTHONDONTWRITEBYTECODE
-# tests/setup.sh installs Node.js here if the system has no recent version.
-export PATH := $(or $(SEATWARDEN_TEST_CACHE),$(HOME)/.cache/seatwarden)/node/bin:$(PATH)
+# tests/setup.sh installs programs here if the system has no suitable version.
+CACHE := $(or $(SEATWARDEN_TEST_CACHE),$(HOME)/.cache/seatwarden)
+export PATH := $(CACHE)/node/bin:$(PATH)
 
 # Each pytest worker runs its own RabbitMQ node. Many tests mostly wait, so three suit two cores.
 JOBS ?= 3
-PYTEST := .venv/bin/pytest --numprocesses $(JOBS) --dist worksteal
+PYTHON = 3.14
+PARALLEL := --numprocesses $(JOBS) --dist worksteal
+PYTEST := .venv/bin/pytest $(PARALLEL)
 INSTALL := .venv/bin/uv pip install --quiet --python .venv
 COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
 	--no-emit-index-url --custom-compile-command "make lock" pyproject.toml
 
-.PHONY: help demo dev reference test test-all clients browser chaos sim fuzz bench lint audit lock diagrams schemas clean
+.PHONY: help demo dev reference test test-all test-python clients browser chaos sim fuzz bench lint audit lock diagrams schemas clean
 
 help: ## Show this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-11s %s\n", $$1, $$2 }' Makefile
 
 demo: .venv/demo ## Play the demo; needs only Python (ARGS=--console adds the web console)
 	@.venv/bin/seatwarden demo $(ARGS)
@@ -36,13 +39,21 @@ test: .venv/ready ## Run the fast tests, installing RabbitMQ and PostgreSQL if n
 
 # Chaos tests run separately: on an overloaded machine a slow worker looks like a failed one.
 # RabbitMQ 3.10 repeats only what depends on the broker's version, in the short form.
-test-all: .venv/ready ## Run every test on RabbitMQ 4.2, and the broker tests on 3.10
+test-all: .venv/ready ## Run every test on RabbitMQ 4.2 and Python 3.11 and 3.14, and the broker tests on 3.10
 	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 postgresql browser node go namespaces tools
 	SEATWARDEN_TEST_RABBITMQ=4.2 SEATWARDEN_TEST_LONG=1 $(PYTEST) --ignore tests/system/chaos
 	SEATWARDEN_TEST_RABBITMQ=4.2 SEATWARDEN_TEST_LONG=1 $(PYTEST) tests/system/chaos
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) -m broker tests/integration tests/system/deployment
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) tests/system/chaos \
 		-k "not (test_archiver or test_host_loss or 2000)"
+	for version in 3.11 3.14; do [ -d .venv/lib/python$$version ] || \
+		SEATWARDEN_TEST_RABBITMQ=4.2 $(MAKE) test-python PYTHON=$$version || exit; done
+
+test-python: OTHER = .venv/python-$(PYTHON)/bin/pytest $(PARALLEL)
+test-python: .venv/python-$(PYTHON)/ready ## Test the service and the client on another Python (PYTHON=3.14)
+	@tests/setup.sh rabbitmq postgresql browser node go tools
+	$(OTHER) --ignore tests/system/chaos $(ARGS)
+	$(OTHER) tests/system/chaos -m smoke
 
 clients: .venv/ready ## Test the Node.js client, AMQP 1.0, the examples and the reference backend
 	@tests/setup.sh rabbitmq node go
@@ -112,4 +123,11 @@ clean: ## Remove the virtual environment and caches
 	@$(INSTALL) --require-hashes -r requirements.lock
 	@$(INSTALL) --no-deps --no-build-isolation --editable .
 	@.venv/bin/uv pip check --quiet --python .venv
+	@touch $@
+
+.venv/python-%/ready: .venv/ready
+	@CI=true tests/setup.sh python-$*
+	@PATH="$(CACHE)/python-$*/bin:$$PATH" python$* -m venv --clear $(@D)
+	@.venv/bin/uv pip install --quiet --python $(@D) --require-hashes -r requirements.lock
+	@.venv/bin/uv pip install --quiet --python $(@D) --no-deps --no-build-isolation --editable .
 	@touch $@

@@ -1,7 +1,7 @@
 # syntax=docker/dockerfile:1
 # The image for workers, the archiver, the console and operator commands. From the repository root:
 #   docker build -f deploy/Dockerfile -t seatwarden:0.1.0 .
-ARG PYTHON=python:3.11.13-slim-bookworm
+ARG PYTHON=python:3.14-slim-bookworm
 
 # Python dependencies come only from lock files, and their hashes are verified.
 FROM ${PYTHON} AS wheel
@@ -21,7 +21,7 @@ RUN python -m venv /opt/seatwarden \
 COPY --from=wheel /wheels /wheels
 RUN /opt/seatwarden/bin/pip install --no-cache-dir --no-deps --no-index /wheels/*.whl \
     && /opt/seatwarden/bin/pip check \
-    && /opt/seatwarden/bin/pip uninstall --yes pip setuptools \
+    && /opt/seatwarden/bin/pip uninstall --yes pip \
     && /opt/seatwarden/bin/python -c "from actors.cli.app import build_app; build_app()"
 
 FROM ${PYTHON}

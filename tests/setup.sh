@@ -7,6 +7,7 @@
 #   rabbitmq-4.2    from conda-forge with micromamba, into SEATWARDEN_TEST_CACHE; needs no root
 #   rabbitmq-3.10   Debian 12's package
 #   postgresql      Debian's package for root, otherwise from conda-forge
+#   python-3.14     that version of Python, or any other, from conda-forge
 #   browser         Chromium, Graphviz and a font with Arial's metrics
 #   node            Node.js and npm
 #   go              Go and Go's AMQP library
@@ -136,6 +137,13 @@ for component; do
         has_postgresql || apt_install_server postgresql ||
             { [ "$(id -u)" != 0 ] && conda_install postgresql postgresql; } ||
             missing PostgreSQL "install the package postgresql"
+        ;;
+    python-*)
+        version=${component#python-}
+        # Run it, because a name on PATH may be a shim with no interpreter behind it.
+        PATH=$cache/$component/bin:$PATH "python$version" -c 'import ensurepip' 2>/dev/null ||
+            conda_install "$component" "python=$version" ||
+            missing "Python $version" "install it, or install micromamba and run this again"
         ;;
     browser)
         require chromium chromium

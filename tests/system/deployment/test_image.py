@@ -76,7 +76,7 @@ def test_runs_as_non_root() -> None:
 
 def test_stages_share_a_base_image() -> None:
     (base,) = [argument for instruction, argument in dockerfile() if instruction == "ARG"]
-    assert base.startswith("PYTHON=python:3.11.")
+    assert base.startswith("PYTHON=python:3.14-")
     stages = [
         argument.split()[0] for instruction, argument in dockerfile() if instruction == "FROM"
     ]
