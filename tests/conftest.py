@@ -3,6 +3,7 @@
 A run tests one RabbitMQ: the one in `SEATWARDEN_TEST_RABBITMQ`, or else the newest installed.
 """
 
+import gc
 import logging
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -58,6 +59,15 @@ def _restore_log_handlers() -> Iterator[None]:
     yield
     for logger, handlers in original.items():
         logger.handlers = handlers
+
+
+@pytest.fixture(autouse=True)
+def _restore_garbage_collector() -> Iterator[None]:
+    """Undo the tuning of an in-process worker. Hypothesis takes frozen objects for garbage."""
+    thresholds = gc.get_threshold()
+    yield
+    gc.unfreeze()
+    gc.set_threshold(*thresholds)
 
 
 @pytest.fixture(autouse=True, scope="session")
