@@ -27,7 +27,6 @@ from seatwarden_client import (
 from tests.bench.harness import STALL_SECONDS, Service, wait_for
 from tests.bench.report import BenchmarkError
 
-ENGINE = "bench"
 EXPIRING = "expiring"
 """The prefix of the id of a turn that is meant to expire."""
 SEATS = 6
@@ -73,9 +72,9 @@ class Backend:
     """
 
     def __init__(self, url: str, gateways: int, tasks: asyncio.TaskGroup) -> None:
-        self.engine = Engine(url, ENGINE, on_event=self._on_engine_event)
+        self.engine = Engine(url, name="bench", on_event=self._on_engine_event)
         self.gateways = [
-            Gateway(url, f"/gateways/{number}", on_event=self._on_gateway_event)
+            Gateway(url, name=f"bench-{number}", on_event=self._on_gateway_event)
             for number in range(gateways)
         ]
         self.events = self.turns = self.countdowns = 0
@@ -245,12 +244,16 @@ class Backend:
         await asyncio.sleep(self._rng.uniform(0.1, 0.9) * SHORT_TURN_SECONDS)
 
     def _connect(self, table: Table, seat: int) -> None:
-        table.sessions[seat] = next(self._next_gateway).session(table.player(seat))
-        table.sessions[seat].join(table.id, seat)
+        session = table.sessions[seat] = next(self._next_gateway).watch(table.player(seat), bool)
+        for task in session._tasks:  # noqa: SLF001 - pings would take the service's share of the CPU
+            task.cancel()
+        session.join(table.id, seat)
         self.events += 1
 
     def _disconnect(self, table: Table, seat: int) -> None:
-        table.sessions.pop(seat).close()
+        session = table.sessions.pop(seat)
+        session.pong()  # The disconnect is dated at the last pong.
+        session.close()
         self.events += 1
 
     def _on_engine_event(self, event: OutputEvent) -> None:

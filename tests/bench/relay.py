@@ -22,7 +22,7 @@ import uvloop
 from aio_pika.abc import AbstractChannel, AbstractIncomingMessage
 
 from actors.broker.topology import DECISIONS, Layout
-from tests.bench.backend import ENGINE, EXPIRING
+from tests.bench.backend import EXPIRING
 from tests.bench.baselines import ACK_EVERY, PREFETCH, persistent
 from tests.bench.harness import DEFAULT_SHARDS
 
@@ -30,7 +30,7 @@ LAYOUT = Layout(generation=1, shards=DEFAULT_SHARDS)
 
 
 class ShardRelay:
-    """Relays one shard. A tick has an empty exchange name, and its body is the decision."""
+    """Relays one shard. A tick has an no exchange, the decision as body and the engine as type."""
 
     def __init__(self, shard: int, publisher: AbstractChannel, tasks: asyncio.TaskGroup) -> None:
         self._queue, self._journal = LAYOUT.queue(shard), LAYOUT.journal(shard)
@@ -66,12 +66,12 @@ class ShardRelay:
         }  # fmt: skip
         decision = started | {"type": "seatwarden.decision.made.v1", "time": when, "data": data}
         tick = persistent(json.dumps(decision).encode())
+        tick.type = started["source"]
         await asyncio.sleep(deadline - time.time())
         await self._publisher.default_exchange.publish(tick, self._queue)
 
     async def _commit(self) -> None:
         decisions = await self._publisher.get_exchange(DECISIONS, ensure=False)
-        key = f"decision.made.relay.relay.{ENGINE}"
         while await self._must_commit.wait():
             self._must_commit.clear()
             self._read_back.clear()
@@ -80,6 +80,7 @@ class ShardRelay:
             self._tasks.create_task(self._publisher.default_exchange.publish(record, self._journal))
             await self._read_back.wait()
             for tick in (message for message in batch if not message.exchange):
+                key = f"decision.made.relay.relay.{tick.type}"
                 self._tasks.create_task(decisions.publish(persistent(tick.body), key))
             self._tasks.create_task(batch[-1].ack(multiple=True))
 

@@ -22,7 +22,7 @@ async def test_no_traceback_is_logged(
     url = broker.url.replace(f":{broker.node.port}", f":{proxy.port}")
     async with proxy, Service(url, {"SEATWARDEN_HEARTBEAT_SECONDS": "2"}) as worker:
         await worker.wait_for("ready")
-        async with Engine(f"{url}?heartbeat=2", "/engines/1") as engine:
+        async with Engine(f"{url}?heartbeat=2") as engine:
             await until(lambda: engine.is_answering)
             before = len(worker.log_lines())
             caplog.clear()

@@ -6,11 +6,11 @@ import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Unpack
+from typing import Any
 
 import yaml
 
-from seatwarden_client import BettingTurn, Engine, Options
+from seatwarden_client import BettingTurn
 
 CLIENTS = Path(__file__).parents[2] / "deploy" / "clients"
 EXAMPLE_OUTPUT = "fold, by the rule nothing-in-pot\n"
@@ -24,9 +24,9 @@ async def until(condition: Callable[[], object]) -> None:
             await asyncio.sleep(0.005)
 
 
-def open_engine(url: str | list[str], **options: Unpack[Options]) -> Engine:
-    """Return an engine with a fixed source."""
-    return Engine(url, "/engine/1", **options)
+def answer() -> bool:
+    """Ping a player who is always connected."""
+    return True
 
 
 def betting_turn(**fields: Any) -> BettingTurn:

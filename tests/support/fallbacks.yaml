@@ -5,7 +5,47 @@
 # `state` answers all later queries with these fields of the seat. Times in data are in seconds.
 # The client has learned the allowances unless `learned` is false: 28 seconds for the default policy.
 # `ends` is [second, by, action, card], and a fallback that had to wait for a reply ends 1.5 s late.
+# `shows` lists the calls of the deadline callback as [second, deadline]. The service counts as
+# answering unless `answering` is false.
+- name: a connected player's buffer is not shown
+  steps:
+    - [20, receive, seat.changed, {until: 23, act_by: 23}]
+    - [23, receive, decision.made, {}]
+  shows: [[0, 20]]
+  ends: [23, decision, fold]
+- name: a time bank and then a grace period are shown, until the player's return shortens it
+  turn: {time_bank_seconds: 10}
+  steps:
+    - [20.1, receive, seat.changed, {to: time_bank, until: 30, act_by: 33}]
+    - [30.1, receive, seat.changed, {until: 33, act_by: 48}]
+    - [33.1, receive, seat.changed, {to: disconnection_grace, until: 48, act_by: 48}]
+    - [35, receive, seat.changed, {to: returned, until: 45, act_by: 45}]
+    - [45, receive, decision.made, {}]
+  shows: [[0, 20], [20.1, 30], [30.1, 48], [35, 45]]
+  ends: [45, decision, fold]
+- name: a pause and an extension are shown once
+  steps:
+    - [5, publish, table.paused, {}]
+    - [15, publish, table.resumed, {}]
+    - [15.1, receive, seat.changed, {to: acting, until: 30.1, act_by: 33.1}]
+    - [16, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 10}]
+    - [17, act, call, {}]
+  shows: [[0, 20], [5, null], [15, 30], [16, 40]]
+  ends: [17, player, call]
+- name: a known outage shows the fallback at once, and an extension moves it
+  answering: false
+  steps: [[25, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 10}]]
+  shows: [[0, 20], [20, 48], [25, 58]]
+  ends: [59.5, fallback, fold]
+- name: an outage in the buffer, from which the service returns
+  steps:
+    - [20, receive, seat.changed, {until: 23, act_by: 23}]
+    - [30, receive, seat.changed, {until: 36, act_by: 36}]
+    - [36, receive, decision.made, {}]
+  shows: [[0, 20], [24.5, 48], [30, 36]]
+  ends: [36, decision, fold]
 - name: a silent service
+  shows: [[0, 20], [21.5, 48]]
   ends: [49.5, fallback, fold]
 - name: a free check and a time bank
   turn: {to_call: 0, time_bank_seconds: 60}
@@ -52,10 +92,12 @@
   ends: [80.5, fallback, fold]
 - name: a pause by someone else
   steps: [[0, state, "", {paused: true}], [200, receive, decision.made, {}]]
+  shows: [[0, 20], [20.5, null]]
   ends: [200, decision, fold]
 - name: an uncovered turn
   turn: {time_bank_seconds: 5}
   steps: [[0.1, receive, turn.uncovered, {}]]
+  shows: [[0, 20], [20, 25]]
   ends: [25, fallback, fold]
 - name: a refused turn ignores the decision of its namesake
   steps: [[0, state, "", {decision: true}], [0.1, receive, event.refused, {}]]
@@ -120,4 +162,5 @@
 - name: shadow mode
   shadow: true
   steps: [[23, receive, decision.made, {}], [400, act, fold, {by: engine}]]
+  shows: [[0, 20]]
   ends: [400, engine, fold]

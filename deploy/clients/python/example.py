@@ -12,11 +12,8 @@ TABLE, SEAT, PLAYER = "example-python", 1, "p9"
 async def main(url: str) -> None:
     """Act as both the engine and the gateway."""
     hand_id = uuid4().hex
-    async with (
-        sw.Engine(url, "/engines/example-python") as engine,
-        sw.Gateway(url, "/gateways/example-python") as gateway,
-    ):
-        session = gateway.session(PLAYER)  # With a socket: gateway.watch(PLAYER, ping)
+    async with sw.Engine(url) as engine, sw.Gateway(url) as gateway:
+        session = gateway.watch(PLAYER, ping=lambda: True)  # Pass the player's WebSocket here.
         session.join(TABLE, SEAT)
         turn = engine.start_turn(
             sw.BettingTurn(

@@ -7,48 +7,61 @@ import pytest
 from aio_pika.abc import AbstractChannel
 
 from actors.broker.topology import EVENTS
-from seatwarden_client import Engine, Gateway, _subscription
+from seatwarden_client import AccessDeniedError, Engine, Gateway
 from tests.conftest import Broker
-from tests.support.clients import until
+from tests.support.clients import answer, until
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.rabbitmq.stalled import stalled_broker
 
 
 async def test_slow_broker_is_tried_again(caplog: pytest.LogCaptureFixture) -> None:
-    async with stalled_broker() as url, Engine(url, "/a"):
+    async with stalled_broker() as url, Engine(url):
         assert "retrying" in caplog.text
 
 
-async def test_closing_interrupts_no_request(
+async def test_closing_leaves_nothing_behind(
     url: str,
     broker: Broker,
     proxy: Proxy,
     channel: AbstractChannel,
-    monkeypatch: pytest.MonkeyPatch,
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    """The clients count their consumers without a pause, and close at every stage of a count."""
-    monkeypatch.setattr(_subscription, "RECOUNT_SECONDS", 0)
+    """The gateways close at every stage of a heartbeat and of a ping."""
     await (await channel.declare_queue("events", durable=True)).bind(EVENTS, "#")
     proxy.delay(0.02)
-
-    connected = asyncio.Barrier(17)
+    connected = asyncio.Barrier(9)
 
     async def run(number: int) -> None:
-        async with Gateway(url, f"/{number}"):
+        async with Gateway(url, heartbeat_seconds=0.05) as gateway:
+            gateway.watch("p1", answer).join("t1", 1)
             await connected.wait()
             await asyncio.sleep((number + 1) / 100)
 
     tasks = asyncio.all_tasks()
     async with asyncio.TaskGroup() as clients:
-        for number in range(16):
+        for number in range(8):
             clients.create_task(run(number))
-        # On a slow machine, an attempt to connect can time out, which does cancel its requests.
+        # On a slow machine, an attempt to connect can time out, which cancels its requests.
         await connected.wait()
         known = len(broker.node.log)
         caplog.clear()
     assert "channel_error" not in broker.node.log[known:].lower()
     assert [record.message for record in caplog.records if record.name.startswith("aio")] == []
     await until(lambda: asyncio.all_tasks() <= tasks)
-    gc.collect()  # asyncio logs an unretrieved exception, and its file, when the task is collected.
-    assert _subscription.__file__ not in caplog.text
+    gc.collect()  # asyncio logs an unretrieved exception when its task is collected.
+    assert "never retrieved" not in caplog.text
+
+
+@pytest.mark.usefixtures("channel")
+async def test_start_fails_only_if_every_node_refuses(
+    url: str, proxy: Proxy, broker: Broker
+) -> None:
+    refusing = broker.url.replace("@", "wrong@")
+    with pytest.raises(AccessDeniedError, match="login"):
+        await Engine([refusing, f"{broker.url}-missing", refusing]).__aenter__()
+    async with Engine([refusing, url]) as engine:
+        await until(lambda: "unroutable" in str(engine.last_error))
+    await proxy.refuse()
+    async with Engine([url, refusing]) as engine:
+        await proxy.restore()
+        await until(lambda: "unroutable" in str(engine.last_error))

@@ -3,6 +3,7 @@
 import asyncio
 import json
 from importlib.resources import files
+from uuid import UUID
 
 import pytest
 from aio_pika import Message
@@ -15,12 +16,18 @@ from seatwarden_client import (
     TableClosed,
     _consumer,
 )
-from tests.support.clients import open_engine, until
+from tests.support.clients import until
 from tests.support.rabbitmq.proxy import Proxy
 
-SOURCE = "/engine/1"
+SOURCE = "/engines/test@000000000000"
 QUEUE = f"engine.{SOURCE}"
 SCHEMAS = files("actors.contract") / "files"
+
+
+@pytest.fixture(autouse=True)
+def _fix_the_source(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("socket.gethostname", lambda: "test")
+    monkeypatch.setattr("seatwarden_client.client.uuid4", lambda: UUID(int=0))
 
 
 class Handler:
@@ -58,9 +65,9 @@ async def send(
 async def test_duplicates_are_acknowledged_and_skipped(
     url: str, channel: AbstractChannel, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("seatwarden_client._subscription.PREFETCH", 1)
+    monkeypatch.setattr("seatwarden_client._consumer.PREFETCH", 1)
     handler = Handler()
-    async with Engine(url, SOURCE, on_event=handler):
+    async with Engine(url, on_event=handler):
         await send(channel, "a", "a", "b", "a", "c")
         await handler.wait_for("c")
     assert handler.started == ["a", "b", "c"]
@@ -68,7 +75,7 @@ async def test_duplicates_are_acknowledged_and_skipped(
 
 async def test_plain_functions_are_called_once(url: str, channel: AbstractChannel) -> None:
     handled: list[OutputEvent] = []
-    async with Engine(url, SOURCE, on_event=handled.append):
+    async with Engine(url, on_event=handled.append):
         await send(channel, "a", name="seat.changed")
         await send(channel, "b", "c")
         await until(lambda: len(handled) >= 3)
@@ -77,7 +84,7 @@ async def test_plain_functions_are_called_once(url: str, channel: AbstractChanne
 
 async def test_slow_handler_blocks_only_its_table(url: str, channel: AbstractChannel) -> None:
     handler = Handler()
-    async with Engine(url, SOURCE, on_event=handler):
+    async with Engine(url, on_event=handler):
         await send(channel, "slow", "next")
         await send(channel, "other", table="t2")
         await handler.wait_for("other")
@@ -90,7 +97,7 @@ async def test_connection_loss_neither_repeats_nor_reorders(
     url: str, proxy: Proxy, channel: AbstractChannel
 ) -> None:
     handler = Handler()
-    async with Engine(url, SOURCE, on_event=handler):
+    async with Engine(url, on_event=handler):
         await send(channel, "slow", "a", "b")
         await until(lambda: handler.started)
         proxy.cut()
@@ -105,7 +112,7 @@ async def test_failing_handler_is_retried_in_order(
     url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
 ) -> None:
     handler = Handler(RuntimeError("engine is busy"), asyncio.CancelledError())
-    async with Engine(url, SOURCE, on_event=handler):
+    async with Engine(url, on_event=handler):
         await send(channel, "a", "b")
         await handler.wait_for("b")
     assert handler.started == ["a", "a", "a", "b"]
@@ -126,30 +133,18 @@ async def test_failing_table_does_not_block_the_others(
             raise RuntimeError("the table is broken")
         handled.append(event.event_id)
 
-    async with Engine(url, SOURCE, on_event=handle):
+    async with Engine(url, on_event=handle):
         await send(channel, *map(str, range(302)))  # More than the prefetch limit.
         await send(channel, "other", table="t2")
         await until(lambda: handled)
     assert caplog.text.count("dropping") == 1
 
 
-async def test_restart_handles_only_unfinished_events(url: str, channel: AbstractChannel) -> None:
-    first, second = Handler(), Handler()
-    async with Engine(url, SOURCE, on_event=first):
-        await send(channel, "a", "slow", "a", "b")
-        await until(lambda: "slow" in first.started)
-    second.release.set()
-    async with Engine(url, SOURCE, on_event=second):
-        await second.wait_for("slow")
-        await second.wait_for("b")
-    assert sorted(second.started) == ["b", "slow"]
-
-
 async def test_other_outputs_and_malformed_messages(
     url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
 ) -> None:
     events = asyncio.Queue[OutputEvent]()
-    async with Engine(url, SOURCE, on_event=events.put):
+    async with Engine(url, on_event=events.put):
         await channel.default_exchange.publish(Message(b"\xff"), QUEUE)
         await send(channel, "a", name="seat.changed")
         await until(events.qsize)
@@ -161,7 +156,7 @@ async def test_deleted_queue_is_declared_again(
     url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
 ) -> None:
     handler = Handler()
-    async with Engine(url, SOURCE, on_event=handler) as engine:
+    async with Engine(url, on_event=handler) as engine:
         await (await channel.declare_queue(exclusive=True)).bind(EVENTS, "#")
         await channel.queue_delete(QUEUE)
         await until(lambda: "cancelled the consumer" in caplog.text)
@@ -173,7 +168,7 @@ async def test_deleted_queue_is_declared_again(
 async def test_unhandled_refusal_is_logged(
     url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
 ) -> None:
-    async with open_engine(url):
+    async with Engine(url):
         await send(channel, "a", name="event.refused")
         await until(lambda: "was refused" in caplog.text)
 
@@ -182,7 +177,7 @@ async def test_reconnected_engine_outranks_its_consumer_on_a_lost_node(
     url: str, channel: AbstractChannel, proxy: Proxy
 ) -> None:
     handler = Handler()
-    async with Engine(f"{url}?heartbeat=600", SOURCE, on_event=handler, confirm_seconds=1):
+    async with Engine(f"{url}?heartbeat=600", on_event=handler, confirm_seconds=1):
         proxy.blackhole()  # The broker keeps the silenced connection and its consumer.
         await proxy.restore()
         async with asyncio.timeout(60):

@@ -7,7 +7,7 @@ import pytest
 
 from seatwarden_client import Engine, Gateway
 from seatwarden_client.testing import Seatwarden
-from tests.support.clients import betting_turn, until
+from tests.support.clients import answer, betting_turn, until
 from tests.support.rabbitmq.proxy import Proxy
 
 
@@ -18,14 +18,12 @@ async def test_only_the_player_of_a_dead_gateway_gets_grace(seatwarden: Seatward
     port = urlsplit(url).port or 0
     async with (
         Proxy(port) as proxy,
-        Engine(url, "/engines/é.1") as engine,
-        Gateway(url, "/gateways/live") as live,
-        Gateway(
-            url.replace(f":{port}", f":{proxy.port}"), "/gateways/dead", drain_seconds=0
-        ) as dead,
+        Engine(url) as engine,
+        Gateway(url) as live,
+        Gateway(url.replace(f":{port}", f":{proxy.port}"), drain_seconds=0) as dead,
     ):
         for table_id, gateway in (("live", live), ("dead", dead)):
-            gateway.session("p1").join(table_id, 1)
+            gateway.watch("p1", answer).join(table_id, 1)
             await gateway.flush()
         await proxy.refuse()
         _, turn = (
@@ -56,7 +54,7 @@ async def test_missed_pong_loses_the_session_until_the_next_one(
                     await asyncio.sleep(0.05)
 
     url = seatwarden.amqp_url
-    async with Engine(url, "/e") as engine, Gateway(url, "/g") as gateway:
+    async with Engine(url) as engine, Gateway(url) as gateway:
         session = gateway.watch("p1", is_reachable.wait if waits_for_pong else send)
         for table_id in ("t1", "t2"):
             session.join(table_id, 1)

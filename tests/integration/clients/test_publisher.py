@@ -25,7 +25,7 @@ from seatwarden_client import (
 )
 from statecharts.messages import batches
 from tests.conftest import Broker
-from tests.support.clients import betting_turn, open_engine, until
+from tests.support.clients import answer, betting_turn, until
 from tests.support.rabbitmq.nodes import Node
 from tests.support.rabbitmq.proxy import Proxy
 
@@ -103,8 +103,8 @@ async def test_gateway_restates_its_sessions(
         events = map(json.loads, dict.fromkeys(bodies(messages)))
         return [event for event in events if "heartbeat" not in event["type"]]
 
-    async with Gateway(url, "/gateway/1", heartbeat_seconds=0.2) as gateway:
-        sessions = {name: gateway.session(name) for name in ("alive", "closed", "left")}
+    async with Gateway(url, heartbeat_seconds=0.2) as gateway:
+        sessions = {name: gateway.watch(name, answer) for name in ("alive", "closed", "left")}
         sessions["lost"] = gateway.watch("lost", lambda: None)
         for seat, session in enumerate(sessions.values()):
             session.join("t1", seat, sole=True)
@@ -135,8 +135,8 @@ async def test_gateway_restates_its_sessions(
 
 
 async def test_gateway_lifecycle(url: str, queue: AbstractQueue) -> None:
-    async with Gateway(url, "/gateway/1", heartbeat_seconds=100, max_pending=2) as gateway:
-        sessions = [gateway.session("p1") for _ in range(3)]
+    async with Gateway(url, heartbeat_seconds=100, max_pending=2) as gateway:
+        sessions = [gateway.watch("p1", answer) for _ in range(3)]
         for session in sessions:
             session.join("t1", 1)  # The third is dropped, so it needs no disconnect.
         sessions[2].close()
@@ -146,7 +146,8 @@ async def test_gateway_lifecycle(url: str, queue: AbstractQueue) -> None:
             sessions[0].close()
         await gateway.flush()
     messages = await drain(queue)
-    sessions_events = ["connected", "connected", "disconnected", "disconnected"]
+    # The second session is still open at the end, and only the reset ends it.
+    sessions_events = ["connected", "connected", "disconnected"]
     assert names(messages) == ["reset", "heartbeat", *sessions_events, "reset"]
     assert len({json.loads(body)["data"]["session_id"] for body in bodies(messages)[2:4]}) == 2
     assert {message.routing_key for message in messages} == {"55.gateway", "32-63.gateway", "all"}
@@ -161,8 +162,8 @@ async def test_gateway_lifecycle(url: str, queue: AbstractQueue) -> None:
 async def test_heartbeats_wait_for_a_stuck_disconnect(url: str, channel: AbstractChannel) -> None:
     queue = await bound_queue(channel, "all")
     await queue.bind(EVENTS, "heartbeat")
-    async with Gateway(url, "/gateway/1", heartbeat_seconds=0.01) as gateway:
-        with gateway.session("p1") as session:
+    async with Gateway(url, heartbeat_seconds=0.01) as gateway:
+        with gateway.watch("p1", answer) as session:
             session.join("t1", 1)
         await asyncio.sleep(0.2)
         assert set(names(await drain(queue))) <= {"reset", "heartbeat"}
@@ -175,7 +176,7 @@ async def test_heartbeats_wait_for_a_stuck_disconnect(url: str, channel: Abstrac
 
 
 async def test_heartbeats_are_not_replayed(url: str, proxy: Proxy, queue: AbstractQueue) -> None:
-    async with Gateway(url, "/gateway/1", heartbeat_seconds=0.01):
+    async with Gateway(url, heartbeat_seconds=0.01):
         await proxy.refuse()
         time = refused = datetime.now(UTC)
         await asyncio.sleep(0.2)
@@ -192,7 +193,7 @@ async def test_heartbeats_are_not_replayed(url: str, proxy: Proxy, queue: Abstra
 async def test_missing_confirms_cause_failover(
     url: str, broker: Broker, proxy: Proxy, queue: AbstractQueue, idle: bool
 ) -> None:
-    async with open_engine([f"{url}?heartbeat=600", broker.url], confirm_seconds=1) as engine:
+    async with Engine([f"{url}?heartbeat=600", broker.url], confirm_seconds=1) as engine:
         proxy.blackhole()
         if idle:
             await until(lambda: "no confirm" in str(engine.last_error))
@@ -202,32 +203,29 @@ async def test_missing_confirms_cause_failover(
 
 @pytest.mark.usefixtures("queue")
 async def test_query_times_out_without_a_worker(url: str) -> None:
-    async with open_engine(url) as engine:
+    async with Engine(url) as engine:
         with pytest.raises(UnavailableError):
             await engine.query("t1", timeout_seconds=0.05)
         assert not engine.is_answering
 
 
 async def test_client_that_starts_without_a_broker_keeps_trying(
-    url: str, broker: Broker, proxy: Proxy, queue: AbstractQueue
+    url: str, proxy: Proxy, queue: AbstractQueue
 ) -> None:
     await proxy.refuse()
-    async with Gateway(broker.url, "/a"), Gateway(url, ["/a", "/b"]) as gateway:
-        gateway.session("p1").join("t1", 1)
-        before = gateway.source
+    async with Gateway(url) as gateway:
+        gateway.watch("p1", answer).join("t1", 1)
         await proxy.restore()
-        await until(lambda: gateway.source)
+        await until(lambda: gateway.last_error is None)
         await gateway.flush()
-    assert (before, gateway.source) == (None, "/b")
     events = [json.loads(body) for body in bodies(await drain(queue))]
     connects = [event for event in events if ".connected" in event["type"]]
-    reset = next(event for event in events if event["data"].get("gateway") == "/b")
-    assert {event["source"] for event in connects} == {"/b"}
+    reset = next(event for event in events if event["data"].get("gateway") == gateway.source)
     assert connects[-1]["time"] > reset["time"]
 
 
 async def test_order_survives_connection_loss(url: str, proxy: Proxy, queue: AbstractQueue) -> None:
-    async with open_engine(url) as publisher:
+    async with Engine(url) as publisher:
         confirmations = publish_rounds(publisher, 600)
         for index in (0, 300, 900):
             await confirmations[index]
@@ -238,7 +236,7 @@ async def test_order_survives_connection_loss(url: str, proxy: Proxy, queue: Abs
 
 @pytest.mark.slow
 async def test_heartbeats_detect_a_dead_link(url: str, proxy: Proxy, queue: AbstractQueue) -> None:
-    async with open_engine(f"{url}?heartbeat=1", confirm_seconds=600) as publisher:
+    async with Engine(f"{url}?heartbeat=1", confirm_seconds=600) as publisher:
         confirmations = publish_rounds(publisher, 5)
         await confirmations[0]
         proxy.blackhole()
@@ -250,7 +248,7 @@ async def test_heartbeats_detect_a_dead_link(url: str, proxy: Proxy, queue: Abst
 @pytest.mark.usefixtures("queue")
 async def test_broker_alarm_does_not_block_close(url: str, shared_node: Node) -> None:
     with ExitStack() as stack:
-        async with open_engine(url, drain_seconds=0.2) as publisher:
+        async with Engine(url, drain_seconds=0.2) as publisher:
             stack.enter_context(shared_node.alarm())
             confirmations = publish_rounds(publisher, 100)
     assert isinstance(confirmations[-1].exception(), ClientClosedError)
@@ -265,7 +263,7 @@ async def test_order_survives_a_broker_crash(own_node: Node) -> None:
             "events", durable=True, arguments={"x-queue-type": "quorum"}
         )
         await queue.bind(EVENTS, "#")
-    async with open_engine(own_node.url) as publisher:
+    async with Engine(own_node.url) as publisher:
         await asyncio.to_thread(own_node.restart)  # Flushes the topology to disk on RabbitMQ 3.
         confirmations = publish_rounds(publisher, 20)
         await confirmations[0]
@@ -280,7 +278,7 @@ async def test_order_survives_a_broker_crash(own_node: Node) -> None:
 
 async def test_returned_batch_restarts_with_one_event(url: str, channel: AbstractChannel) -> None:
     queue = await bound_queue(channel, "55.#")
-    async with open_engine(url) as publisher:
+    async with Engine(url) as publisher:
         ids = await asyncio.gather(*(publisher.publish(EVENT) for _ in range(3)))
     assert [json.loads(message.body)["id"] for message in await drain(queue)] == ids
 
@@ -289,7 +287,7 @@ async def test_unroutable_event_blocks_only_its_slot_group(
     url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
 ) -> None:
     queue = await bound_queue(channel, "4.#")
-    async with open_engine(url) as publisher:
+    async with Engine(url) as publisher:
         blocked = [publisher.publish(EVENT) for _ in range(2)]
         await until(lambda: "unroutable" in caplog.text)
         other_id = await publisher.publish(TableClosed(table_id="table-7"))
@@ -306,7 +304,7 @@ async def test_nack_is_retried(
         exclusive=True, arguments={"x-max-length": 1, "x-overflow": "reject-publish"}
     )
     await queue.bind(EVENTS, "55.#")
-    async with open_engine(url) as publisher:
+    async with Engine(url) as publisher:
         await publisher.publish(EVENT)
         confirmation = publisher.publish(EVENT)
         await until(lambda: "rejected" in caplog.text)
@@ -320,7 +318,7 @@ async def test_waits_for_the_broker_and_the_exchange(
 ) -> None:
     await channel.exchange_delete(EVENTS)
     await proxy.refuse()
-    async with open_engine(url) as publisher:
+    async with Engine(url) as publisher:
         confirmation = publisher.publish(EVENT)
         await proxy.restore()
         await until(lambda: "NOT_FOUND" in str(publisher.last_error))
@@ -334,7 +332,7 @@ async def test_waits_for_the_broker_and_the_exchange(
 async def test_unresponsive_broker_fills_the_buffer_and_does_not_block_close(
     url: str, proxy: Proxy
 ) -> None:
-    async with open_engine(url, max_pending=3, drain_seconds=0.05) as publisher:
+    async with Engine(url, max_pending=3, drain_seconds=0.05) as publisher:
         await publisher.publish(EVENT)
         proxy.blackhole()
         confirmations = publish_rounds(publisher, 1)
@@ -350,7 +348,7 @@ async def test_unresponsive_broker_fills_the_buffer_and_does_not_block_close(
 
 
 async def test_cancelling_does_not_withdraw_the_event(url: str, queue: AbstractQueue) -> None:
-    async with open_engine(url) as publisher:
+    async with Engine(url) as publisher:
         publisher.publish(EVENT).cancel()
     assert len(await drain(queue)) == 1
 
@@ -360,7 +358,7 @@ async def test_batches_respect_the_service_limits(
     url: str, queue: AbstractQueue, count: int, players: int
 ) -> None:
     event = HandEnded(table_id="t1", hand_id="h1", players=["p" * 256] * players)
-    async with open_engine(url) as publisher:
+    async with Engine(url) as publisher:
         ids = await asyncio.gather(*(publisher.publish(event) for _ in range(count)))
     single, full, _ = messages = await drain(queue)
     assert (single.routing_key, full.routing_key) == ("55.engine", "32-63.engine")
@@ -373,7 +371,7 @@ async def test_batches_respect_the_service_limits(
 async def test_time_follows_only_large_backward_steps(
     url: str, queue: AbstractQueue, step: float, expected: float
 ) -> None:
-    async with open_engine(url) as publisher:
+    async with Engine(url) as publisher:
         now = datetime.now(UTC) + timedelta(seconds=1)
         with patch(
             "seatwarden_client._publisher.datetime", resolution=datetime.resolution

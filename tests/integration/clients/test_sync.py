@@ -15,7 +15,6 @@ from seatwarden_client import (
     Decision,
     Engine,
     OutputEvent,
-    SourceInUseError,
     TableClosed,
     TablePaused,
     sync,
@@ -25,8 +24,8 @@ from tests.support.clients import CLIENTS, betting_turn, run
 
 
 def test_turns_from_many_threads(seatwarden: Seatwarden) -> None:
-    with sync.Engine(seatwarden.amqp_url, "/e") as engine, ThreadPoolExecutor(8) as threads:
-        assert (engine.source, engine.query("t1").seats, engine.is_answering) == ("/e", [], True)
+    with sync.Engine(seatwarden.amqp_url) as engine, ThreadPoolExecutor(8) as threads:
+        assert (engine.query("t1").seats, engine.is_answering) == ([], True)
         turn = engine.start_turn(betting_turn(turn_seconds=600))
         waiting = threads.submit(turn.wait)
         accepted = list(threads.map(lambda amount: turn.act("raise", amount), range(20)))
@@ -40,9 +39,12 @@ def test_turns_from_many_threads(seatwarden: Seatwarden) -> None:
         refused = engine.start_turn(betting_turn(turn_id="u3", stack=0, turn_seconds=1))
         assert (refused.wait().by, refused.wait().reason) == ("fallback", "refused")
 
-        (recovered,) = engine.recover("t1", [turn.event], paused=True)
-        assert (recovered.fallback_at, engine.query("t1").paused) == (None, True)
-        waiting = threads.submit(recovered.wait)
+        engine.publish(TablePaused(table_id="t1"))
+        assert engine.recover("t1")
+        deadlines = queue.Queue[object]()
+        paused = engine.start_turn(betting_turn(turn_id="u4"), on_deadline=deadlines.put)
+        assert (paused.deadline, deadlines.get(timeout=30)) == (None, None)
+        waiting = threads.submit(paused.wait)
         engine.close()
         assert isinstance(waiting.exception(30), ClientClosedError)
     with pytest.raises(ClientClosedError):
@@ -56,7 +58,7 @@ def test_shadow_mode_and_a_handler_that_calls_the_client(seatwarden: Seatwarden)
         if isinstance(event, Decision):
             states.put(engine.query("t1").seats[0].state)
 
-    with sync.Engine(seatwarden.amqp_url, "/e", shadow=True, on_event=handle) as engine:
+    with sync.Engine(seatwarden.amqp_url, shadow=True, on_event=handle) as engine:
         turn = engine.start_turn(betting_turn(turn_seconds=0.1))
         assert states.get(timeout=30) == "auto_action"
         assert turn.act("fold", by="engine")
@@ -73,10 +75,10 @@ def test_readme_example(seatwarden: Seatwarden) -> None:
 def test_mistakes_are_named(seatwarden: Seatwarden) -> None:
     event = TablePaused(table_id="t1")
     with pytest.raises(ClientClosedError, match="start"):
-        sync.Engine(seatwarden.amqp_url, "/e").publish(event)
-    with sync.Engine(seatwarden.amqp_url, "/e") as engine:
-        with pytest.raises(SourceInUseError):
-            sync.Engine(seatwarden.amqp_url, "/e", source_wait_seconds=0).start()
+        sync.Engine(seatwarden.amqp_url).publish(event)
+    with sync.Engine(seatwarden.amqp_url) as engine:
+        with pytest.raises(TypeError, match="async"):
+            engine.start_turn(betting_turn(), on_deadline=asyncio.Queue[object]().put)
         with pytest.raises(TypeError, match="start_turn"):
             engine.publish(betting_turn())
         with patch("os.getpid", return_value=0), pytest.raises(ClientClosedError, match="fork"):
@@ -84,6 +86,6 @@ def test_mistakes_are_named(seatwarden: Seatwarden) -> None:
 
 
 async def test_asynchronous_client_refuses_other_threads(seatwarden: Seatwarden) -> None:
-    async with Engine(seatwarden.amqp_url, "/e") as engine:
+    async with Engine(seatwarden.amqp_url) as engine:
         with pytest.raises(ClientError, match="sync"):
             await asyncio.to_thread(engine.start_turn, betting_turn())

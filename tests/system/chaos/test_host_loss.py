@@ -25,7 +25,7 @@ from actors.broker.topology import Layout
 from actors.broker.transport import ConnectError, Connection, Delivery
 from tests.support.archiver import archiver_process
 from tests.support.cli import invoke
-from tests.support.clients import betting_turn
+from tests.support.clients import answer, betting_turn
 from tests.support.service import Service
 from tests.support.tools import require_program
 from tests.system.chaos.hosts import Network, can_create_namespaces, deploy_cluster
@@ -33,7 +33,6 @@ from tests.system.chaos.plans import POLICY
 
 LAYOUT = Layout(1, 8)
 TABLES = [f"table-{number}" for number in range(96)]
-ENGINE, GATEWAY = "/engines/1", "/gateways/1"
 TURN_SECONDS, BUFFER_SECONDS, GRACE_SECONDS = 3, 1, 1.5
 TOLERANCE_SECONDS = 0.05
 HEAL_SECONDS = 30
@@ -67,8 +66,8 @@ class Game:
         self.decisions: dict[str, sw.Decision] = {}
         """Every decision that the engine has received, by turn."""
         self._outputs: list[tuple[str, float]] = []
-        self._engine = sw.Engine(engine_urls, ENGINE, on_event=self._record)
-        self._gateway = sw.Gateway(gateway_urls, GATEWAY)
+        self._engine = sw.Engine(engine_urls, on_event=self._record)
+        self._gateway = sw.Gateway(gateway_urls)
         self._is_ending = False
 
     @asynccontextmanager
@@ -110,7 +109,7 @@ class Game:
         session = None
         while not self._is_ending:
             if session is None:
-                session = self._gateway.session(table)
+                session = self._gateway.watch(table, answer)
                 session.join(table, 1)
             turn_id = f"turn-{len(self.turns)}"
             turn = self.turns[turn_id] = Turn(table, next(behaviours))
@@ -276,8 +275,6 @@ async def test_decisions_resume(
     game = Game(network.urls("engine", case.backend), network.urls("gateway", case.backend))
     async with asyncio.timeout(TIMEOUT_SECONDS), AsyncExitStack() as stack:
         await command("topology", "apply")
-        await command("topology", "add-engine", ENGINE)
-        await command("topology", "add-gateway", GATEWAY)
         workers = [
             await start(f"worker-{number}", Service(urls("seatwarden", node), settings))
             for number, node in enumerate(case.workers)
@@ -304,7 +301,10 @@ async def test_decisions_resume(
         archive = stack.enter_context(Archive(archive_url))
         await check_copies(game, network.urls("reader", case.lost)[1], archive)
         assert all(worker.is_running for worker in workers)
-        if case.restarts_engine:  # The broker still counts its consumer on the lost node.
+        if case.restarts_engine:  # A new process must declare its queue without the lost node.
             await clients.aclose()
-            async with sw.Engine(network.urls("engine", 1), ENGINE, source_wait_seconds=0) as new:
-                await until(lambda: new.source == ENGINE)
+            async with sw.Engine(network.urls("engine", 1)) as new:
+                await until(lambda: new.is_answering)
+                assert not await new.recover(TABLES[0])
+                event = betting_turn(table_id=TABLES[0], turn_seconds=TURN_SECONDS)
+                assert (await new.start_turn(event)).by == "decision"

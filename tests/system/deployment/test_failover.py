@@ -2,7 +2,8 @@
 
 import asyncio
 from collections.abc import AsyncIterator
-from datetime import UTC, datetime, timedelta
+from contextlib import suppress
+from datetime import timedelta
 
 import aio_pika
 import pytest
@@ -16,8 +17,9 @@ from seatwarden_client import (
     Gateway,
     OutputEvent,
     TablePaused,
+    TableResumed,
 )
-from tests.support.clients import betting_turn
+from tests.support.clients import answer, betting_turn
 from tests.support.publishers import BUNDLED
 from tests.support.service import Service
 from tests.support.workers import encode_event
@@ -42,68 +44,87 @@ def turn(seat: int, seconds: float, to_call: int = 0) -> BettingTurn:
 
 async def test_countdown_after_a_reconnect(deployed: DeployedBroker) -> None:
     async with (
-        Engine(deployed.url("engine"), "/engine/1") as engine,
-        Gateway(deployed.url("gateway"), "/gateway/1") as gateway,
+        Engine(deployed.url("engine")) as engine,
+        Gateway(deployed.url("gateway")) as gateway,
     ):
         engine.start_turn(turn(1, 0.1, to_call=100))
         await engine.flush()
         while (waiting := (await gateway.query("t1")).seats[0]).state == "acting":  # noqa: ASYNC110
             await asyncio.sleep(0.05)
-        gateway.session("p1").join("t1", 1)
+        gateway.watch("p1", answer).join("t1", 1)
         (seat,) = (await gateway.query("t1")).seats
         assert (seat.state, seat.connected) == ("returned", True)
         assert seat.until == seat.act_by == waiting.act_by
 
 
-@pytest.mark.parametrize("source", ["/engine/1", "/engine/2"], ids=["restart", "takeover"])
-async def test_recovery_after_a_crash(deployed: DeployedBroker, source: str) -> None:
-    url, decisions = deployed.url("engine"), asyncio.Queue[Decision]()
-    stored = [turn(1, 0.1), turn(2, 0.5), turn(3, 300), turn(5, 300)]
-
-    def collect(event: OutputEvent) -> None:
-        if isinstance(event, Decision):
-            decisions.put_nowait(event)
-
+async def test_recovery_after_a_crash(deployed: DeployedBroker) -> None:
+    """The old engine leaves one turn decided and one running, and the new one starts a third."""
+    url, decisions = deployed.url("engine"), asyncio.Queue[OutputEvent]()
     # In shadow mode, an engine leaves decisions unapplied as if it had crashed.
-    async with Engine(url, "/engine/1", shadow=True, on_event=collect) as old:
-        for event in (stored[0], stored[2], turn(4, 300)):
-            old.start_turn(event)
-        before_crash = await decisions.get()
-        old.start_turn(stored[1])
-        deadline = (await old.query("t1")).seats[2].until
-        down_since = (await decisions.get()).deadline - timedelta(seconds=0.25)
-    async with Engine(url, source) as new:
-        downtime = datetime.now(UTC) - down_since
-        decided, restarted, continued, unreported = await new.recover(
-            "t1", stored, down_since=down_since
-        )
-        assert (await decided).decision == before_crash
-        assert (await restarted).by == "decision"
-        seats = (await new.query("t1")).seats
-    assert restarted.event.turn_id != "u2"
-    assert [seat.turn_id for seat in seats] == [None, None, "u3", None, unreported.event.turn_id]
-    assert (continued.event, seats[2].engine) == (stored[2], source)
-    assert deadline is not None
-    assert seats[2].until is not None
-    assert seats[2].until >= deadline + downtime
+    async with Engine(url, shadow=True, on_event=decisions.put) as old, Engine(url) as new:
+        old.start_turn(turn(1, 0.1))
+        old.start_turn(turn(2, 300))
+        while not isinstance(await decisions.get(), Decision):
+            pass
+        new.start_turn(turn(3, 300))
+        assert not await new.recover("t1")
+        await wait_for_turns(new, None, None, "u3")
+        restarted = new.start_turn(turn(2, 400).validated(turn_id="again"))
+        until = (await new.query("t1")).seats[1].until
+        assert until is not None
+        assert restarted.deadline is not None
+        assert until >= restarted.deadline - timedelta(seconds=1)
 
 
-async def test_takeover_after_a_planned_stop(deployed: DeployedBroker) -> None:
-    url = deployed.url("engine")
-    async with Engine(url, "/engine/1") as old:
-        abandoned = old.start_turn(turn(1, 2))
-        old.publish(TablePaused(table_id="t1"))
-        down_since = datetime.now(UTC)
+async def test_planned_stop_needs_no_pause(deployed: DeployedBroker) -> None:
+    async with Engine(deployed.url("engine")) as old:
+        abandoned = old.start_turn(turn(1, 300))
     with pytest.raises(ClientClosedError):
         await abandoned
-    await asyncio.sleep(2.5)
-    async with Engine(url, "/engine/2") as new:
-        assert (await new.query("t1")).paused
-        (continued,) = await new.recover("t1", [abandoned.event], down_since=down_since)
-        decision = (await continued).decision
-    assert decision is not None
-    assert decision.turn_id == "u1"
-    assert decision.deadline > down_since + timedelta(seconds=2.5)
+    async with Engine(deployed.url("engine")) as new:
+        table = await new.query("t1")
+    assert (table.paused, table.seats[0].state) == (False, "idle")
+
+
+async def test_recovery_honours_a_pause(
+    deployed: DeployedBroker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("seatwarden_client.engine.RECOVER_SECONDS", 60)
+    async with Engine(deployed.url("engine")) as old:
+        old.publish(TablePaused(table_id="t1"))
+    async with Engine(deployed.url("engine")) as new:
+        assert await new.recover("t1")
+        waiting = new.start_turn(turn(1, 0.5))
+        assert (waiting.deadline, (await new.query("t1")).paused) == (None, True)
+        recovering = asyncio.create_task(new.recover("t1"))
+        await asyncio.sleep(0)
+        await asyncio.sleep(0)  # Its query is ahead of the resume.
+        new.publish(TableResumed(table_id="t1"))
+        assert not await recovering
+        assert (await waiting).by == "decision"
+
+
+@pytest.mark.parametrize("is_cancelled", [False, True])
+async def test_interrupted_recovery_finishes_in_the_background(
+    deployed: DeployedBroker, worker: Service, monkeypatch: pytest.MonkeyPatch, is_cancelled: bool
+) -> None:
+    monkeypatch.setattr("seatwarden_client.engine.RECOVER_SECONDS", 60 if is_cancelled else 0.1)
+    async with Engine(deployed.url("engine")) as old, Engine(deployed.url("engine")) as new:
+        old.start_turn(turn(1, 300))
+        await old.query("t1")
+        worker.freeze()
+        with suppress(TimeoutError):
+            assert not await asyncio.wait_for(new.recover("t1"), 0.2)
+        new.start_turn(turn(2, 300))
+        worker.thaw()
+        await wait_for_turns(new, None, "u2")
+        assert not (await new.query("t1")).paused
+
+
+async def wait_for_turns(engine: Engine, *turn_ids: str | None) -> None:
+    async with asyncio.timeout(60):
+        while tuple(seat.turn_id for seat in (await engine.query("t1")).seats) != turn_ids:  # noqa: ASYNC110
+            await asyncio.sleep(0.05)
 
 
 async def test_forged_reply_address_does_not_end_a_lease(deployed: DeployedBroker) -> None:
@@ -112,5 +133,5 @@ async def test_forged_reply_address_does_not_end_a_lease(deployed: DeployedBroke
     async with await aio_pika.connect(deployed.url("gateway")) as connection:
         exchange = await (await connection.channel()).get_exchange(EVENTS, ensure=False)
         await exchange.publish(forged, "55.gateway")
-    async with Gateway(deployed.url("gateway"), "/gateway/1") as gateway:
+    async with Gateway(deployed.url("gateway")) as gateway:
         assert (await gateway.query("t1")).seats == []

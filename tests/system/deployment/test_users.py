@@ -13,9 +13,8 @@ import pytest
 from actors.broker.slots import slot_of
 from actors.broker.topology import EVENTS
 from seatwarden_client import AccessDeniedError, BettingTurn, Engine, Gateway
-from seatwarden_client.events import GatewayReset
 from tests.support.cli import invoke
-from tests.support.clients import open_engine, until
+from tests.support.clients import answer
 from tests.support.publishers import BUNDLED
 from tests.support.service import Service
 from tests.system.deployment.broker import VHOST, DeployedBroker
@@ -96,19 +95,19 @@ async def test_full_turn_with_restricted_users(deployed: DeployedBroker) -> None
     start = datetime.now(UTC).isoformat()
     async with (
         running_worker(deployed, settings),
-        Engine(deployed.url("engine"), "/engine/1") as engine,
-        Gateway(deployed.url("gateway"), "/gateway/1") as gateway,
+        Engine(deployed.url("engine")) as engine,
+        Gateway(deployed.url("gateway")) as gateway,
     ):
-        with gateway.session("p1") as session:
+        with gateway.watch("p1", answer) as session:
             session.join("t1", 1)
         decision = (await engine.start_turn(BettingTurn(table_id="t1", seat=1, **TURN))).decision
         assert decision is not None
         await engine.flush()
-        async with Engine(deployed.url("engine"), ["/engine/1", "/engine/2"]) as other:
-            assert await other.recover("t1") == []
+        async with Engine(deployed.url("engine")) as other:
+            assert not await other.recover("t1")
         assert (await gateway.query("t1")).seats[0].state == "idle"
         for seat_number in range(3):  # The last two form a batch.
-            gateway.session(f"p{seat_number}").join("t5", seat_number)
+            gateway.watch(f"p{seat_number}", answer).join("t5", seat_number)
         assert len((await gateway.query("t5")).seats) == 3
         assert decision.rule == "nothing-in-pot"
         await receive(deployed, "decision.made", action="fold")
@@ -146,46 +145,17 @@ async def test_publisher_roles_are_enforced(deployed: DeployedBroker) -> None:
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "source", "user_id", "cause"),
+    ("user", "old", "new", "user_id", "cause"),
     [
-        ("@", "wrong@", "/gateway/1", None, "login"),
-        (f"/{VHOST}", "/missing", "/gateway/1", None, "virtual host 'missing'"),
-        ("", "", "/gateway/9", None, "topology add-gateway /gateway/9"),
-        ("", "", "/gateway/1", "engine", "user_id"),
+        ("gateway", "@", "wrong@", None, "login"),
+        ("gateway", f"/{VHOST}", "/missing", None, "virtual host 'missing'"),
+        ("gateway", "", "", "engine", "user_id"),
+        ("engine", "", "", None, "permissions of this role"),
     ],
 )
 async def test_client_raises_if_denied_on_start(
-    deployed: DeployedBroker, *, old: str, new: str, source: str, user_id: str | None, cause: str
+    deployed: DeployedBroker, *, user: str, old: str, new: str, user_id: str | None, cause: str
 ) -> None:
-    gateway = Gateway(deployed.url("gateway").replace(old, new), source, user_id=user_id)
+    gateway = Gateway(deployed.url(user).replace(old, new), user_id=user_id)
     with pytest.raises(AccessDeniedError, match=cause):
         await gateway.__aenter__()
-
-
-async def test_client_starts_with_a_warning_if_it_may_not_count_consumers(
-    deployed: DeployedBroker, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
-) -> None:
-    """RabbitMQ 4.2.6 and 4.3.0 check a passive declaration as they do any other."""
-    declare = aio_pika.Channel.declare_queue
-
-    async def declare_actively(channel: aio_pika.Channel, name: str, **_: object) -> object:
-        return await declare(channel, name)
-
-    monkeypatch.setattr(aio_pika.Channel, "declare_queue", declare_actively)
-    async with Gateway(deployed.url("gateway"), "/gateway/1") as gateway:
-        await until(lambda: "cannot check whether another process" in caplog.text)
-        assert gateway.source == "/gateway/1"
-    for user, source in (("engine", "/gateway/1"), ("gateway", "/gateway/9")):
-        with pytest.raises(AccessDeniedError, match="gateway permissions"):
-            await Gateway(deployed.url(user), source).__aenter__()
-
-
-async def test_forbidden_routing_key_interrupts_the_client(deployed: DeployedBroker) -> None:
-    async def publish_without_awaiting() -> None:
-        async with open_engine(deployed.url("engine")) as engine:
-            engine.publish(GatewayReset(gateway="/gateway/1"))
-            await asyncio.sleep(60)
-            pytest.fail("the block was not interrupted")
-
-    with pytest.raises(AccessDeniedError, match="topic 'all'"):
-        await publish_without_awaiting()

@@ -11,8 +11,8 @@ from pydantic import ValidationError
 
 from actors.broker.slots import group_of, slot_of
 from seatwarden_client import Decision, HandEnded, InputEvent, OutputEvent, events, outputs
+from seatwarden_client._consumer import token
 from seatwarden_client._publisher import encode, group_key, routing_key
-from seatwarden_client._subscription import queue_name, token
 from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import decode
 from tests.support.clients import CLIENTS
@@ -116,7 +116,6 @@ def test_client_and_service_accept_the_same_subjects(subject: str) -> None:
 @pytest.mark.parametrize(
     ("argument", "value"),
     [
-        ("source", ""),
         ("event_id", "x" * 257),
         ("time", NOW.replace(tzinfo=None)),
         ("event", HandEnded(table_id="t1", hand_id="h1", players=["p" * 256] * 256)),
@@ -148,8 +147,8 @@ def test_decisions_tolerate_new_fields_and_rules(example: dict[str, Any]) -> Non
 
 
 def test_slots_match_the_published_vectors() -> None:
-    for table_id, slot, word, queue in json.loads((CLIENTS / "slots.json").read_text()):
+    for table_id, slot, word, *_ in json.loads((CLIENTS / "slots.json").read_text()):
         assert slot_of(table_id) == slot
         assert routing_key(table_id, "engine") == f"{slot}.engine"
         assert group_key(table_id, "engine") == f"{group_of(table_id)}.engine"
-        assert (token(table_id), queue_name("engine", table_id)) == (word, queue)
+        assert token(table_id) == word

@@ -8,7 +8,7 @@ from seatwarden_client import Gateway
 @pytest.mark.parametrize("url", ["http://u:secret@host", "amqp://u:secret/x@host", "amqp://", ""])
 def test_invalid_url_is_rejected_without_showing_the_password(url: str) -> None:
     with pytest.raises(ValueError, match="URL") as raised:
-        Gateway(["amqp://host", url], "/gateways/1")
+        Gateway(["amqp://host", url])
     assert "secret" not in str(raised.value)
     assert raised.value.__context__ is None
 
@@ -16,4 +16,4 @@ def test_invalid_url_is_rejected_without_showing_the_password(url: str) -> None:
 @pytest.mark.parametrize("query", ["no_verify_ssl=1", "heartbeat=5&no%5Fverify_ssl="])
 def test_certificate_checks_cannot_be_disabled(query: str) -> None:
     with pytest.raises(ValueError, match="no_verify_ssl"):
-        Gateway(f"amqps://host/?{query}", "/gateways/1")
+        Gateway(f"amqps://host/?{query}")

@@ -4,7 +4,7 @@ import asyncio
 import random
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
-from itertools import count
+from itertools import chain, count
 from typing import Any
 from unittest.mock import Mock
 
@@ -46,7 +46,7 @@ def output(name: str, **data: Any) -> Any:
     return model.model_construct(**fields)
 
 
-async def play(case: dict[str, Any], publisher: Mock) -> tuple[float, Outcome]:
+async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple[float, Outcome]:
     seat: dict[str, Any] = {}
 
     async def query(_: str, timeout_seconds: float) -> Any:
@@ -54,10 +54,22 @@ async def play(case: dict[str, Any], publisher: Mock) -> tuple[float, Outcome]:
             await asyncio.sleep(timeout_seconds)
             raise UnavailableError
         decision = output("decision.made") if "decision" in seat else None
-        state = Mock(**{**IDS, "until": None, **with_dates(seat), "decision": decision})
+        state = Mock(
+            **{**IDS, "state": "acting", "until": None, **with_dates(seat), "decision": decision}
+        )
         return output("table.state", time=now(), paused="paused" in seat, seats=[state])
 
-    turns = _turns.OpenTurns(publisher, query, allowance_seconds=300, shadow="shadow" in case)
+    async def show(deadline: datetime | None) -> None:
+        left = deadline and (deadline - datetime.now(UTC)).total_seconds()
+        shown.extend([now(), None if left is None else now() + left])
+
+    turns = _turns.OpenTurns(
+        publisher,
+        query,
+        lambda: case.get("answering", True),
+        allowance_seconds=300,
+        shadow="shadow" in case,
+    )
     if case.get("learned", True):
         turns.learn_allowances(output("table.state"))
     fields = {**IDS, "format": "cash", "turn_seconds": 20, **case.get("turn", {})}
@@ -65,6 +77,7 @@ async def play(case: dict[str, Any], publisher: Mock) -> tuple[float, Outcome]:
     assert isinstance(event, events.TurnStarted)
     turn, ended = turns.add(event), []
     turn.start_id = "start"
+    following = asyncio.create_task(turn.follow(show))
     turn.outcome.add_done_callback(lambda _: ended.append(now()))
     for second, kind, name, data in case.get("steps", []):
         await asyncio.sleep(second - now())
@@ -83,20 +96,23 @@ async def play(case: dict[str, Any], publisher: Mock) -> tuple[float, Outcome]:
         else:
             turns.observe_output(output(name, **data))
     await asyncio.sleep(1000)
+    await following
     assert asyncio.all_tasks() == {asyncio.current_task()}
     return ended[0], turn.outcome.result()
 
 
 @pytest.mark.parametrize("case", FALLBACK_CASES, ids=lambda case: case["name"])
 def test_turn_ends_once(case: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
-    publisher, ticks = Mock(), count()
+    publisher, ticks, shown = Mock(), count(), list[Any]()
     with closing(SimLoop(random.Random(0), fifo=True, max_steps=10_000)) as loop:
         # A real clock has always passed a timer's time when it fires.
         monkeypatch.setattr(_turns, "monotonic", lambda: loop.time() + next(ticks) * 1e-6)
-        second, outcome = loop.run_until_complete(play(case, publisher))
+        second, outcome = loop.run_until_complete(play(case, publisher, shown))
     expected_second, *expected = case["ends"]
     assert [*filter(None, (outcome.by, outcome.action, outcome.card))] == expected
     assert second == pytest.approx(expected_second, abs=0.2)
+    if "shows" in case:
+        assert shown == pytest.approx([*chain(*case["shows"])], abs=0.2)
     reported = [(call.args[0].by, call.args[0].action) for call in publisher.publish.mock_calls]
     assert reported == ([] if outcome.by == "cancelled" else [(outcome.by, outcome.action)])
 
@@ -110,7 +126,7 @@ def test_busy_service_gets_few_queries_until_the_fallbacks(monkeypatch: pytest.M
         raise UnavailableError
 
     async def start_turns() -> None:
-        turns = _turns.OpenTurns(Mock(), query, allowance_seconds=30, shadow=False)
+        turns = _turns.OpenTurns(Mock(), query, lambda: True, allowance_seconds=30, shadow=False)
         for number in range(100):
             fields: Any = {**IDS, **AMOUNTS, "table_id": f"t{number}"}
             turns.add(events.BettingTurn(**fields, format="cash", turn_seconds=20))
@@ -130,7 +146,7 @@ def test_many_lost_decisions_are_recovered_promptly(monkeypatch: pytest.MonkeyPa
         return output("table.state", seats=[Mock(**IDS, decision=output("decision.made"))])
 
     async def play_turns() -> list[Outcome]:
-        turns = _turns.OpenTurns(Mock(), query, allowance_seconds=30, shadow=False)
+        turns = _turns.OpenTurns(Mock(), query, lambda: True, allowance_seconds=30, shadow=False)
         tables: Any = ({**IDS, **AMOUNTS, "table_id": f"t{number}"} for number in range(100))
         started = (events.BettingTurn(**each, format="cash", turn_seconds=20) for each in tables)
         async with asyncio.timeout(22):

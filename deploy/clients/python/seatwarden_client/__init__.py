@@ -8,7 +8,6 @@ from seatwarden_client.errors import (
     BufferFullError,
     ClientClosedError,
     ClientError,
-    SourceInUseError,
     UnavailableError,
 )
 from seatwarden_client.events import (
@@ -66,7 +65,6 @@ __all__ = [
     "SeatState",
     "SeatVacated",
     "Session",
-    "SourceInUseError",
     "TableClosed",
     "TablePaused",
     "TableResumed",

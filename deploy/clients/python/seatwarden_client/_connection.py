@@ -7,8 +7,8 @@ use a plain connection instead of the transparent recovery of `aio_pika.connect_
 import asyncio
 import logging
 import random
-from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import NoReturn
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from typing import Any, NoReturn, TypeVar
 from urllib.parse import parse_qs, unquote, urlsplit
 
 import aio_pika
@@ -22,13 +22,14 @@ from aio_pika.exceptions import (
 )
 from aiormq.exceptions import ChannelAccessRefused
 
-from seatwarden_client.errors import AccessDeniedError, ClientError
+from seatwarden_client.errors import AccessDeniedError
 
 HEARTBEAT_SECONDS = 5
 CONNECT_TIMEOUT_SECONDS = 5
 MIN_DELAY_SECONDS = 0.1
 
 log = logging.getLogger("seatwarden_client")
+_T = TypeVar("_T")
 
 
 class Backoff:
@@ -46,6 +47,29 @@ class Backoff:
         """Wait before the next attempt."""
         await asyncio.sleep(self._delay * random.uniform(0.6, 1))  # noqa: S311 - only jitter
         self._delay = min(self._max_seconds, 2 * self._delay)
+
+
+class Tasks:
+    """Background tasks, which asyncio itself does not keep alive."""
+
+    def __init__(self) -> None:
+        self._running: set[asyncio.Task[Any]] = set()
+
+    def start(self, coroutine: Coroutine[Any, Any, _T]) -> asyncio.Task[_T]:
+        """Run a coroutine."""
+        self._running.add(task := asyncio.create_task(coroutine))
+        task.add_done_callback(self._running.discard)
+        return task
+
+    async def cancel(self, after_seconds: float = 0) -> None:
+        """Cancel the tasks that do not end in time, and wait for them."""
+        try:
+            if self._running and after_seconds:
+                await asyncio.wait(self._running, timeout=after_seconds)
+        finally:
+            cancelled = [task for task in self._running if task.cancel()]
+        if cancelled:
+            await asyncio.wait(cancelled)
 
 
 class Link:
@@ -79,16 +103,18 @@ class Connector:
     """Opens a link to the next URL whenever the previous one fails.
 
     Attributes:
-        last_error: The latest temporary failure.
+        source: The client's source, once it has been opened.
+        denial: Why every node refused the client at start-up. Nothing else stops the retries.
+        last_error: The latest failure.
         settled: Set once start-up has succeeded, or has met a failure that may last.
     """
 
-    def __init__(self, url: str | Sequence[str], name: str) -> None:
+    def __init__(self, url: str | Sequence[str]) -> None:
         self.urls = [_prepare_url(item) for item in ([url] if isinstance(url, str) else url)]
         if not self.urls:
             raise ValueError("at least one broker URL is required")
-        self._refused_urls: set[str] = set()
-        self._name = f"seatwarden client {name}"
+        self.source = ""
+        self.denial: AccessDeniedError | None = None
         self._backoff = Backoff()
         self.last_error: str | None = None
         self.settled = asyncio.Event()
@@ -99,58 +125,62 @@ class Connector:
         self._backoff.reset()
         self.last_error = None
 
-    async def run(self, use_link: Callable[[Link], Awaitable[None]]) -> NoReturn:
-        """Call `use_link` for each connection, until cancelled or it raises `ClientError`."""
+    async def run(self, use_link: Callable[[Link], Awaitable[None]]) -> None:
+        """Call `use_link` for each connection, until cancelled or denied."""
         while True:
+            denials = 0
             for url in self.urls:
                 try:
                     await self._connect(url, use_link)
-                except ClientError:
-                    raise
-                except (Exception, asyncio.CancelledError) as error:
+                except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - retried
                     raise_if_cancelled()
-                    if reason := self._denial_reason(url, error):
-                        raise AccessDeniedError(reason) from error
+                    reason = _denial_reason(url, error)
+                    denials += reason is not None
+                    # Later, a refusal proves nothing: a node with a full disk refuses any password.
+                    if denials == len(self.urls) and not self.settled.is_set():
+                        self.denial = AccessDeniedError(reason)
+                        self.settled.set()
+                        return
                     expected = isinstance(error, (*CONNECTION_EXCEPTIONS, asyncio.CancelledError))
-                    self.report(f"{type(error).__name__}: {error}", None if expected else error)
+                    description = reason or f"{type(error).__name__}: {error}"
+                    self.report(description, None if expected else error)
             self.settled.set()
             await self._backoff.sleep()
 
     async def _connect(self, url: str, use_link: Callable[[Link], Awaitable[None]]) -> None:
         connection = await aio_pika.connect(
-            url, timeout=CONNECT_TIMEOUT_SECONDS, client_properties={"connection_name": self._name}
+            url,
+            timeout=CONNECT_TIMEOUT_SECONDS,
+            client_properties={"connection_name": f"seatwarden client {self.source}"},
         )
-        self._refused_urls.clear()
         async with connection:
             async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
                 channel = await connection.channel(on_return_raises=True)
             await use_link(Link(connection, channel, unquote(urlsplit(url).username or "") or None))
 
-    def _denial_reason(self, url: str, error: BaseException) -> str | None:
-        """Return the cause and the fix of an error that retrying cannot resolve."""
-        match error:
-            case AuthenticationError() | ProbableAuthenticationError():
-                return f"the login was refused; check the URL's user and password: {error}"
-            case ChannelAccessRefused():
-                return f"{error}; connect as a broker user with the permissions of this role"
-            case ChannelPreconditionFailed() if "user_id" in str(error):
-                return f"{error}; pass the authenticated user's name as user_id"
-            case InvalidFrameError() if "Connection.Close" in str(error):
-                # aiormq drops the reply code, and a virtual host can be down on only one node.
-                self._refused_urls.add(url)
-                if self._refused_urls.issuperset(self.urls):
-                    vhost = unquote(urlsplit(url).path[1:]) or "/"
-                    return (
-                        f"the virtual host {vhost!r} was refused; "
-                        "check that it exists and that the user has permissions on it"
-                    )
-        return None
-
     def report(self, description: str, traceback: BaseException | None = None) -> None:
-        """Log a temporary failure, unless it repeats the previous one."""
+        """Log a failure, unless it repeats the previous one."""
         if description != self.last_error:
-            log.warning("%s: %s; retrying", self._name, description, exc_info=traceback)
+            log.warning("%s: %s; retrying", self.source, description, exc_info=traceback)
         self.last_error = description
+
+
+def _denial_reason(url: str, error: BaseException) -> str | None:
+    """Return the likely cause and the fix if the broker has refused the client."""
+    match error:
+        case AuthenticationError() | ProbableAuthenticationError():
+            return f"the login was refused; check the URL's user and password: {error}"
+        case ChannelAccessRefused():
+            return f"{error}; connect as a broker user with the permissions of this role"
+        case ChannelPreconditionFailed() if "user_id" in str(error):
+            return f"{error}; pass the authenticated user's name as user_id"
+        case InvalidFrameError() if "Connection.Close" in str(error):  # aiormq drops the reason.
+            vhost = unquote(urlsplit(url).path[1:]) or "/"
+            return (
+                f"the virtual host {vhost!r} was refused; check that it exists and is running,"
+                " and that the user has permissions on it and is within its connection limits"
+            )
+    return None
 
 
 def _replace_traceback(record: logging.LogRecord) -> bool:
@@ -170,12 +200,6 @@ def raise_if_cancelled() -> None:
     task = asyncio.current_task()
     if task is not None and task.cancelling():
         raise asyncio.CancelledError
-
-
-async def cancel_all(tasks: Iterable[asyncio.Task[None]]) -> None:
-    """Cancel tasks and wait for them to finish."""
-    if cancelled := [task for task in tasks if task.cancel()]:
-        await asyncio.wait(cancelled)
 
 
 def _prepare_url(url: str) -> str:

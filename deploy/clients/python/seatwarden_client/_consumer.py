@@ -1,45 +1,82 @@
-"""Handling of outputs, deduplicated and in order for each table."""
+"""The process's own queue, and the handling of its outputs, once and in order for each table."""
 
 import asyncio
+import re
 from collections import OrderedDict, deque
-from collections.abc import Callable
-from inspect import isawaitable
+from collections.abc import Awaitable, Callable
+from hashlib import sha256
+from time import time_ns
 
 from aio_pika.abc import AbstractIncomingMessage
 from aio_pika.exceptions import CONNECTION_EXCEPTIONS
 from pydantic import ValidationError
 
-from seatwarden_client._connection import Backoff, cancel_all, log, raise_if_cancelled
-from seatwarden_client._subscription import PREFETCH
+from seatwarden_client._connection import Backoff, Link, Tasks, log, raise_if_cancelled
+from seatwarden_client._publisher import Role
 from seatwarden_client.outputs import OutputEvent, decode
 
+EXCHANGE = "seatwarden.decisions"
+EXPIRES_MS = 300_000
+PREFETCH = 256
+MAX_TOKEN_BYTES = 96
 REMEMBERED_IDS = 100_000
-MAX_UNACKNOWLEDGED = PREFETCH // 2
 MAX_BACKLOG = 1000
 STOP_SECONDS = 1
+
+Handler = Callable[[OutputEvent], Awaitable[object]]
+
+
+def token(value: str) -> str:
+    """Encode a value as one word of a routing key."""
+    escaped = re.sub(r"[%.*#]", lambda match: f"%{ord(match[0]):02X}", value)
+    if len(escaped.encode()) > MAX_TOKEN_BYTES:
+        return f"%%{sha256(value.encode()).hexdigest()[:32]}"
+    return escaped
 
 
 class Consumer:
     """Passes each output to the client at once, and then to the backend's handler.
 
     A table's outputs are handled one at a time, and different tables concurrently. A handler that
-    raises is retried indefinitely. A message is acknowledged after its handler returns, or earlier
-    if so many are waiting that the broker would stop delivering those of other tables.
+    raises is retried indefinitely. Messages are acknowledged on receipt, because no other process
+    will read this queue.
     """
 
-    def __init__(
-        self,
-        observe: Callable[[OutputEvent], None],
-        handler: Callable[[OutputEvent], object] | None,
-    ) -> None:
+    def __init__(self, observe: Callable[[OutputEvent], None], handler: Handler | None) -> None:
         self._observe = observe
         self._handler = handler
         self._started = asyncio.Event()
         self._seen: OrderedDict[str, None] = OrderedDict()
-        self._unacknowledged: dict[str, AbstractIncomingMessage] = {}
         self._backlogs: dict[str, deque[OutputEvent]] = {}
-        self._handlers: set[asyncio.Task[None]] = set()
-        self._acknowledgements: set[asyncio.Task[None]] = set()
+        self._handlers = Tasks()
+
+    async def attach(self, link: Link, role: Role, source: str) -> None:
+        """Subscribe to the queue. It may have expired during an outage, so declare it each time."""
+
+        async def deliver(message: AbstractIncomingMessage) -> None:
+            if link.failed:  # It would overtake messages that are waiting for redelivery.
+                return
+            self._receive(message.body)
+            try:
+                await message.ack()
+            except CONNECTION_EXCEPTIONS as error:
+                link.fail(error)
+
+        # aio-pika's close callbacks last only as long as the channel object.
+        channel = self._channel = await link.connection.channel()
+        await channel.set_qos(prefetch_count=PREFETCH)
+        queue = await channel.declare_queue(
+            f"{role}.{source}",
+            durable=True,
+            arguments={"x-queue-type": "quorum", "x-expires": EXPIRES_MS},
+        )
+        await queue.bind(EXCHANGE, ("*.*.*.*." if role == "engine" else "gateway.") + token(source))
+        channel.close_callbacks.add(lambda _, error: link.fail(error))
+        (await channel.get_underlay_channel()).on_consumer_cancel_callbacks.add(
+            lambda _: link.fail(ConnectionError("the broker cancelled the consumer"))
+        )
+        # A lost node keeps its consumers until it times out, so the newest one must outrank them.
+        await queue.consume(deliver, arguments={"x-priority": time_ns() // 1_000_000})
 
     def start(self) -> None:
         """Start calling the handler."""
@@ -48,90 +85,50 @@ class Consumer:
     async def stop(self) -> None:
         """Let running handlers finish briefly, then cancel them."""
         self._started.clear()
-        for tasks in (self._handlers, self._acknowledgements):
-            if tasks:
-                await asyncio.wait(tasks, timeout=STOP_SECONDS)
-        await self.cancel()
+        self._handler = None
+        await self._handlers.cancel(after_seconds=STOP_SECONDS)
 
-    async def cancel(self) -> None:
-        """Cancel the handlers. The broker redelivers the unacknowledged messages."""
-        await cancel_all(self._handlers | self._acknowledgements)
-
-    def receive(self, message: AbstractIncomingMessage) -> None:
-        """Accept a delivery."""
+    def _receive(self, body: bytes) -> None:
         try:
-            event = decode(message.body)
+            event = decode(body)
         except ValidationError as error:
             log.error("discarding a malformed message: %s", error)
-            self._acknowledge(message)
             return
         if event.event_id in self._seen:
-            self._acknowledge(message)
             return
         self._seen[event.event_id] = None
         if len(self._seen) > REMEMBERED_IDS:
             self._seen.popitem(last=False)
         self._observe(event)
-        if self._handler is None:
-            self._acknowledge(message)
-            return
-        self._unacknowledged[event.event_id] = message
-        if len(self._unacknowledged) > MAX_UNACKNOWLEDGED:
-            self._release(next(iter(self._unacknowledged)))
-        self._enqueue(event, self._handler)
+        if self._handler:
+            self._enqueue(event, self._handler)
 
-    def _enqueue(self, event: OutputEvent, handler: Callable[[OutputEvent], object]) -> None:
+    def _enqueue(self, event: OutputEvent, handler: Handler) -> None:
         table_id = event.table_id or ""
         if table_id not in self._backlogs:
             self._backlogs[table_id] = deque()
-            task = asyncio.create_task(self._handle_table(table_id, handler))
-            self._handlers.add(task)
-            task.add_done_callback(self._handlers.discard)
+            self._handlers.start(self._handle_table(table_id, handler))
         backlog = self._backlogs[table_id]
         backlog.append(event)
         if len(backlog) > MAX_BACKLOG:
-            dropped = backlog.popleft()
-            log.error("on_event is stuck at table %s; dropping %r", table_id, dropped)
-            self._release(dropped.event_id)
+            log.error("on_event is stuck at table %s; dropping %r", table_id, backlog.popleft())
 
-    async def _handle_table(self, table_id: str, handler: Callable[[OutputEvent], object]) -> None:
+    async def _handle_table(self, table_id: str, handler: Handler) -> None:
         backlog = self._backlogs[table_id]
         while backlog:
             await self._started.wait()
-            event = backlog.popleft()
-            await _call_until_successful(handler, event)
-            self._release(event.event_id)
+            await _call_until_successful(handler, backlog.popleft())
         del self._backlogs[table_id]
 
-    def _release(self, event_id: str) -> None:
-        if message := self._unacknowledged.pop(event_id, None):
-            self._acknowledge(message)
 
-    def _acknowledge(self, message: AbstractIncomingMessage) -> None:
-        task = asyncio.create_task(_send_acknowledgement(message))
-        self._acknowledgements.add(task)
-        task.add_done_callback(self._acknowledgements.discard)
-
-
-async def _call_until_successful(
-    handler: Callable[[OutputEvent], object], event: OutputEvent
-) -> None:
+async def _call_until_successful(handler: Handler, event: OutputEvent) -> None:
     backoff = Backoff()
     while True:
         try:
-            if isawaitable(result := handler(event)):
-                await result
+            await handler(event)
         except (Exception, asyncio.CancelledError):  # noqa: BLE001 - the backend's code
             raise_if_cancelled()
             log.exception("handling %s %s failed; retrying", event.name, event.event_id)
             await backoff.sleep()
         else:
             return
-
-
-async def _send_acknowledgement(message: AbstractIncomingMessage) -> None:
-    try:
-        await message.ack()
-    except (*CONNECTION_EXCEPTIONS, asyncio.CancelledError) as error:
-        raise_if_cancelled()
-        log.info("acknowledgement failed, so the message will be redelivered: %r", error)

@@ -15,14 +15,7 @@ from aio_pika import DeliveryMode, Message
 from aio_pika.abc import AbstractIncomingMessage
 from aio_pika.exceptions import DeliveryError, PublishError
 
-from seatwarden_client._connection import (
-    Backoff,
-    Connector,
-    Link,
-    cancel_all,
-    log,
-    raise_if_cancelled,
-)
+from seatwarden_client._connection import Backoff, Connector, Link, Tasks, log, raise_if_cancelled
 from seatwarden_client.errors import BufferFullError, ClientError
 from seatwarden_client.events import MAX_STRING_LENGTH, InputEvent, TableEvent, TableQuery
 from seatwarden_client.outputs import OutputEvent, decode
@@ -32,6 +25,7 @@ REPLY_QUEUE = "amq.rabbitmq.reply-to"
 CONTENT_TYPE = "application/cloudevents+json"
 BATCH_CONTENT_TYPE = "application/cloudevents-batch+json"
 QUERY_RETRY_SECONDS = 2
+MAX_QUERY_RETRY_SECONDS = 30
 CLOCK_TOLERANCE = timedelta(seconds=1)
 SLOTS = 256
 GROUP_SIZE = 32
@@ -39,7 +33,6 @@ MAX_EVENT_BYTES = 64 * 1024
 MAX_BATCH_BYTES = MAX_EVENT_BYTES  # A worker's prefetch limit counts messages, not bytes.
 MAX_BATCH_EVENTS = 256
 DROPS_PER_LOG_LINE = 1000
-SOURCE_CHECK = "source-check"
 
 Role = Literal["engine", "gateway"]
 
@@ -57,16 +50,16 @@ def group_key(table_id: str | None, role: Role) -> str:
     return f"{first}-{first + GROUP_SIZE - 1}.{role}"
 
 
-def encode(event: InputEvent, source: str, event_id: str, time: datetime) -> bytes:
+def encode(
+    event: InputEvent, source: str, event_id: str, time: datetime, traceparent: str | None = None
+) -> bytes:
     """Serialize an event as a structured-mode CloudEvent.
 
     Raises:
         ValueError: If an attribute is invalid or the event exceeds the service's size limit.
-
     """
-    for name, value in (("source", source), ("event_id", event_id)):
-        if not 0 < len(value) <= MAX_STRING_LENGTH:
-            raise ValueError(f"{name} must have 1 to {MAX_STRING_LENGTH} characters")
+    if type(event_id) is not str or not 0 < len(event_id) <= MAX_STRING_LENGTH:
+        raise ValueError(f"event_id must be a str of 1 to {MAX_STRING_LENGTH} characters")
     if time.utcoffset() is None:
         raise ValueError("time must be timezone-aware")
     envelope = {
@@ -80,14 +73,12 @@ def encode(event: InputEvent, source: str, event_id: str, time: datetime) -> byt
     }
     if isinstance(event, TableEvent):
         envelope["subject"] = event.subject
-    body = _serialize(envelope)
+    if traceparent is not None:
+        envelope["traceparent"] = traceparent
+    body = json.dumps(envelope, ensure_ascii=False, separators=(",", ":")).encode()
     if len(body) > MAX_EVENT_BYTES:
         raise ValueError(f"the event has {len(body)} bytes; the limit is {MAX_EVENT_BYTES}")
     return body
-
-
-def _serialize(envelope: object) -> bytes:
-    return json.dumps(envelope, ensure_ascii=False, separators=(",", ":")).encode()
 
 
 def _reject(confirmation: asyncio.Future[str], error: ClientError) -> None:
@@ -120,7 +111,6 @@ class Publisher:
         self,
         connector: Connector,
         role: Role,
-        source: str,
         *,
         on_reply: Callable[[OutputEvent], None],
         user_id: str | None,
@@ -131,7 +121,6 @@ class Publisher:
         self._dropped = 0
         self._on_reply = on_reply
         self._connector = connector
-        self._source = source
         self._role = role
         self._user_id = user_id
         self._confirm_seconds = confirm_seconds
@@ -141,17 +130,10 @@ class Publisher:
         self._replies: dict[str, asyncio.Queue[OutputEvent]] = {}
         self._link: Link | None = None
         self._attached = asyncio.Event()
-        self._senders: set[asyncio.Task[None]] = set()
+        self._senders = Tasks()
 
-    async def attach(self, link: Link, source: str) -> None:
-        """Start sending on a new link, as the source that the consumer has acquired."""
-        if source != self._source:
-            self._source = source
-            for buffer in self._buffers.values():
-                for _ in range(len(buffer)):
-                    event = buffer.popleft()
-                    body = _serialize({**json.loads(event.body), "source": source})
-                    buffer.append(event._replace(body=body))
+    async def attach(self, link: Link) -> None:
+        """Start sending on a new link."""
         replies = await link.channel.get_queue(REPLY_QUEUE, ensure=False)
         await replies.consume(self._receive_reply, no_ack=True)
         self._link = link
@@ -163,7 +145,7 @@ class Publisher:
         """Stop sending. Unconfirmed events wait for the next link."""
         self._link = None
         self._attached.clear()
-        await cancel_all(self._senders)
+        await self._senders.cancel()
 
     def publish(
         self,
@@ -171,6 +153,7 @@ class Publisher:
         *,
         time: datetime | None = None,
         event_id: str | None = None,
+        traceparent: str | None = None,
         force: bool = False,
     ) -> asyncio.Future[str]:
         """Queue an event behind the earlier events of its table.
@@ -180,7 +163,7 @@ class Publisher:
         """
         if event_id is None:
             event_id = uuid4().hex
-        body = encode(event, self._source, event_id, time or self.now())
+        body = encode(event, self._connector.source, event_id, time or self.now(), traceparent)
         confirmation: asyncio.Future[str] = asyncio.Future()
         if self.pending >= self._max_pending and not force:
             error = BufferFullError(
@@ -188,7 +171,9 @@ class Publisher:
                 f" broker or raise max_pending (last error: {self._connector.last_error})"
             )
             if self._dropped % DROPS_PER_LOG_LINE == 0:
-                log.error("%s: %s; %d dropped earlier", self._source, error, self._dropped)
+                log.error(
+                    "%s: %s; %d dropped earlier", self._connector.source, error, self._dropped
+                )
             self._dropped += 1
             _reject(confirmation, error)
             return confirmation
@@ -220,7 +205,7 @@ class Publisher:
         if (link := self._link) is None:
             return False
         message = Message(
-            encode(event, self._source, uuid4().hex, self.now()),
+            encode(event, self._connector.source, uuid4().hex, self.now()),
             content_type=CONTENT_TYPE,
             correlation_id=correlation_id,
             reply_to=REPLY_QUEUE if correlation_id else None,
@@ -233,25 +218,22 @@ class Publisher:
             link.fail(error)
             return False
 
-    async def request_refusal(self, link: Link, source: str) -> None:
-        """Send a query without a reply address, which the service refuses to `source`."""
-        query = TableQuery(table_id="probe")
-        body = encode(query, source, f"{SOURCE_CHECK}-{uuid4().hex}", self.now())
-        message = Message(body, content_type=CONTENT_TYPE)
-        await self._send(link, message, routing_key(query.table_id, self._role))
-
     async def request(self, query: TableQuery) -> OutputEvent:
         """Send a query after its table's queued events, and repeat it until there is a reply."""
         if buffer := self._buffers.get(group_key(query.table_id, self._role)):
             await buffer[-1].settled.wait()
         correlation_id = uuid4().hex
         replies = self._replies[correlation_id] = asyncio.Queue()
+        retry_seconds = QUERY_RETRY_SECONDS
         try:
             while True:
+                await self.wait_for_link()
                 await self.send_once(query, correlation_id)
                 with suppress(TimeoutError):  # Replies are lost with a connection or a worker.
-                    async with asyncio.timeout(QUERY_RETRY_SECONDS):
+                    async with asyncio.timeout(retry_seconds):
                         return await replies.get()
+                # Unanswered queries stay in the service's queue.
+                retry_seconds = min(2 * retry_seconds, MAX_QUERY_RETRY_SECONDS)
         finally:
             del self._replies[correlation_id]
 
@@ -273,15 +255,12 @@ class Publisher:
 
     def _start_sender(self, link: Link, group: str) -> None:
         def on_done(task: asyncio.Task[None]) -> None:
-            self._senders.discard(task)
             if task.cancelled():
                 link.fail(ConnectionError("a publish was interrupted"))
             elif error := task.exception():
                 link.fail(error)
 
-        sender = asyncio.create_task(self._send_group(link, group))
-        self._senders.add(sender)
-        sender.add_done_callback(on_done)
+        self._senders.start(self._send_group(link, group)).add_done_callback(on_done)
 
     async def _send_group(self, link: Link, group: str) -> None:
         # The first event, and the first after a failure, goes alone. Its confirm proves that the

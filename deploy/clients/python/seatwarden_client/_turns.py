@@ -1,4 +1,4 @@
-"""The open turns of an engine, and the timeout that ends them if the service does not.
+"""The open turns of an engine, their countdowns, and the timeout that ends them.
 
 Times are on the monotonic clock. A pause moves all of a turn's times when it ends.
 """
@@ -9,7 +9,7 @@ import math
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from time import monotonic
 from typing import Literal
 
@@ -23,6 +23,8 @@ OVERDUE_SECONDS = 0.5
 QUERY_SECONDS = 1
 """With `OVERDUE_SECONDS`, the longest that a turn outlasts its fallback deadline."""
 RECHECK_SECONDS = 2
+JITTER_SECONDS = 0.25
+"""A countdown ignores smaller changes."""
 MAX_QUERIES = 8
 """If this many are unanswered, the service is busy, and only a fallback is worth another."""
 
@@ -71,23 +73,34 @@ class OpenTurn:
         ends: When the turn and the time bank end.
         act_by: The latest deadline that the service has announced.
         expected: When the service should send its next message.
+        given: When the time that the player currently has ends.
+        countdown: `given` as a date, or the fallback's time once the service is overdue.
         reason: Why a fallback would apply. Unless it is `unavailable`, no decision will come.
     """
 
-    def __init__(self, event: events.TurnStarted, allowance: float) -> None:
+    def __init__(
+        self, event: events.TurnStarted, allowance: float, is_answering: Callable[[], bool] | None
+    ) -> None:
+        """Start the clock. Without `is_answering`, as in shadow mode, there is no fallback."""
         self.event = event
         self.duration: float = event.turn_seconds + getattr(event, "time_bank_seconds", 0)
         self.allowance = allowance
         self.started = monotonic()
         self.ends = self.started + self.duration
         self.act_by = -math.inf
-        self.expected = self.started + event.turn_seconds
+        self.expected = self.given = self._until = self.started + event.turn_seconds
+        self.countdown: datetime | None = None
         self.paused_at: float | None = None
         self.reason: Reason = "unavailable"
         self.start_id: str | None = None
         self.is_reported = True
         self.changed = asyncio.Event()
         self.outcome: asyncio.Future[Outcome] = asyncio.Future()
+        self._is_answering = is_answering
+        self._is_overdue = False
+        self._shown = math.inf
+        self._moved = asyncio.Event()
+        self._timer: asyncio.TimerHandle | None = None
 
     @property
     def deadline(self) -> float:
@@ -101,16 +114,69 @@ class OpenTurn:
         self.ends += seconds
         self.act_by += seconds
         self.expected += seconds
-        self.changed.set()
+        self.given += seconds
+        self._until += seconds
+        self.update()
 
     def announce(
-        self, state: outputs.SeatChanged | outputs.SeatState, now: datetime | None = None
+        self,
+        state: str,
+        times: outputs.SeatChanged | outputs.SeatState,
+        now: datetime | None = None,
     ) -> None:
         """Record the service's deadlines. Its own reading of `now` cancels out clock skew."""
-        if until := state.until:
-            self.expected = _to_monotonic(until, now)
-            self.act_by = max(self.act_by, _to_monotonic(state.act_by or until, now))
-            self.changed.set()
+        if times.until is None:
+            return
+        until = self._until = self.expected = _to_monotonic(times.until, now)
+        act_by = _to_monotonic(times.act_by or times.until, now)
+        self.act_by = max(self.act_by, act_by)
+        if state in ("acting", "discarding", "time_bank"):
+            self.given = until
+        elif state != "buffer" or act_by > until + JITTER_SECONDS:
+            self.given = act_by
+        else:  # The buffer only waits for messages in transit, so it is not the player's time.
+            self.given = until if self._is_overdue else min(self.given, until)
+        self._is_overdue &= until <= monotonic()
+        self.update()
+
+    def hold(self) -> None:
+        """Wait for another process to end its pause, which the service will announce."""
+        self.act_by = max(self.act_by, monotonic() + self.duration + self.allowance)
+        self.given, self._is_overdue = math.inf, False
+        self.update()
+
+    def update(self) -> None:
+        """Wake the timeout and bring the countdown up to date, after any change."""
+        self.changed.set()
+        if self._timer:
+            self._timer.cancel()
+        if self.outcome.done():
+            self._moved.set()
+            return
+        now, shown = monotonic(), self.given if self.paused_at is None else math.inf
+        if self._is_answering and shown < math.inf:
+            due = shown
+            if now >= due and self.reason == "unavailable" and self._is_answering():
+                due = max(shown, self._until) + OVERDUE_SECONDS + QUERY_SECONDS
+            if self._is_overdue or now >= due:
+                self._is_overdue, shown = True, self.deadline
+            else:
+                self._timer = asyncio.get_running_loop().call_later(due - now, self.update)
+        if not math.isclose(shown, self._shown, abs_tol=JITTER_SECONDS):
+            self._shown, self.countdown = shown, None
+            if shown < math.inf:
+                self.countdown = datetime.now(UTC) + timedelta(seconds=shown - now)
+            self._moved.set()
+
+    async def follow(self, on_deadline: Callable[[datetime | None], Awaitable[object]]) -> None:
+        """Pass on the countdown and its changes until the turn ends."""
+        while not self.outcome.done():
+            self._moved.clear()
+            try:
+                await on_deadline(self.countdown)
+            except Exception:  # noqa: BLE001 - the backend's code
+                log.exception("on_deadline failed in turn %s", self.event.turn_id)
+            await self._moved.wait()
 
 
 @dataclass
@@ -127,12 +193,14 @@ class OpenTurns:
         self,
         publisher: Publisher,
         query: Callable[..., Awaitable[outputs.TableState]],
+        is_answering: Callable[[], bool],
         *,
         allowance_seconds: float,
         shadow: bool,
     ) -> None:
         self._publisher = publisher
         self._query = query
+        self._is_answering = None if shadow else is_answering
         self._default_allowance = allowance_seconds
         self._shadow = shadow
         self._policies: outputs.TableState | None = None
@@ -147,8 +215,9 @@ class OpenTurns:
         if previous := self._table(event.table_id).turns.get(event.seat):
             self.end(previous, CANCELLED)
         table = self._table(event.table_id)
-        turn = table.turns[event.seat] = OpenTurn(event, self._allowance(event))
+        turn = table.turns[event.seat] = OpenTurn(event, self._allowance(event), self._is_answering)
         turn.paused_at = table.paused_at
+        turn.update()
         if not self._shadow:
             timer = asyncio.create_task(self._time_out(turn))
             self._timers.add(timer)
@@ -161,25 +230,25 @@ class OpenTurns:
         turn = table.turns.get(seat) if table and seat is not None else None
         return turn if turn and turn.event.turn_id == turn_id else None
 
+    def is_paused(self, table_id: str) -> bool:
+        """Return whether a table is paused."""
+        return table_id in self._tables and self._tables[table_id].paused_at is not None
+
     def end(self, turn: OpenTurn, outcome: Outcome) -> bool:
         """End a turn and report how, or return `False` if it has already ended."""
         if turn.outcome.done():
             return False
-        ids = turn.event.model_dump(include={"table_id", "seat", "hand_id", "turn_id"})
-        if outcome.by == "cancelled":
-            event: events.InputEvent = events.TurnCancelled(**ids)
-        else:
-            event = events.TurnActed(**ids, action=outcome.action, by=outcome.by)
-        if turn.is_reported:
-            self._publisher.publish(event, force=True)
+        self._report(turn, outcome)
         self._remove(turn, outcome)
         return True
 
     def abandon(self, error: ClientError) -> None:
-        """Raise an error from every turn. They stay open in the service, for a successor."""
+        """Cancel every turn in the service, and raise an error from it."""
         for turn in self._all_turns():
+            self._report(turn, CANCELLED)
             turn.outcome.set_exception(error)
             turn.outcome.exception()  # Nothing may be waiting for it any more.
+            turn.update()
         self._tables.clear()
         for timer in self._timers:
             timer.cancel()
@@ -189,7 +258,7 @@ class OpenTurns:
         is_first, self._policies = self._policies is None, state
         for turn in self._all_turns() if is_first else ():
             turn.allowance = self._allowance(turn.event)
-            turn.changed.set()
+            turn.update()
 
     def observe_input(self, event: events.TableEvent, time: datetime | None) -> None:
         """Apply an event that the engine has published."""
@@ -226,11 +295,11 @@ class OpenTurns:
             case outputs.TurnUncovered():
                 turn.reason = "uncovered"
             case outputs.SeatChanged():
-                turn.announce(event)
+                turn.announce(event.to, event)
             case outputs.EventRefused() if event.refused_id == turn.start_id:
                 turn.reason = "refused"
                 turn.allowance = self._allowance(turn.event, is_refused=True)
-        turn.changed.set()
+        turn.update()
 
     async def _time_out(self, turn: OpenTurn) -> None:
         recheck_seconds = RECHECK_SECONDS
@@ -277,9 +346,9 @@ class OpenTurns:
                     waiting.changed.set()
             elif table.paused and turn.paused_at is None:
                 log.warning("table %s is paused, but not by this engine; resume it", table_id)
-                turn.act_by = max(turn.act_by, monotonic() + turn.duration + turn.allowance)
+                turn.hold()
             else:
-                turn.announce(state, table.time)
+                turn.announce(state.state, state, table.time)
 
     def _fall_back(self, turn: OpenTurn) -> None:
         if turn.outcome.done():
@@ -314,12 +383,21 @@ class OpenTurns:
     def _table(self, table_id: str) -> _Table:
         return self._tables.setdefault(table_id, _Table())
 
+    def _report(self, turn: OpenTurn, outcome: Outcome) -> None:
+        ids = turn.event.model_dump(include={"table_id", "seat", "hand_id", "turn_id"})
+        if outcome.by == "cancelled":
+            event: events.InputEvent = events.TurnCancelled(**ids)
+        else:
+            event = events.TurnActed(**ids, action=outcome.action, by=outcome.by)
+        if turn.is_reported:
+            self._publisher.publish(event, force=True)
+
     def _remove(self, turn: OpenTurn, outcome: Outcome) -> None:
         del self._tables[turn.event.table_id].turns[turn.event.seat]
         self._forget_if_idle(turn.event.table_id)
         self._unqueried.pop(turn, None)
         turn.outcome.set_result(outcome)
-        turn.changed.set()
+        turn.update()
 
     def _forget_if_idle(self, table_id: str) -> None:
         if self._tables[table_id] == _Table():
@@ -345,7 +423,7 @@ def _pause(table: _Table, time: float) -> None:
     table.paused_at = time if table.paused_at is None else min(time, table.paused_at)
     for turn in table.turns.values():
         turn.paused_at = table.paused_at
-        turn.changed.set()
+        turn.update()
 
 
 def _resume(table: _Table) -> None:

@@ -1,9 +1,10 @@
 """The engine's side of a backend: turns, their outcomes and recovery."""
 
 import asyncio
-import math
-from collections.abc import Generator, Iterable, Sequence
-from datetime import UTC, datetime, timedelta
+import re
+from collections.abc import Callable, Generator, Sequence
+from datetime import datetime
+from functools import partial
 from time import monotonic
 from typing import Any, Literal, Unpack
 from uuid import uuid4
@@ -12,18 +13,21 @@ from seatwarden_client import events
 from seatwarden_client._connection import log
 from seatwarden_client._turns import CANCELLED, OpenTurn, OpenTurns, Outcome
 from seatwarden_client.client import Client, Options
-from seatwarden_client.errors import ClientClosedError, UnavailableError
-from seatwarden_client.outputs import OutputEvent, SeatState, TableState
+from seatwarden_client.errors import ClientClosedError
+from seatwarden_client.outputs import OutputEvent, TableState
 
 DEFAULT_ALLOWANCE_SECONDS = 300
+MAX_ALLOWANCE_SECONDS = 7200
+TRACEPARENT = re.compile(r"00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}")
 PROBE_SECONDS = 2
 SILENCE_SECONDS = 5
+RECOVER_SECONDS = 3
 
 
 class Turn:
     """An open turn. Awaiting it returns its `Outcome`, which never changes.
 
-    If the engine is closed first, awaiting it raises `ClientError`.
+    If the engine is closed first, awaiting it raises `ClientClosedError`.
 
     Attributes:
         event: The event that started it.
@@ -44,10 +48,13 @@ class Turn:
         return await asyncio.shield(self._state.outcome)
 
     @property
-    def fallback_at(self) -> datetime | None:
-        """The earliest time for a fallback, or `None` while the table is paused."""
-        left = self._state.deadline - monotonic()
-        return None if left == math.inf else datetime.now(UTC) + timedelta(seconds=left)
+    def deadline(self) -> datetime | None:
+        """The time to count down to, or `None` while the table is paused.
+
+        It is the end of the turn timer, and then of any time bank or grace period. If the service
+        does not decide the turn, it becomes the time of the fallback.
+        """
+        return self._state.countdown
 
     def act(
         self, action: str, data: object = None, *, by: Literal["player", "engine"] = "player"
@@ -74,6 +81,8 @@ class Turn:
 
     def choose(self, card: str | None) -> None:
         """Select the card to discard if time runs out, or clear the selection."""
+        if card not in (None, *getattr(self.event, "cards", (card,))):
+            raise ValueError("the chosen card is not one of the turn's cards")
         self._engine.publish(events.CardChosen(**self._ids, card=card))
 
 
@@ -82,8 +91,6 @@ class Engine(Client):
 
     Args:
         url: The broker's `amqp://` or `amqps://` URL, or one for each node of a cluster.
-        source: The name of this process, such as `/engines/1`, or a list from which it takes the
-            first that no other process is using.
         shadow: Only report turns. Decisions are ignored and there is no fallback, so your own
             timer must call `Turn.act` with `by="engine"`.
         allowance_seconds: The most that your policies add after the turn and the time bank. It is
@@ -96,38 +103,69 @@ class Engine(Client):
     def __init__(
         self,
         url: str | Sequence[str],
-        source: str | Sequence[str],
         *,
         shadow: bool = False,
         allowance_seconds: float = DEFAULT_ALLOWANCE_SECONDS,
         **options: Unpack[Options],
     ) -> None:
-        super().__init__(url, source, **options)
+        super().__init__(url, **options)
+        if not 0 <= allowance_seconds <= MAX_ALLOWANCE_SECONDS:
+            raise ValueError(f"allowance_seconds must be from 0 to {MAX_ALLOWANCE_SECONDS}")
         self._shadow = shadow
         self._turns = OpenTurns(
-            self._publisher, self.query, allowance_seconds=allowance_seconds, shadow=shadow
+            self._publisher,
+            self.query,
+            lambda: self.is_answering,
+            allowance_seconds=allowance_seconds,
+            shadow=shadow,
         )
+        self._recovering: set[str] = set()
+        """The tables whose pause this engine has left unchanged since it called `recover`."""
 
     @property
     def is_answering(self) -> bool:
         """Whether the service has answered a query in the last 5 seconds. One is sent every 2."""
         return monotonic() - self._answered_at < SILENCE_SECONDS
 
-    def start_turn(self, event: events.TurnStarted) -> Turn:
+    def start_turn(
+        self,
+        event: events.TurnStarted,
+        *,
+        on_deadline: Callable[[datetime | None], object] | None = None,
+        traceparent: str | None = None,
+    ) -> Turn:
         """Report a turn and start its timeout. This never waits for the broker.
 
+        Args:
+            event: The turn, with a new `turn_id`.
+            on_deadline: Called with `Turn.deadline` at the start and whenever it changes, one call
+                at a time. It may be `async`. Its exceptions are logged.
+            traceparent: A W3C trace context, which the service copies to the turn's outputs.
+
         Raises:
-            ValueError: If this turn is already open.
+            TypeError: If an argument is of another kind.
+            ValueError: If an argument is invalid, or this turn is already open.
             ClientClosedError: If the client is not open.
         """
         self._check_open()
+        self._backend.check("on_deadline", on_deadline)
+        if not issubclass(type(event), events.TurnStarted):
+            raise TypeError(f"start_turn needs an event such as BettingTurn, not {event!r}")
+        if traceparent is not None and not TRACEPARENT.fullmatch(traceparent):
+            raise ValueError(
+                f"traceparent must have the form 00-TRACE-SPAN-01, not {traceparent!r}"
+            )
         if self._turns.find(event.table_id, event.seat, event.turn_id):
             raise ValueError(f"turn {event.turn_id} is already open; use a new turn_id")
+        start_id, start = uuid4().hex, event.validated(shadow=self._shadow or None)
+        if self._turns.is_paused(event.table_id):  # The service forgets a pause in a power cut.
+            self._publisher.publish(events.TablePaused(table_id=event.table_id))
         state = self._turns.add(event)
-        state.start_id = uuid4().hex
-        event = event.model_copy(update={"shadow": self._shadow or None})
-        if self._publisher.publish(event, event_id=state.start_id).done():
+        state.start_id = start_id
+        if self._publisher.publish(start, event_id=start_id, traceparent=traceparent).done():
             state.is_reported = False  # The buffer is full.
+        if on_deadline:
+            self._background.start(state.follow(partial(self._backend.call, on_deadline)))
         return Turn(self, self._turns, state)
 
     def publish(
@@ -135,70 +173,61 @@ class Engine(Client):
     ) -> asyncio.Future[str]:
         """Publish an event, as `Client.publish` does, and apply it to the open turns.
 
-        Pauses and extensions move their fallback. Ending a hand, vacating a seat or closing a table
-        cancels them.
+        Pauses and extensions move their deadlines. Ending a hand, vacating a seat or closing a
+        table cancels them.
         """
-        self._check_open()
-        if isinstance(event, events.TurnStarted):
-            raise TypeError("use start_turn, or the turn would have no outcome")
-        force = isinstance(event, events.TableResumed)
-        confirmation = self._publisher.publish(event, time=time, event_id=event_id, force=force)
+        confirmation = super().publish(event, time=time, event_id=event_id)
         if isinstance(event, events.TableEvent):
             self._turns.observe_input(event, time)
+        if isinstance(event, events.TablePaused | events.TableResumed | events.TableClosed):
+            self._recovering.discard(event.table_id)
         return confirmation
 
-    async def recover(
-        self,
-        table_id: str,
-        turns: Iterable[events.TurnStarted] = (),
-        *,
-        down_since: datetime | None = None,
-        paused: bool = False,
-    ) -> list[Turn]:
-        """Take over a table after a restart, or from an engine that has stopped.
+    async def recover(self, table_id: str) -> bool:
+        """Take charge of a table: cancel the turns that earlier processes left open.
 
-        A turn keeps the time that it had at `down_since`, and a decision from before then still
-        applies. Any other turn starts again with a new `turn_id`, as all do if the service does not
-        answer. The table's other turns are cancelled.
-
-        Args:
-            table_id: The table.
-            turns: The `event` of each turn that is open according to your own storage.
-            down_since: When actions were last accepted. If in doubt, use an earlier time.
-            paused: Leave the table paused, as during a break.
+        Then start the interrupted turn again, with a new `turn_id`. If the service does not answer
+        within 3 seconds, or the call is cancelled, the turns are cancelled once it does.
 
         Returns:
-            One turn for each of `turns`, in order. Store their `event` again.
+            Whether the table is paused. If so, turns wait until you publish `TableResumed`.
+
+        Raises:
+            ValueError: If `table_id` is invalid.
+            ClientClosedError: If the client is not open.
         """
-        wanted = {(turn.seat, turn.turn_id): turn for turn in turns}
-        self.publish(events.TableClaimed(table_id=table_id))  # Only the owner can pause the table.
-        self.publish(events.TablePaused(table_id=table_id), time=down_since)
-        try:
-            table = await self.query(table_id, timeout_seconds=5 if self.is_answering else 2)
-            states = {(state.seat, state.turn_id): state for state in table.seats if state.turn_id}
-        except UnavailableError as error:
-            log.warning("restarting the turns of table %s: %s", table_id, error)
-            states = {}
-        kept = {key for key in wanted.keys() & states if _can_continue(states[key], down_since)}
-        for seat, turn_id in (wanted.keys() | states.keys()) - kept:
-            self.publish(events.TurnCancelled(table_id=table_id, seat=seat, turn_id=turn_id))
-        if not paused:
-            self.publish(events.TableResumed(table_id=table_id))
-        return [
-            self._continue_turn(event, states[key])
-            if key in kept
-            else self.start_turn(event.model_copy(update={"turn_id": uuid4().hex}))
-            for key, event in wanted.items()
-        ]
+        self._check_open()
+        task = self._background.start(self._cancel_others(events.TableQuery(table_id=table_id)))
+        self._recovering.add(table_id)
+        await asyncio.wait([task], timeout=RECOVER_SECONDS)
+        self._check_open()
+        if not task.done():
+            log.warning("recovering table %s in the background: no reply yet", table_id)
+        elif table_id in self._recovering:  # Otherwise the reply is out of date.
+            pause = events.TablePaused if task.result() else events.TableResumed
+            self._turns.observe_input(pause(table_id=table_id), None)
+        self._recovering.discard(table_id)
+        return self._turns.is_paused(table_id)
 
-    def _continue_turn(self, event: events.TurnStarted, seat: SeatState) -> Turn:
-        state = self._turns.add(event)
-        state.expected = monotonic()  # Only the service knows how much time is left.
-        if seat.decision:
-            self._turns.observe_output(seat.decision)
-        return Turn(self, self._turns, state)
+    async def _cancel_others(self, query: events.TableQuery) -> bool:
+        table = await self._publisher.request(query)
+        if not isinstance(table, TableState):
+            return False  # The refusal has been logged.
+        for seat in table.seats:
+            if seat.turn_id and not self._turns.find(table.table_id, seat.seat, seat.turn_id):
+                ids = seat.model_dump(include={"seat", "hand_id", "turn_id"})
+                cancellation = events.TurnCancelled(table_id=table.table_id, **ids)
+                self._publisher.publish(cancellation, force=True)
+        return table.paused
 
-    async def _run_role(self, source: str, ready: asyncio.Event) -> None:
+    def _check_event(self, event: object) -> None:
+        if isinstance(event, events.TurnStarted):
+            raise TypeError("use start_turn, or the turn would have no outcome")
+        others = events.PlayerConnected | events.PlayerDisconnected | events.TableQuery
+        if not isinstance(event, events.TableEvent) or isinstance(event, others):
+            raise TypeError(f"an engine publishes events such as HandEnded, not {event!r}")
+
+    async def _run_role(self, ready: asyncio.Event) -> None:
         ready.set()
         was_answering = True
         while True:
@@ -206,7 +235,7 @@ class Engine(Client):
             if self.is_answering != was_answering:
                 was_answering = not was_answering
                 state = "answering again" if was_answering else "not answering"
-                log.warning("%s: the service is %s", source, state)
+                log.warning("%s: the service is %s", self.source, state)
             await self._probe()
 
     def _observe(self, event: OutputEvent) -> None:
@@ -219,9 +248,4 @@ class Engine(Client):
             self._turns.learn_allowances(reply)
 
     def _stop_role(self) -> None:
-        self._turns.abandon(self._failure or ClientClosedError("the engine closed during the turn"))
-
-
-def _can_continue(seat: SeatState, down_since: datetime | None) -> bool:
-    """Return whether the downtime has cost the player nothing."""
-    return down_since is not None and not (seat.decision and seat.decision.deadline > down_since)
+        self._turns.abandon(ClientClosedError("the engine closed during the turn"))

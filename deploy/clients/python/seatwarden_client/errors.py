@@ -14,11 +14,7 @@ class ClientClosedError(ClientError):
 
 
 class AccessDeniedError(ClientError):
-    """The broker refused the login, the virtual host, a routing key or the queue."""
-
-
-class SourceInUseError(ClientError):
-    """Other running processes use all of the client's sources."""
+    """At start-up, every node refused the login, the virtual host or the role's permissions."""
 
 
 class UnavailableError(ClientError, TimeoutError):

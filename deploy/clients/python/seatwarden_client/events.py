@@ -51,6 +51,10 @@ class InputEvent(BaseModel):
             key: data[key] for key in data if key not in optional or data[key] not in (None, "")
         }
 
+    def validated(self, **changes: object) -> Self:
+        """Return a copy with some fields changed. Unlike `model_copy`, it checks every field."""
+        return self.model_validate(vars(self) | changes)
+
     def payload(self) -> dict[str, Any]:
         """Return the CloudEvent's `data` attribute."""
         return self.model_dump(mode="json", exclude_defaults=True, exclude={"table_id", "seat"})
@@ -112,7 +116,6 @@ class BettingTurn(TurnStarted):
         pots: Everything all players have put in, including current bets. Main pot first.
         contributed_voluntarily: The part of `contributed` that was not a forced bet.
         protection_left: Remaining all-in protections, if the engine counts them.
-
     """
 
     kind = "betting"
@@ -260,12 +263,6 @@ class TableResumed(TableEvent):
     """The table's turn timers were resumed."""
 
     name = "table.resumed"
-
-
-class TableClaimed(TableEvent):
-    """The publishing engine took over the table's open turns."""
-
-    name = "table.claimed"
 
 
 class TableQuery(TableEvent):

@@ -1,46 +1,64 @@
 """The gateway's side of a backend: sessions, pings and heartbeats."""
 
+# ruff: noqa: SLF001 - a session and its gateway are one mechanism
+
 import asyncio
 import math
+import sys
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from datetime import datetime, timedelta
-from inspect import isawaitable
+from functools import partial
+from inspect import iscoroutinefunction
 from time import monotonic
-from typing import Self, Unpack
+from typing import Any, Protocol, Self, Unpack
 from uuid import uuid4
 
 from seatwarden_client import events
 from seatwarden_client._connection import Backoff, log, raise_if_cancelled
-from seatwarden_client._publisher import Publisher
 from seatwarden_client.client import Client, Options
 
 HEARTBEAT_KEY = "heartbeat"
 # In intervals. See "Timing limits" in the protocol reference.
 HEARTBEAT_TTL = 2.5
-PONG_TIMEOUTS = (1.4, 0.1)
-"""The second wait lets a gateway that was stalled during the first read the waiting pongs."""
+PONG_TIMEOUT = 1.4
+READ_TIMEOUT = 0.1
 LATE_SECONDS = 1.5
 """A heartbeat that is confirmed this much later than it was due leaves a gap."""
 ROLLBACK_SECONDS = 60
 """Twice the time for which a broker's disk can hold back the service's journal."""
+SHUTDOWN_CODES = (1001, 1012)
+"""The WebSocket close codes "going away" and "service restart"."""
+
+
+class WebSocket(Protocol):
+    """A connection of the `websockets` package, which the client does not depend on."""
+
+    protocol: Any
+
+    def ping(self) -> Any: ...  # noqa: ANN401 - it differs between asyncio and threads
+
+
+Ping = Callable[[], object]
 
 
 class Session:
     """One connection of one player, at any number of tables. A `with` block closes it."""
 
-    def __init__(self, publisher: Publisher, player_id: str) -> None:
-        self._publisher = publisher
+    def __init__(
+        self, gateway: "Gateway", player_id: str, ping: Ping, socket: WebSocket | None
+    ) -> None:
+        self._gateway = gateway
         self._player_id = player_id
+        self._socket = socket
         self._seats: dict[str, int] = {}
         # Each report has a new session id, so no disconnect can be confused with an earlier one.
         self._reported: dict[str, events.PlayerConnected] = {}
         self._ended: dict[str, tuple[events.PlayerDisconnected, datetime]] = {}
-        self._closed_at = math.inf
-        self._last_pong: float | None = None
-        self._ponged = asyncio.Event()
         self._is_alive = True
-        self._watcher: asyncio.Task[None] | None = None
+        self._closed_at = math.inf
+        self._ponged_at = monotonic()
+        self._waiting_since = math.inf
+        self._tasks = [*map(asyncio.create_task, (self._send_pings(ping), self._enforce_timeout()))]
 
     def __enter__(self) -> Self:
         return self
@@ -58,9 +76,10 @@ class Session:
 
         With `sole`, it also replaces the player's other sessions at the seat.
         """
+        events.SeatEvent(table_id=table_id, seat=seat)  # An invalid seat must change nothing.
         self.leave(table_id)
-        self._connect(table_id, seat, sole=sole)
         self._seats[table_id] = seat
+        self._connect(table_id, sole=sole and self._is_alive)
         if not self._is_alive:  # The socket may have died while the player was being seated.
             self._disconnect(table_id)
 
@@ -72,41 +91,46 @@ class Session:
 
     def pong(self) -> None:
         """Record that the socket is alive, and report the player as back if it was lost."""
-        self._last_pong = monotonic()
-        self._ponged.set()
+        self._gateway._doubts_pings = False
         if self._closed_at == math.inf:
-            self._is_alive = True
+            self._is_alive, self._ponged_at = True, monotonic()
+            # The next ping replaces this, unless the current one blocks for ever.
+            self._waiting_since = self._ponged_at + self._gateway._interval
             for table_id in self._seats.keys() - self._reported.keys():
-                self._connect(table_id, self._seats[table_id])
+                self._connect(table_id)
 
     def close(self, reason: str | None = None) -> None:
-        """End the session at all its tables, as of the last pong if there was one."""
-        self._closed_at = min(self._closed_at, monotonic())
-        if self._watcher:
-            self._watcher.cancel()
-        self._lose(reason[: events.MAX_STRING_LENGTH] if reason else None)
+        """End the session at all its tables, as of the last pong."""
+        if self._closed_at < math.inf:
+            return
+        self._closed_at = monotonic()
+        for task in self._tasks:
+            task.cancel()
+        lose = partial(self._lose, reason[: events.MAX_STRING_LENGTH] if reason else None)
+        if self._socket and _is_shutting_down(self._socket):
+            # A server closes its sockets before the gateway. That is not the players' disconnect.
+            asyncio.get_running_loop().call_later(self._gateway._interval, lose)
+        else:
+            lose()
 
-    def _connect(self, table_id: str, seat: int, *, sole: bool = False) -> None:
+    def _connect(self, table_id: str, *, sole: bool = False) -> None:
         event = events.PlayerConnected(
             table_id=table_id,
-            seat=seat,
+            seat=self._seats[table_id],
             player_id=self._player_id,
             session_id=uuid4().hex,
-            sole=sole and self._is_alive,
+            sole=sole,
         )
-        if not self._publisher.publish(event).done():  # Otherwise the next pong tries again.
+        if self._gateway._report(event):  # Otherwise the next pong tries again.
             self._reported[table_id] = event
 
     def _disconnect(self, table_id: str, reason: str | None = None) -> None:
         if connected := self._reported.pop(table_id, None):
-            time = self._publisher.now()
-            if not self._is_alive and self._last_pong is not None:
-                time -= timedelta(seconds=monotonic() - self._last_pong)
-            event = events.PlayerDisconnected(
-                **connected.model_dump(exclude={"sole"}), reason=reason
-            )
-            self._publisher.publish(event, time=time, force=True)
-            self._ended[table_id] = event, time
+            silence = 0 if self._is_alive else monotonic() - self._ponged_at
+            time = self._gateway._publisher.now() - timedelta(seconds=silence)
+            ids = connected.model_dump(exclude={"sole"})
+            self._ended[table_id] = events.PlayerDisconnected(**ids, reason=reason), time
+            self._gateway._report(*self._ended[table_id])
 
     def _lose(self, reason: str | None) -> None:
         self._is_alive = False
@@ -116,52 +140,59 @@ class Session:
     def _restate(self) -> None:
         self._reported.clear()  # The reset has ended them, and a disconnect would blame the player.
         if self._is_alive:
-            for table_id, seat in self._seats.items():
-                self._connect(table_id, seat)
+            for table_id in self._seats:
+                self._connect(table_id)
         else:  # A service that knows of no session assumes that the player is connected.
             for event, time in self._ended.values():
-                self._publisher.publish(event, time=time, force=True)
+                self._gateway._report(event, time)
 
-    def _watch(self, ping: Callable[[], object], interval: float) -> None:
-        self._last_pong = monotonic()
-        self._watcher = asyncio.create_task(self._send_pings(ping, interval))
+    async def _send_pings(self, ping: Ping) -> None:
+        def enter() -> object:
+            # The timeout starts only here, because a stalled backend is not the player's fault.
+            self._waiting_since = min(self._waiting_since, monotonic())
+            return ping()
 
-    async def _send_pings(self, ping: Callable[[], object], interval: float) -> None:
-        sending, sent_at = None, monotonic()
-        async with asyncio.TaskGroup() as tasks:
-            while True:
-                await asyncio.sleep(sent_at + interval - monotonic())
-                sent_at = monotonic()
-                self._ponged.clear()
-                if sending is None or sending.done():  # Writing to a dead socket can block.
-                    sending = tasks.create_task(self._ping(ping))
-                for timeout in PONG_TIMEOUTS:
-                    with suppress(TimeoutError):
-                        async with asyncio.timeout(timeout * interval):
-                            await self._ponged.wait()
-                if not self._ponged.is_set():
-                    self._lose("ping-timeout")
+        sent_at = monotonic()
+        while True:
+            await asyncio.sleep(sent_at + self._gateway._interval - monotonic())
+            if self._ponged_at >= sent_at:
+                self._waiting_since = math.inf
+            sent_at = monotonic()
+            try:
+                if await self._gateway._backend.call(enter) is True:
+                    self.pong()
+            except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - not our code
+                raise_if_cancelled()
+                if self._socket:  # Its ping fails only once it has closed.
+                    self.close()
+                elif self._is_alive:
+                    log.warning("pinging player %s failed: %r", self._player_id, error)
 
-    async def _ping(self, ping: Callable[[], object]) -> None:
-        try:
-            result = ping()
-            if (await result if isawaitable(result) else result) is True:
-                self.pong()
-        except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - the backend's code
-            raise_if_cancelled()
-            if self._is_alive:
-                log.warning("pinging player %s failed: %r", self._player_id, error)
+    async def _enforce_timeout(self) -> None:
+        interval, backend = self._gateway._interval, self._gateway._backend
+        timeout = PONG_TIMEOUT * interval
+        while True:
+            left = self._waiting_since + timeout - monotonic()
+            if left > 0 or not self._is_alive:
+                await asyncio.sleep(left if 0 < left < timeout else timeout)
+                continue
+            # A backend that was stalled meanwhile must get to read the pongs that are waiting.
+            await backend.wait_until_running()
+            await asyncio.sleep(READ_TIMEOUT * interval)
+            await backend.wait_until_running()
+            if self._waiting_since + timeout <= monotonic():
+                self._gateway._explain_missing_pongs()
+                self._lose("ping-timeout")
 
 
 class Gateway(Client):
     """Reports players' sessions, and receives the countdowns of their tables.
 
-    It sends heartbeats while it is open. Opening and closing it end all sessions of its source.
+    It sends heartbeats while it is open. Closing it ends all its sessions as the operator's
+    shutdown, which costs the players nothing, so close it before their sockets.
 
     Args:
         url: The broker's `amqp://` or `amqps://` URL, or one for each node of a cluster.
-        source: The name of this process, such as `/gateways/1`, or a list from which it takes the
-            first that no other process is using.
         heartbeat_seconds: The interval between heartbeats and between pings. A gateway or socket
             counts as dead after 2.5 intervals.
         **options: See `Options`.
@@ -170,46 +201,66 @@ class Gateway(Client):
     _role = "gateway"
 
     def __init__(
-        self,
-        url: str | Sequence[str],
-        source: str | Sequence[str],
-        *,
-        heartbeat_seconds: float = 1,
-        **options: Unpack[Options],
+        self, url: str | Sequence[str], *, heartbeat_seconds: float = 1, **options: Unpack[Options]
     ) -> None:
-        super().__init__(url, source, **options)
+        super().__init__(url, **options)
         self._interval = heartbeat_seconds
         self._heartbeat = events.GatewayHeartbeat(ttl_seconds=HEARTBEAT_TTL * heartbeat_seconds)
         self._sessions: set[Session] = set()
+        """The open sessions, and those whose closing the service could still forget."""
+        self._doubts_pings = True
 
-    def session(self, player_id: str) -> Session:
-        """Open a session for a transport that detects dead connections within 2.5 seconds itself.
-
-        Raises:
-            ClientClosedError: If the client is not open.
-        """
-        self._check_open()
-        self._sessions.add(session := Session(self._publisher, player_id))
-        return session
-
-    def watch(self, player_id: str, ping: Callable[[], object]) -> Session:
+    def watch(self, player_id: str, ping: Ping | WebSocket) -> Session:
         """Open a session that is lost when a pong is overdue, and is back with the next pong.
 
         The socket is never closed. Call `Session.close` when it closes.
 
         Args:
             player_id: The player.
-            ping: Sends a ping, and may be `async`. It is called every second. Either call
-                `Session.pong` for each pong, or wait for the pong in `ping` and return `True`.
+            ping: A connection of the `websockets` package, or a function that sends a ping. That
+                may be `async`, and is called every second. Either call `Session.pong` for each
+                pong, or wait for the pong in the function and return `True`.
 
         Raises:
+            TypeError: If an argument is of another kind.
             ClientClosedError: If the client is not open.
         """
-        session = self.session(player_id)
-        session._watch(ping, self._interval)  # noqa: SLF001 - same module
+        self._check_open()
+        if type(player_id) is not str or not 0 < len(player_id) <= events.MAX_STRING_LENGTH:
+            raise TypeError(f"player_id must be a str of 1 to 256 characters, not {player_id!r}")
+        socket: Any = getattr(ping, "__self__", ping)  # Its `ping` method does not return True.
+        module = self._backend.websockets_module
+        if isinstance(socket, getattr(sys.modules.get(module), "Connection", ())):
+            session = Session(self, player_id, _websocket_ping(socket), socket)
+        elif callable(ping):
+            self._backend.check("ping", ping)
+            session = Session(self, player_id, ping, None)
+        else:
+            raise TypeError(
+                f"watch needs a {module}.Connection or a function that sends a ping, not {ping!r}"
+            )
+        self._sessions.add(session)
         return session
 
-    async def _run_role(self, source: str, ready: asyncio.Event) -> None:
+    def _check_event(self, event: object) -> None:
+        if not isinstance(event, events.CardChosen):
+            raise TypeError(f"a gateway reports sessions with watch, and cannot publish {event!r}")
+
+    def _report(self, event: events.SeatEvent, ended: datetime | None = None) -> bool:
+        """Publish a session's event, unless the gateway has closed or a connect does not fit."""
+        is_end = ended is not None
+        return self._open and not self._publisher.publish(event, time=ended, force=is_end).done()
+
+    def _explain_missing_pongs(self) -> None:
+        if self._doubts_pings:
+            self._doubts_pings = False
+            log.warning(
+                "%s: a ping timed out, and no session has had a pong yet. If your code does not"
+                " call Session.pong or return True from ping, every player counts as disconnected",
+                self.source,
+            )
+
+    async def _run_role(self, ready: asyncio.Event) -> None:
         stated_on, confirmed_at, key = None, -math.inf, HEARTBEAT_KEY
         backoff = Backoff(max_seconds=self._interval)
 
@@ -217,14 +268,16 @@ class Gateway(Client):
             return monotonic() - confirmed_at > self._interval + LATE_SECONDS
 
         while True:
-            # A heartbeat keeps every session open, so it must not overtake a stuck disconnect.
+            # A heartbeat vouches for every session, so it needs pings to be running, and must not
+            # overtake a stuck disconnect.
+            await self._backend.wait_until_running()
             await self._publisher.flush()
             link = await self._publisher.wait_for_link()
             if link is not stated_on or has_gap():
                 # A broker that lost power has lost the service's record of the latest events.
-                self._publisher.publish(events.GatewayReset(gateway=source), force=True)
+                self._reset()
                 for session in self._sessions:
-                    session._restate()  # noqa: SLF001 - same module
+                    session._restate()
                 await self._publisher.flush()
                 # This heartbeat waits in every shard's queue, even if no worker is running.
                 stated_on, confirmed_at, key = link, monotonic(), "all"
@@ -236,11 +289,29 @@ class Gateway(Client):
             if not has_gap():
                 confirmed_at, key = monotonic(), HEARTBEAT_KEY
                 saved = confirmed_at - ROLLBACK_SECONDS
-                self._sessions = {s for s in self._sessions if s._closed_at > saved}  # noqa: SLF001
+                self._sessions = {each for each in self._sessions if each._closed_at > saved}
             await asyncio.sleep(sent_at + self._interval - monotonic())
 
     def _stop_role(self) -> None:
-        for session in list(self._sessions):
-            session.close()
-        if self.source:
-            self._publisher.publish(events.GatewayReset(gateway=self.source), force=True)
+        for session in self._sessions:
+            session.close()  # This reports nothing, because the gateway has closed.
+        self._reset()
+
+    def _reset(self) -> None:
+        self._publisher.publish(events.GatewayReset(gateway=self.source), force=True)
+
+
+def _websocket_ping(socket: WebSocket) -> Ping:
+    """Return a function that pings a connection, and returns True after its pong."""
+
+    async def ping() -> bool:
+        await (await socket.ping())
+        return True
+
+    # In a thread, nothing ends the wait if the connection closes.
+    return ping if iscoroutinefunction(socket.ping) else lambda: socket.ping().wait(5)
+
+
+def _is_shutting_down(socket: WebSocket) -> bool:
+    sent = socket.protocol.close_sent
+    return bool(sent and sent.code in SHUTDOWN_CODES and not socket.protocol.close_rcvd_then_sent)

@@ -10,22 +10,24 @@ import asyncio
 import os
 import sys
 import threading
-from collections.abc import Awaitable, Callable, Iterable, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import partial
 from importlib import import_module
+from inspect import iscoroutinefunction
+from queue import SimpleQueue
 from typing import Any, Generic, Literal, Self, TypeVar, Unpack
 
 from seatwarden_client import client, engine, events, gateway
+from seatwarden_client._backend import Backend
+from seatwarden_client._connection import log
 from seatwarden_client._turns import Outcome
-from seatwarden_client.errors import ClientClosedError, ClientError, UnavailableError
-from seatwarden_client.outputs import OutputEvent, TableState
+from seatwarden_client.errors import ClientClosedError, UnavailableError
+from seatwarden_client.outputs import TableState
 
 _T = TypeVar("_T")
 _Client = TypeVar("_Client", bound=client.Client)
-_MAX_CALLBACK_THREADS = 1024  # They start on demand. A blocked socket must not delay the others.
 _WAIT_SECONDS = 3600
 
 
@@ -43,6 +45,65 @@ def _caller() -> Callable[[Callable[[], object]], object]:
     return lambda function: function()
 
 
+class _Threads(Backend):
+    """Runs callbacks in greenlets under gevent, or else in as many threads as are needed.
+
+    Executors are no use: they refuse work once the main thread has returned, and under gevent their
+    threads would be greenlets in the client's thread.
+    """
+
+    websockets_module = "websockets.sync.connection"
+
+    def __init__(self) -> None:
+        self._in_owner = _caller()
+        self._jobs: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
+        self._idle = threading.Semaphore(0)
+
+    def check(self, name: str, function: object) -> None:
+        super().check(name, function)
+        if iscoroutinefunction(function):
+            raise TypeError(f"{name} is async, so use seatwarden_client's asynchronous classes")
+
+    async def call(self, function: Callable[..., object], *args: object) -> object:
+        loop = asyncio.get_running_loop()
+        result = loop.create_future()
+
+        def settle(setter: Callable[[Any], None], value: object) -> None:
+            if not result.done():
+                setter(value)
+
+        def run() -> None:
+            try:
+                finish = partial(settle, result.set_result, function(*args))
+            except Exception as error:  # noqa: BLE001 - raised on the loop
+                finish = partial(settle, result.set_exception, error)
+            with suppress(RuntimeError):  # The loop has closed.
+                loop.call_soon_threadsafe(finish)
+
+        if gevent := _gevent():
+            self._in_owner(partial(gevent.spawn, run))
+            return await result
+        while not self._idle.acquire(blocking=False):
+            try:
+                threading.Thread(target=self._work, name="seatwarden", daemon=True).start()
+                break
+            except RuntimeError as error:
+                log.error("a callback is waiting for a thread: %s", error)
+                await asyncio.sleep(1)
+        self._jobs.put(run)
+        return await result
+
+    def stop(self) -> None:
+        """End each thread once it is idle."""
+        self._jobs.put(None)
+
+    def _work(self) -> None:
+        while job := self._jobs.get():
+            job()
+            self._idle.release()
+        self.stop()
+
+
 class _Loop:
     """An event loop in an operating system thread.
 
@@ -50,22 +111,31 @@ class _Loop:
     """
 
     def __init__(self) -> None:
+        threads = self.threads = _Threads()
         self._pid = os.getpid()
         self._is_stopping = False
-        self._pool = ThreadPoolExecutor(_MAX_CALLBACK_THREADS, "seatwarden")
-        self._in_owner = _caller()
         self._waiters: set[threading.Event] = set()
-        started = threading.Event()
+        started, in_owner = threading.Event(), _caller()
+
+        class EventLoop(asyncio.SelectorEventLoop):
+            # This resolves the broker's host name and loads certificates.
+            def run_in_executor(self, _: object, function: Any, *args: Any) -> Any:  # type: ignore[override]  # noqa: ANN401
+                return self.create_task(threads.call(function, *args))
 
         async def serve() -> None:
             self._loop, self._stop = asyncio.get_running_loop(), asyncio.Event()
-            self._in_owner(started.set)
+            in_owner(started.set)
             await self._stop.wait()
+
+        def run() -> None:
+            with asyncio.Runner(loop_factory=EventLoop) as runner:
+                runner.run(serve())
+            threads.stop()
 
         start: Callable[..., object] = _thread.start_new_thread
         if gevent := _gevent():
             start = gevent.monkey.get_original("_thread", "start_new_thread")
-        start(asyncio.run, (serve(),))
+        start(run, ())
         _wait(started)
 
     def call(self, function: Callable[[], Awaitable[_T]]) -> _T:
@@ -104,34 +174,12 @@ class _Loop:
 
         return self.call(call)
 
-    async def call_back(self, function: Callable[..., object], *args: object) -> object:
-        """Run the backend's code outside the loop."""
-        if not (gevent := _gevent()):
-            return await self._loop.run_in_executor(self._pool, function, *args)
-        result = self._loop.create_future()
-
-        def settle(setter: Callable[[Any], None], value: object) -> None:
-            if not result.done():
-                setter(value)
-
-        def run() -> None:
-            try:
-                finish = partial(settle, result.set_result, function(*args))
-            except Exception as error:  # noqa: BLE001 - raised on the loop
-                finish = partial(settle, result.set_exception, error)
-            with suppress(RuntimeError):  # The loop has closed.
-                self._loop.call_soon_threadsafe(finish)
-
-        self._in_owner(partial(gevent.spawn, run))
-        return await result
-
     def stop(self) -> None:
         """End the thread, and wake the callers that are still waiting."""
         if self._is_stopping or os.getpid() != self._pid:
             return
         self._is_stopping = True
         self._loop.call_soon_threadsafe(self._stop.set)
-        self._pool.shutdown(wait=False, cancel_futures=True)
         for waiter in list(self._waiters):
             waiter.set()
 
@@ -158,14 +206,14 @@ class _BlockingClient(Generic[_Client]):
         """Connect, or keep trying in the background if the broker is down.
 
         Raises:
-            AccessDeniedError: If the broker refuses the login or the queue.
-            SourceInUseError: If other processes use all the sources.
+            AccessDeniedError: If every node refuses the client.
         """
         if self._running:
             raise RuntimeError("a client can be started only once; create a new one")
         self._running = _Loop()
+        self._client._backend = self._running.threads  # noqa: SLF001 - same package
         try:
-            self._running.call(self._open)
+            self._running.call(self._client.__aenter__)
         except BaseException:
             self._running.stop()
             raise
@@ -175,13 +223,13 @@ class _BlockingClient(Generic[_Client]):
         """Wait briefly for unconfirmed events, and disconnect."""
         with suppress(ClientClosedError):
             try:
-                self._loop.call(self._close)
+                self._loop.call(self._client.__aexit__)
             finally:
                 self._loop.stop()
 
     @property
-    def source(self) -> str | None:
-        """The source that this process has acquired, or `None` until it has reached the broker."""
+    def source(self) -> str:
+        """The CloudEvent `source`, which `start` chooses."""
         return self._client.source
 
     def publish(self, event: events.InputEvent, *, time: datetime | None = None) -> None:
@@ -207,35 +255,6 @@ class _BlockingClient(Generic[_Client]):
             raise ClientClosedError("call start() first")
         return self._running
 
-    def _with_blocking_handler(self, options: client.Options) -> client.Options:
-        if (handler := options.get("on_event")) is None:
-            return options
-
-        def on_event(event: OutputEvent) -> object:
-            return self._loop.call_back(handler, event)
-
-        return {**options, "on_event": on_event}
-
-    async def _open(self) -> None:
-        opened, self._closing = asyncio.Future[None](), asyncio.Event()
-
-        async def hold() -> None:
-            try:
-                async with self._client:
-                    opened.set_result(None)
-                    await self._closing.wait()
-            except ClientError as error:
-                # A later failure has been logged, and every further call raises it.
-                if not opened.done():
-                    opened.set_exception(error)
-
-        self._holder = asyncio.create_task(hold())
-        await opened
-
-    async def _close(self) -> None:
-        self._closing.set()
-        await self._holder
-
 
 class Turn:
     """An open turn.
@@ -250,12 +269,12 @@ class Turn:
         self._turn = turn
 
     @property
-    def fallback_at(self) -> datetime | None:
-        """The earliest time for a fallback, or `None` while the table is paused."""
-        return self._turn.fallback_at
+    def deadline(self) -> datetime | None:
+        """The time to count down to, or `None` while the table is paused."""
+        return self._turn.deadline
 
     def wait(self) -> Outcome:
-        """Block until the turn ends, or raise `ClientError` if the engine is closed first."""
+        """Block until the turn ends, or raise `ClientClosedError` if the engine closes first."""
         return self._loop.call(self._turn.wait)
 
     def act(
@@ -283,15 +302,13 @@ class Engine(_BlockingClient[engine.Engine]):
     def __init__(
         self,
         url: str | Sequence[str],
-        source: str | Sequence[str],
         *,
         shadow: bool = False,
         allowance_seconds: float = engine.DEFAULT_ALLOWANCE_SECONDS,
         **options: Unpack[client.Options],
     ) -> None:
-        options = self._with_blocking_handler(options)
         self._client = engine.Engine(
-            url, source, shadow=shadow, allowance_seconds=allowance_seconds, **options
+            url, shadow=shadow, allowance_seconds=allowance_seconds, **options
         )
 
     @property
@@ -299,23 +316,20 @@ class Engine(_BlockingClient[engine.Engine]):
         """Whether the service has answered a query in the last 5 seconds."""
         return self._client.is_answering
 
-    def start_turn(self, event: events.TurnStarted) -> Turn:
-        """Report a turn and start its timeout, without waiting for the broker."""
-        return Turn(self._loop, self._loop.run(self._client.start_turn, event))
-
-    def recover(
+    def start_turn(
         self,
-        table_id: str,
-        turns: Iterable[events.TurnStarted] = (),
+        event: events.TurnStarted,
         *,
-        down_since: datetime | None = None,
-        paused: bool = False,
-    ) -> list[Turn]:
-        """Take over a table after a restart, and return one turn for each of `turns`."""
-        recover = partial(
-            self._client.recover, table_id, list(turns), down_since=down_since, paused=paused
-        )
-        return [Turn(self._loop, turn) for turn in self._loop.call(recover)]
+        on_deadline: Callable[[datetime | None], object] | None = None,
+        traceparent: str | None = None,
+    ) -> Turn:
+        """Report a turn and start its timeout, without waiting for the broker."""
+        options = {"on_deadline": on_deadline, "traceparent": traceparent}
+        return Turn(self._loop, self._loop.run(self._client.start_turn, event, **options))
+
+    def recover(self, table_id: str) -> bool:
+        """Cancel the turns that earlier processes left open, and return whether it is paused."""
+        return self._loop.call(partial(self._client.recover, table_id))
 
 
 class Session:
@@ -363,19 +377,12 @@ class Gateway(_BlockingClient[gateway.Gateway]):
     def __init__(
         self,
         url: str | Sequence[str],
-        source: str | Sequence[str],
         *,
         heartbeat_seconds: float = 1,
         **options: Unpack[client.Options],
     ) -> None:
-        options = self._with_blocking_handler(options)
-        self._client = gateway.Gateway(url, source, heartbeat_seconds=heartbeat_seconds, **options)
+        self._client = gateway.Gateway(url, heartbeat_seconds=heartbeat_seconds, **options)
 
-    def session(self, player_id: str) -> Session:
-        """Open a session for a transport that detects dead connections itself."""
-        return Session(self._loop, self._loop.run(self._client.session, player_id))
-
-    def watch(self, player_id: str, ping: Callable[[], object]) -> Session:
-        """Open a session that calls `ping` every second, and is lost while a pong is overdue."""
-        callback = partial(self._loop.call_back, ping)
-        return Session(self._loop, self._loop.run(self._client.watch, player_id, callback))
+    def watch(self, player_id: str, ping: gateway.Ping | gateway.WebSocket) -> Session:
+        """Open a session for a ping function or a connection of `websockets.sync`."""
+        return Session(self._loop, self._loop.run(self._client.watch, player_id, ping))
