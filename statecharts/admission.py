@@ -15,7 +15,6 @@ from zlib import crc32
 from msgspec import json
 from msgspec.structs import replace
 
-from statecharts import ownership
 from statecharts.base import money
 from statecharts.base.digests import digest64
 from statecharts.base.states import (
@@ -27,7 +26,7 @@ from statecharts.base.states import (
     State,
     Trigger,
 )
-from statecharts.base.time import from_seconds
+from statecharts.base.time import Instant, from_seconds
 from statecharts.messages import payloads
 from statecharts.messages.errors import STALE_AFTER, EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
@@ -257,7 +256,7 @@ def _admit_extension(step: Step) -> Admission:
 def _is_within_buffer(step: Step) -> bool:
     """Return whether an event would have arrived in the buffer, had grace not started first."""
     turn, last_tick = step.turn, step.context.last_tick
-    reached = turn.clock.reading(step.at if last_tick is None else last_tick)
+    reached = turn.clock.reading(step.at if last_tick is None else Instant(last_tick))
     return reached <= turn.end + max(turn.policy.buffer, turn.policy.report_wait)
 
 
@@ -421,7 +420,7 @@ def _update_sessions(step: Step) -> Sessions:
             known = step.context.resets.get(source, ())
             same = (reset for reset in known if reset.timestamp == event.timestamp)
             reset = next(same, None) or SessionReset.of(event, step.at, step.date, step.date)
-            step.date = reset.end.date
+            step.date = Instant(reset.end.date)
             return tuple(presence.reset(session, reset) for session in sessions)
         case Trigger.GATEWAY_EXPIRED:
             end = SessionEnd(step.date, step.at)
@@ -433,9 +432,8 @@ def _update_sessions(step: Step) -> Sessions:
 
 def _update_session(step: Step, data: payloads.SessionPayload) -> Sessions:
     seat, id_, player = step.seat, digest64(data.session_id), digest64(data.player_id)
-    named = (item for item in seat.sessions if (item.id, item.player) == (id_, player))
-    known = next((item for item in named if ownership.is_own(item, step.event)), None)
-    session = known or Session(id_, player, step.source, user=step.event.user)
+    known = next((item for item in seat.sessions if (item.id, item.player) == (id_, player)), None)
+    session = known or Session(id_, player, step.source)
     if isinstance(data, payloads.PlayerDisconnected):
         reason = data.reason if data.reason in DISCONNECT_REASONS else None
         end = SessionEnd(step.date, step.at, reason)
@@ -456,7 +454,7 @@ def _update_session(step: Step, data: payloads.SessionPayload) -> Sessions:
 
 
 def _admit_choice(step: Step) -> Admission:
-    """Admit `card.chosen`. Only for the turn's engine may the result depend on the cards."""
+    """Admit `card.chosen`. Only for an engine may the result depend on the cards."""
     chosen, seat, turn = step.payload(payloads.CardChosen), step.seat, step.seat.turn
     choice = _as_choice(step, chosen, chosen.card)
     if choice.hand in step.table.ended_hands:
@@ -471,9 +469,9 @@ def _admit_choice(step: Step) -> Admission:
     if is_current:
         if seat.state not in OPEN_STATES:
             return Admission.TURN_CLOSED
-        if step.event.source == step.turn.engine:
+        if step.event.role is payloads.Producer.ENGINE:
             _validate_card(step, chosen.card, step.turn.cards)
-    if any(replace(item, players=choice.players) == choice for item in seat.choices):
+    if choice in seat.choices:
         return Admission.DUPLICATE
     seat.choices = (*seat.choices, choice)[-MAX_CHOICES:]
     if not is_current:
@@ -508,7 +506,6 @@ def _valid_choices(step: Step) -> list[Choice]:
         and choice.hand == digest64(turn.hand_id)
         and choice.turn in (None, digest64(turn.turn_id))
         and choice.card in (None, *turn.cards)
-        and (choice.players is None or step.seat.player in choice.players)
     ]
 
 
@@ -522,8 +519,7 @@ def _as_choice(
     step: Step, data: payloads.CardChosen | payloads.DiscardTurn, card: str | None
 ) -> Choice:
     turn = None if data.turn_id is None else digest64(data.turn_id)
-    players = ownership.represented_players(step.event, step.table, step.seat)
-    return Choice(digest64(data.hand_id), turn, card, step.source, step.date, players)
+    return Choice(digest64(data.hand_id), turn, card, step.source, step.date)
 
 
 def _validate_card(step: Step, card: str | None, held: tuple[str, ...]) -> None:

@@ -408,7 +408,7 @@ def _outcome_after(event: events.TableEvent, turn: events.TurnStarted) -> Outcom
     """Return how an engine's event ends a turn of its table, if it does."""
     match event:
         case events.TurnActed(seat=turn.seat, turn_id=turn.turn_id):
-            return Outcome(event.by, event.action)
+            return Outcome(event.by or "player", event.action)
         case (
             events.TurnCancelled(seat=turn.seat, turn_id=turn.turn_id)
             | events.SeatVacated(seat=turn.seat, player_id=turn.player_id)

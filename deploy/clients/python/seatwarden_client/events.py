@@ -178,7 +178,7 @@ class TurnActed(SeatEvent):
     hand_id: Identifier
     turn_id: Identifier
     action: Identifier | None = None
-    by: Literal["player", "decision", "fallback", "engine"] = "player"
+    by: Literal["player", "decision", "fallback", "engine"] | None = None
 
 
 class TurnCancelled(SeatEvent):
