@@ -60,8 +60,7 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
         return output("table.state", time=now(), paused="paused" in seat, seats=[state])
 
     async def show(deadline: datetime | None) -> None:
-        left = deadline and (deadline - datetime.now(UTC)).total_seconds()
-        shown.extend([now(), None if left is None else now() + left])
+        shown.extend([now(), deadline and now() + (deadline - datetime.now(UTC)).total_seconds()])
 
     turns = _turns.OpenTurns(
         publisher,

@@ -230,7 +230,7 @@ class Gateway(Client):
             raise TypeError(f"player_id must be a str of 1 to 256 characters, not {player_id!r}")
         socket: Any = getattr(ping, "__self__", ping)  # Its `ping` method does not return True.
         module = self._backend.websockets_module
-        if isinstance(socket, getattr(sys.modules.get(module), "Connection", ())):
+        if issubclass(type(socket), getattr(sys.modules.get(module), "Connection", ())):
             session = Session(self, player_id, _websocket_ping(socket), socket)
         elif callable(ping):
             self._backend.check("ping", ping)
