@@ -15,7 +15,7 @@ INSTALL := .venv/bin/uv pip install --quiet --python .venv
 COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
 	--no-emit-index-url --custom-compile-command "make lock" pyproject.toml
 
-.PHONY: help demo dev reference test test-all test-python clients browser chaos sim fuzz bench lint audit lock diagrams schemas clean
+.PHONY: help demo dev reference test test-all test-python clients deployment browser chaos sim fuzz bench lint audit lock diagrams schemas clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-11s %s\n", $$1, $$2 }' Makefile
@@ -58,6 +58,10 @@ test-python: .venv/python-$(PYTHON)/ready ## Test the service and the client on 
 clients: .venv/ready ## Test the Node.js client, AMQP 1.0, the examples and the reference backend
 	@tests/setup.sh rabbitmq node go
 	$(PYTEST) tests/system/clients tests/system/contract $(ARGS)
+
+deployment: .venv/ready ## Run the shipped programs, broker users and database roles as local processes
+	@tests/setup.sh rabbitmq postgresql
+	$(PYTEST) $(patsubst %,tests/system/deployment/test_%.py,platforms files permissions users archive) $(ARGS)
 
 browser: .venv/ready ## Test the web console in Chromium
 	@tests/setup.sh rabbitmq browser

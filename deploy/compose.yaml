@@ -3,7 +3,7 @@
 #
 #   python3 deploy/rabbitmq/passwords.py deploy/secrets
 #   docker compose -f deploy/compose.yaml up --build --detach
-#   docker compose -f deploy/compose.yaml run --rm operator topology add-engine /engines/1
+#   docker compose -f deploy/compose.yaml run --rm example
 #
 # Ports are bound to loopback: 5672 (RabbitMQ), 8642 (console), 9090 (Prometheus), 3000 (Grafana).
 # A single broker node can lose data: see "Failures and backups" in deploy/README.md.
@@ -148,7 +148,7 @@ services:
       interval: 30s
       timeout: 6s
 
-  # For commands only: `up` does not start it. Workers may not create the backends' queues.
+  # For commands only: `up` does not start it.
   operator:
     <<: *worker
     profiles: [commands]
@@ -156,10 +156,20 @@ services:
     command: [doctor]
     environment:
       <<: *settings
-      SEATWARDEN_AMQP_USER: operator
-      SEATWARDEN_AMQP_PASSWORD_FILE: /run/secrets/operator
       SEATWARDEN_ARCHIVE_URL_FILE: /run/secrets/archive_reader
-    secrets: [operator, archive_reader]
+    secrets: [seatwarden, archive_reader]
+
+  # Plays one turn as the broker user `backend`, and prints the decision.
+  example:
+    <<: *worker
+    profiles: [commands]
+    restart: "no"
+    entrypoint: [sh, -c, 'python /opt/client/example.py "amqp://backend:$$(cat /run/secrets/backend)@broker:5672/seatwarden"']
+    environment: {}
+    secrets: [backend]
+    volumes: ["./clients/python:/opt/client:ro"]
+    depends_on:
+      worker-1: {condition: service_healthy}
 
   prometheus:
     <<: *hardened
@@ -219,7 +229,7 @@ volumes:
 secrets:
   definitions: {file: ./secrets/definitions.json}
   seatwarden: {file: ./secrets/seatwarden}
-  operator: {file: ./secrets/operator}
+  backend: {file: ./secrets/backend}
   console: {file: ./secrets/console}
   console_token: {file: ./secrets/console_token}
   grafana: {file: ./secrets/grafana}

@@ -33,8 +33,8 @@ spec:
           envFrom:
             - configMapRef: {name: seatwarden}
           env:
-            - {name: SEATWARDEN_AMQP_USER, value: operator}
-            - {name: SEATWARDEN_AMQP_PASSWORD_FILE, value: /etc/seatwarden/secrets/operator}
+            - {name: SEATWARDEN_AMQP_USER, value: seatwarden}
+            - {name: SEATWARDEN_AMQP_PASSWORD_FILE, value: /etc/seatwarden/secrets/seatwarden}
             - {name: SEATWARDEN_ARCHIVE_URL_FILE, value: /etc/seatwarden/secrets/archive_reader}
           resources:
             requests: {cpu: 10m, memory: 32Mi}
@@ -53,7 +53,7 @@ spec:
             secretName: seatwarden
             defaultMode: 0440
             items:
-              - {key: operator, path: operator}
+              - {key: seatwarden, path: seatwarden}
               - {key: archive_reader, path: archive_reader}
         - name: policies
           configMap: {name: seatwarden-policies, optional: true}

@@ -158,7 +158,7 @@ def test_containers_are_hardened() -> None:
         assert service["read_only"] is True, name
         assert service["cap_drop"] == ["ALL"], name
         assert service["security_opt"] == ["no-new-privileges:true"], name
-        commands = {"operator": "no", "archive-owner": "on-failure"}
+        commands = {"operator": "no", "example": "no", "archive-owner": "on-failure"}
         assert service["restart"] == commands.get(name, "unless-stopped"), name
         assert re.search(r"(:v?\d+\.|^postgres:)\d+\.\d+$", service["image"]), name
         assert "mem_limit" in service, name
