@@ -21,6 +21,7 @@ from seatwarden_client import (
     Gateway,
     HandEnded,
     TableClosed,
+    TablePaused,
     UnavailableError,
 )
 from statecharts.messages import batches
@@ -345,6 +346,18 @@ async def test_unresponsive_broker_fills_the_buffer_and_does_not_block_close(
         await confirmations[0]
     with pytest.raises(ClientClosedError):
         publisher.publish(EVENT)
+
+
+async def test_turn_carries_its_traceparent_and_repeats_a_pause(
+    url: str, queue: AbstractQueue
+) -> None:
+    traceparent = f"00-{'a' * 32}-{'b' * 16}-01"
+    async with Engine(url) as engine:
+        engine.publish(TablePaused(table_id="t1"))
+        engine.start_turn(betting_turn(), traceparent=traceparent)
+    messages = await drain(queue)
+    assert names(messages) == ["paused", "paused", "started", "cancelled"]
+    assert json.loads(bodies(messages)[2])["traceparent"] == traceparent
 
 
 async def test_cancelling_does_not_withdraw_the_event(url: str, queue: AbstractQueue) -> None:

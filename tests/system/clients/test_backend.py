@@ -8,15 +8,19 @@ import signal
 import sys
 from asyncio.subprocess import PIPE
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, closing
+from contextlib import AsyncExitStack, asynccontextmanager, closing
+from datetime import datetime
 from urllib.parse import urlsplit
 
 import pytest
 
+from actors.broker.node import Installation
 from seatwarden_client.testing import Seatwarden
 from tests.support.cli import invoke
-from tests.support.clients import CLIENTS
+from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, run
 from tests.support.rabbitmq.proxy import Proxy
+from tests.support.service import Service
+from tests.system.deployment.broker import VHOST, deploy
 
 SERVE = "backend.serve(sys.argv[1], socket.create_server(('127.0.0.1', 0)))"
 PATCH = "from gevent import monkey; monkey.patch_all()"
@@ -89,6 +93,7 @@ async def test_tables_keep_playing(server: str, seatwarden: Seatwarden) -> None:
         async with seated(port, table_id) as bot:
             bot.writer.write(b"call\n")
             assert (await bot.next("end")).endswith("call player")
+            assert datetime.fromisoformat((await bot.next("deadline")).partition(" ")[2]).tzinfo
             assert (await bot.next("end")).endswith("check decision")
 
     async def stall(port: int, table_id: str) -> None:
@@ -120,6 +125,44 @@ async def test_tables_keep_playing(server: str, seatwarden: Seatwarden) -> None:
             )
             await proxy.refuse()
             await fall_back(min(ports.values()), "outage")
+
+
+@pytest.mark.slow
+async def test_overlapping_deployment_on_the_shipped_broker(installation: Installation) -> None:
+    async def call(port: int, table_id: str) -> None:
+        async with seated(port, table_id) as bot:
+            bot.writer.write(b"call\n")
+            assert (await bot.next("end")).endswith("call player")
+            assert (await bot.next("end")).endswith("check decision")
+
+    async def play(ports: dict[str, int], prefix: str) -> None:
+        await asyncio.gather(*(call(port, f"{prefix}{n}") for n, port in enumerate(ports.values())))
+
+    def count_queues() -> int:
+        queues = broker.node.eval(
+            f'[binary_to_atom(element(4, Name)) || Name <- rabbit_amqqueue:list_names(<<"{VHOST}">>)]'
+        )
+        return len(re.findall(r"(engine|gateway)\./", queues))
+
+    with deploy(installation) as broker:
+        url = broker.url("backend")
+        async with asyncio.timeout(300), Service(broker.url("seatwarden")) as service:
+            await service.wait_for("ready")
+            async with AsyncExitStack() as stopping:
+                old = await stopping.enter_async_context(running("fork", url))
+                async with running("fork", url) as new:
+                    assert count_queues() == 16
+                    await asyncio.gather(play(old, "moved"), play(new, "new"))
+                    await stopping.aclose()  # Each table has an open turn.
+                    await play(new, "moved")
+            example = sys.executable, "example.py", url
+            assert await asyncio.to_thread(run, *example, cwd=CLIENTS / "python") == EXAMPLE_OUTPUT
+            assert service.logged("event_refused") == []
+            # A policy can only shorten the five minutes that the clients have asked for.
+            policy = "expiry", r"^(engine|gateway)\.", '{"expires": 1000}'
+            broker.node.ctl("set_policy", "--vhost", VHOST, "--priority", "9", *policy)
+            while count_queues():  # noqa: ASYNC110 - there is no event to wait for
+                await asyncio.sleep(0.5)
 
 
 async def test_doctor_finds_no_mistake_in_the_guide(

@@ -1,4 +1,4 @@
-"""Both clients keep their tables playing while the service is frozen or the broker is stopped."""
+"""One table of faults, each of which hits every client at once, on the shipped broker."""
 
 import asyncio
 import json
@@ -7,23 +7,28 @@ import sys
 import time
 from asyncio.subprocess import PIPE
 from collections import defaultdict
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+from uuid import uuid4
 
 import aio_pika
 import pytest
+from aio_pika.abc import AbstractConnection, AbstractQueue
 
+from actors.broker.node import Installation
 from actors.broker.topology import EVENTS
 from statecharts.messages import batches
 from tests.support.clients import CLIENTS
 from tests.support.profiles import LONG
-from tests.support.rabbitmq.nodes import Node
+from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import ROOT, Service
 from tests.support.tools import run_tool
+from tests.system.deployment.broker import DEFINITIONS, VHOST, DeployedBroker, deploy
 
-TABLES = 10
+TABLES = 3
 ALLOWANCE_SECONDS = 2
 POLICY = """
 name: short
@@ -31,40 +36,191 @@ grace: [{seconds: 1.5}]
 buffer_seconds: 0.5
 disconnect_report_seconds: 0.5
 """
-Turn = dict[str, Any]
+PYTHON = "from tests.system.clients.tables import main, sys; main(*sys.argv[1:])"
+PATCH = "from gevent import monkey; monkey.patch_all()"
+USER, HOST, ADMIN = '<<"backend">>', f'<<"{VHOST}">>', '<<"tests">>'
+USERS = "rabbit_auth_backend_internal"
+
+pytestmark = pytest.mark.slow
+
+
+@dataclass
+class Site:
+    """The broker, the service, and the turns that the clients have ended."""
+
+    broker: DeployedBroker
+    service: Service
+    proxy: Proxy
+    turns: list[dict[str, Any]] = field(default_factory=list)
+    tables: set[str] = field(default_factory=set)
+
+    async def eval(self, expression: str) -> None:
+        await asyncio.to_thread(self.broker.node.eval, expression)
+
+    async def until_every_table_has(self, **fields: object) -> None:
+        since = time.time()
+        for _ in range(1200):
+            turns = (t for t in self.turns if t["started"] > since and fields.items() <= t.items())
+            if not (missing := self.tables - {turn["table_id"] for turn in turns}):
+                return
+            await asyncio.sleep(0.1)
+        pytest.fail(f"no turn with {fields} at {sorted(missing)}")
+
+
+Fault = Callable[[Site], AbstractAsyncContextManager[None]]
+
+
+def blocking(begin: Callable[[Site], object], end: Callable[[Site], object]) -> Fault:
+    @asynccontextmanager
+    async def fault(site: Site) -> AsyncIterator[None]:
+        await asyncio.to_thread(begin, site)
+        try:
+            yield
+        finally:
+            await asyncio.to_thread(end, site)
+
+    return fault
+
+
+def refusing(begin: str, end: str = "ok") -> Fault:
+    """Return a fault in which the clients reconnect to a broker that Erlang code has changed."""
+
+    @asynccontextmanager
+    async def fault(site: Site) -> AsyncIterator[None]:
+        await site.eval(begin)
+        site.proxy.cut()
+        try:
+            yield
+        finally:
+            await site.eval(end)
+            assert await asyncio.to_thread(site.broker.import_definitions, DEFINITIONS) == "ok"
+
+    return fault
+
+
+def limited(kind: str) -> Fault:
+    return refusing(
+        f'ok = {USERS}:set_user_limits({USER}, #{{<<"{kind}">> => 0}}, {ADMIN})',
+        f'ok = {USERS}:clear_user_limits({USER}, <<"{kind}">>, {ADMIN})',
+    )
 
 
 @asynccontextmanager
-async def playing(turns: list[Turn], *command: str | Path, cwd: Path) -> AsyncIterator[None]:
-    process = await asyncio.create_subprocess_exec(*command, str(TABLES), cwd=cwd, stdout=PIPE)
+async def silent_link(site: Site) -> AsyncIterator[None]:
+    site.proxy.blackhole()
+    yield
+    await site.proxy.restore()
 
-    async def read() -> None:
-        assert process.stdout
-        async for line in process.stdout:
-            turns.append(json.loads(line))  # noqa: PERF401 - read while it grows
 
-    reader = asyncio.create_task(read())
-    try:
+@asynccontextmanager
+async def expired_queues(site: Site) -> AsyncIterator[None]:
+    await site.proxy.refuse()
+    await site.eval(
+        f"[_ | _] = [{{ok, _}} = rabbit_amqqueue:delete(Q, false, false, {ADMIN})"
+        f" || Q <- rabbit_amqqueue:list({HOST}),"
+        ' re:run(element(4, amqqueue:get_name(Q)), "^(engine|gateway)") =/= nomatch]'
+    )
+    yield
+    await site.proxy.restore()
+
+
+@asynccontextmanager
+async def resource_alarm(site: Site) -> AsyncIterator[None]:
+    with site.broker.node.alarm("disk"):
         yield
-    finally:
-        process.kill()
-        await reader
-        await process.wait()
 
 
-async def until_every_table_has(turns: list[Turn], by: str, *, answering: bool) -> None:
-    since = time.time()
-    async with asyncio.timeout(120):
-        while True:
-            ended = [t for t in turns if t["ended"] > since and t["answering"] == answering]
-            if len({turn["table_id"] for turn in ended if turn["by"] == by}) == 2 * TABLES:
-                return
-            await asyncio.sleep(0.1)
+# A node whose disk has filled up refuses correct passwords.
+refused_password = refusing(f'ok = {USERS}:change_password({USER}, <<"other">>, {ADMIN})')
+FAULTS: dict[str, Fault] = {
+    "refused password": refused_password,
+    "stopped virtual host": refusing(
+        f"{{ok, Pid}} = rabbit_vhost_sup_sup:get_vhost_sup({HOST}), ok = gen_server:stop(Pid),"
+        f" false = rabbit_vhost_sup_sup:is_vhost_alive({HOST})",
+        f"{{ok, _}} = rabbit_vhost_sup_sup:start_vhost({HOST})",
+    ),
+    "connection limit": limited("max-connections"),
+    "channel limit": limited("max-channels"),
+    "refused queue": refusing(
+        f'ok = {USERS}:set_permissions({USER}, {HOST}, <<"^$">>, <<".*">>, <<"^$">>, {ADMIN})'
+    ),
+    "refused publish": refusing(
+        f'ok = {USERS}:set_topic_permissions({USER}, {HOST}, <<"{EVENTS}">>, <<"^$">>, <<"^$">>,'
+        f" {ADMIN})"
+    ),
+    "closed port and expired queues": expired_queues,
+    "silent link": silent_link,
+    "resource alarm": resource_alarm,
+    "frozen broker": blocking(lambda s: s.broker.node.freeze(), lambda s: s.broker.node.thaw()),
+    "stopped broker": blocking(lambda s: s.broker.node.stop(), lambda s: s.broker.node.start()),
+    "frozen service": blocking(lambda s: s.service.freeze(), lambda s: s.service.thaw()),
+}
 
 
-async def declare_tap(connection: aio_pika.abc.AbstractConnection) -> aio_pika.abc.AbstractQueue:
-    channel = await connection.channel()
-    queue = await channel.declare_queue("tap", durable=True, arguments={"x-queue-type": "quorum"})
+@pytest.fixture(scope="module")
+def deployed(installation: Installation) -> Iterator[DeployedBroker]:
+    with deploy(installation) as deployed:
+        yield deployed
+
+
+@pytest.fixture(scope="module")
+def drivers(tmp_path_factory: pytest.TempPathFactory) -> dict[str, list[str | Path]]:
+    """Provide the command that plays tables with each client. See `tables.py`."""
+    package = tmp_path_factory.mktemp("clients") / "node"
+    shutil.copytree(CLIENTS / "node", package, ignore=shutil.ignore_patterns("node_modules"))
+    run_tool("npm", "ci", "--omit=dev", "--no-audit", "--prefer-offline", cwd=package)
+    return {
+        "asyncio": [sys.executable, "-c", PYTHON],
+        "threads": [sys.executable, "-c", PYTHON],
+        "gevent": [sys.executable, "-c", f"{PATCH}; {PYTHON}"],
+        "node": ["node", package / "test" / "tables.mjs"],
+    }
+
+
+@pytest.fixture
+async def site(deployed: DeployedBroker, tmp_path: Path) -> AsyncIterator[Site]:
+    (tmp_path / "short.yaml").write_text(POLICY)
+    settings = {"SEATWARDEN_POLICY": str(tmp_path / "short.yaml"), "SEATWARDEN_SHARDS": "2"}
+    url = deployed.url("seatwarden")
+    async with Service(url, settings) as service, Proxy(deployed.node.port) as proxy:
+        await service.wait_for("ready")
+        async with await aio_pika.connect(url) as connection:
+            await (await declare_tap(connection)).purge()
+        yield Site(deployed, service, proxy)
+        assert service.logged("event_refused") == []
+
+
+@asynccontextmanager
+async def playing(
+    site: Site, drivers: dict[str, list[str | Path]], *other_urls: str
+) -> AsyncIterator[None]:
+    """Run every client. They reach the broker through the proxy, by a host name."""
+
+    async def read(output: asyncio.StreamReader) -> None:
+        async for line in output:
+            site.turns.append(json.loads(line))
+
+    address = f"127.0.0.1:{site.broker.node.port}"
+    url = site.broker.url("backend").replace(address, f"localhost:{site.proxy.port}")
+    async with AsyncExitStack() as stack:
+        for client, command in drivers.items():
+            name = f"{client}-{uuid4().hex[:6]}"
+            site.tables |= {f"{name}-{number}" for number in range(TABLES)}
+            process = await asyncio.create_subprocess_exec(
+                *command, ",".join([url, *other_urls]), name, str(TABLES), cwd=ROOT, stdout=PIPE
+            )
+            assert process.stdout
+            stack.push_async_callback(asyncio.wait, [asyncio.create_task(read(process.stdout))])
+            stack.push_async_callback(process.wait)
+            stack.callback(process.kill)
+        await site.until_every_table_has(by="decision", connected=True)
+        yield
+
+
+async def declare_tap(connection: AbstractConnection) -> AbstractQueue:
+    queue = await (await connection.channel()).declare_queue(
+        "seatwarden.tap", durable=True, arguments={"x-queue-type": "quorum"}
+    )
     await queue.bind(EVENTS, "*.engine")
     return queue
 
@@ -81,45 +237,40 @@ async def reported_endings(url: str) -> dict[tuple[str, str], list[str]]:
     for event in map(json.loads, bodies):
         if event["type"] == "seatwarden.turn.acted.v1":
             table_id, _ = event["subject"].split("/")
-            endings[table_id, event["data"]["turn_id"]].append(event["data"].get("by", "player"))
+            endings[table_id, event["data"]["turn_id"]].append(event["data"]["by"])
     return endings
 
 
-@pytest.mark.parametrize("failure", ["frozen service", "stopped broker"])
-async def test_tables_keep_playing(own_node: Node, tmp_path: Path, failure: str) -> None:
-    """With `SEATWARDEN_TEST_LONG`, the outage lasts two minutes and lateness is asserted too."""
-    package = tmp_path / "node"
-    shutil.copytree(CLIENTS / "node", package, ignore=shutil.ignore_patterns("node_modules"))
-    run_tool("npm", "ci", "--omit=dev", "--no-audit", "--prefer-offline", cwd=package)
-    (tmp_path / "short.yaml").write_text(POLICY)
-    settings = {"SEATWARDEN_POLICY": str(tmp_path / "short.yaml"), "SEATWARDEN_SHARDS": "2"}
-    url, turns = own_node.url, list[Turn]()
-    async with Service(url, settings) as service:
-        await service.wait_for("ready")
-        async with await aio_pika.connect(url) as connection:
-            await declare_tap(connection)
-        fail, repair = service.freeze, service.thaw
-        if failure == "stopped broker":
-            fail, repair = own_node.stop, own_node.start
-        async with (
-            playing(turns, sys.executable, "-m", "tests.system.clients.tables", url, cwd=ROOT),
-            playing(turns, "node", "test/tables.mjs", url, cwd=package),
-        ):
-            await until_every_table_has(turns, "decision", answering=True)
-            await asyncio.to_thread(fail)
+@pytest.mark.parametrize("fault", FAULTS)
+async def test_every_turn_ends_once_and_the_clients_recover(
+    site: Site, drivers: dict[str, list[str | Path]], fault: str
+) -> None:
+    """With `SEATWARDEN_TEST_LONG`, the fault lasts two minutes and lateness is asserted too."""
+    async with playing(site, drivers):
+        async with FAULTS[fault](site):
             await asyncio.sleep(120 if LONG else 0)
-            await until_every_table_has(turns, "fallback", answering=False)
-            await asyncio.to_thread(repair)  # Every table is in the middle of a turn.
-            await until_every_table_has(turns, "decision", answering=True)
-            finished = list(turns)
-            await until_every_table_has(turns, "player", answering=True)
-        assert service.logged("event_refused") == []
+            await site.until_every_table_has(by="fallback")
+        # The player counts as connected only if the gateway has reported them again.
+        await site.until_every_table_has(by="decision", connected=True)
+        finished = list(site.turns)
+        await site.until_every_table_has(by="decision")  # So the earlier endings were published.
 
-    endings = await reported_endings(url)
+    endings = await reported_endings(site.broker.url("seatwarden"))
     for turn in finished:
-        assert endings[turn["table_id"], turn["turn_id"]] == [turn["by"]]
+        assert endings[turn["table_id"], turn["turn_id"]] == [turn["by"]], turn
         if turn["by"] == "fallback":
-            assert turn["ended"] >= turn["due"] >= turn["started"] + 0.99 + ALLOWANCE_SECONDS
-    lateness = max(turn["ended"] - turn["due"] for turn in finished)
-    sys.stdout.write(f"{len(finished)} turns, at most {lateness:.2f} s past the deadline\n")
-    assert lateness <= 2 or not LONG
+            assert turn["ended"] >= turn["started"] + 0.99 + ALLOWANCE_SECONDS, turn
+            assert turn["ended"] >= turn["deadline"] - 0.25, turn
+            assert turn["ended"] <= turn["deadline"] + 2 or not LONG, turn
+
+
+async def test_clients_move_on_from_a_node_that_refuses_them(
+    site: Site, drivers: dict[str, list[str | Path]]
+) -> None:
+    """The second URL stands for a healthy node, because its user's password still works."""
+    await site.eval(
+        f'ok = {USERS}:add_user(<<"spare">>, <<"secret">>, {ADMIN}), All = <<".*">>,'
+        f' ok = {USERS}:set_permissions(<<"spare">>, {HOST}, All, All, All, {ADMIN})'
+    )
+    async with playing(site, drivers, site.broker.url("spare", "secret")), refused_password(site):
+        await site.until_every_table_has(by="decision", connected=True)

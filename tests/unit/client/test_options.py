@@ -1,8 +1,10 @@
 """Client options that can be checked without a broker."""
 
+from typing import Any
+
 import pytest
 
-from seatwarden_client import Gateway
+from seatwarden_client import Engine, Gateway
 
 
 @pytest.mark.parametrize("url", ["http://u:secret@host", "amqp://u:secret/x@host", "amqp://", ""])
@@ -11,6 +13,14 @@ def test_invalid_url_is_rejected_without_showing_the_password(url: str) -> None:
         Gateway(["amqp://host", url])
     assert "secret" not in str(raised.value)
     assert raised.value.__context__ is None
+
+
+@pytest.mark.parametrize(
+    ("option", "value"), [("name", ""), ("name", "/engines/1"), ("allowance_seconds", 30_000)]
+)
+def test_invalid_option_is_rejected(option: str, value: Any) -> None:
+    with pytest.raises(ValueError, match=option):
+        Engine("amqp://host", **{option: value})
 
 
 @pytest.mark.parametrize("query", ["no_verify_ssl=1", "heartbeat=5&no%5Fverify_ssl="])
