@@ -139,9 +139,8 @@ async def test_overlapping_deployment_on_the_shipped_broker(installation: Instal
         await asyncio.gather(*(call(port, f"{prefix}{n}") for n, port in enumerate(ports.values())))
 
     def count_queues() -> int:
-        queues = broker.node.eval(
-            f'[binary_to_atom(element(4, Name)) || Name <- rabbit_amqqueue:list_names(<<"{VHOST}">>)]'
-        )
+        names = f'rabbit_amqqueue:list_names(<<"{VHOST}">>)'
+        queues = broker.node.eval(f"[binary_to_atom(element(4, Name)) || Name <- {names}]")
         return len(re.findall(r"(engine|gateway)\./", queues))
 
     with deploy(installation) as broker:
