@@ -3,7 +3,6 @@
 #
 #   python3 deploy/rabbitmq/passwords.py deploy/secrets
 #   docker compose -f deploy/compose.yaml up --build --detach
-#   docker compose -f deploy/compose.yaml run --rm operator topology add-engine /engines/1
 #
 # Ports are bound to loopback: 5672 (RabbitMQ), 8642 (console), 9090 (Prometheus), 3000 (Grafana).
 # A single broker node can lose data: see "Failures and backups" in deploy/README.md.

@@ -152,6 +152,8 @@ def _admit_start(step: Step) -> Admission:
         if is_own and left.date > step.date:
             detail = "the turn is dated before the player left or the table closed"
             raise _refuse(step, RefusalCode.OUT_OF_ORDER, f"{detail}; check the engine's clock")
+    if seat.turn:  # The new turn cancels it.
+        _release_choices(step, seat.turn.turn_id)
     return Admission.TURN_STARTED
 
 
@@ -219,7 +221,9 @@ def _reset_advice(step: Step) -> bool:
 
 
 def _admit_cancellation(step: Step) -> Admission:
-    return _admit_close(step, step.payload(payloads.TurnCancelled).turn_id, Admission.CANCELLED)
+    turn_id = step.payload(payloads.TurnCancelled).turn_id
+    _release_choices(step, turn_id)
+    return _admit_close(step, turn_id, Admission.CANCELLED)
 
 
 def _admit_close(step: Step, turn_id: str, if_current: Admission) -> Admission:
@@ -487,13 +491,23 @@ def choice_at_start(step: Step, start: payloads.DiscardTurn) -> Choice | None:
     Within a source the latest date wins; between sources, the latest arrival (assumption 7).
     """
     candidates = [item for item in _valid_choices(step) if item.date > step.seat.choices_from]
-    if start.chosen is not None:
-        candidates.append(_as_choice(step, start, start.chosen))
+    # An engine that restarts a discard may repeat a choice that the player has since changed.
+    if start.chosen not in (None, *(item.card for item in candidates if item.is_initial)):
+        candidates.append(initial := _as_choice(step, start, start.chosen))
+        step.seat.choices = (*step.seat.choices, initial)[-MAX_CHOICES:]
     selected, latest = None, dict[str, int]()
     for choice in candidates:
         if choice.date >= latest.get(choice.source, choice.date):
             selected, latest[choice.source] = choice, choice.date
     return selected
+
+
+def _release_choices(step: Step, turn_id: str) -> None:
+    """Let the choices for a cancelled discard apply to the one that restarts it (clause D6a)."""
+    seat, turn = step.seat, digest64(turn_id)
+    seat.choices = tuple(
+        replace(item, turn=None) if item.turn == turn else item for item in seat.choices
+    )
 
 
 def _valid_choices(step: Step) -> list[Choice]:
@@ -519,7 +533,8 @@ def _as_choice(
     step: Step, data: payloads.CardChosen | payloads.DiscardTurn, card: str | None
 ) -> Choice:
     turn = None if data.turn_id is None else digest64(data.turn_id)
-    return Choice(digest64(data.hand_id), turn, card, step.source, step.date)
+    is_initial = isinstance(data, payloads.DiscardTurn)
+    return Choice(digest64(data.hand_id), turn, card, step.source, step.date, is_initial)
 
 
 def _validate_card(step: Step, card: str | None, held: tuple[str, ...]) -> None:

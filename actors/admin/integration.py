@@ -4,7 +4,6 @@ The audit stream omits uneventful turns, so the journals supply the seats and th
 Times are microseconds since the Unix epoch.
 """
 
-import shlex
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
@@ -22,13 +21,13 @@ from actors.shard.shard import ENGINE_TIMEOUT, find_unapplied
 from actors.shard.timeline import EventEntry
 from actors.worker import layout
 from actors.worker.journal import JournalError, Record
-from statecharts.base.formatting import pluralize
+from statecharts.base.formatting import pluralize, process_name
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.messages.outputs import EventRefused
-from statecharts.messages.payloads import EVENT_TYPES, Producer, full_type
+from statecharts.messages.payloads import full_type
 from statecharts.model.clock import Interval
-from statecharts.model.presence import Presence, SessionResets, SessionStatus
+from statecharts.model.presence import Presence, SessionStatus
 from statecharts.model.seat import Seat
 from statecharts.policies.policy import Policies, Policy
 
@@ -59,16 +58,16 @@ _BACKDATED = (Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_EXPIRED, Trigger.TABL
 class Traffic:
     """What the service has seen of the backend since `since`. Seats are `<table>/<seat>`.
 
+    Sources are grouped by `process_name`.
+
     Attributes:
         since: The start of the period.
         disruptions: The periods in which the service was down or had a backlog.
-        sources: The role and `source` of each engine and gateway.
         refusals: The number of refused events, by source and code.
         refusal_details: The latest reason for each of those.
         delays: By source, how long after their own time its events arrived.
         sessionless: The seats at which a player had a turn without any reported session.
         acted_while_disconnected: The seat of each turn that a disconnected player played.
-        outlived_resets: By gateway digest, the seats of sessions that were active after its reset.
         late_disconnects: By gateway, the seat of each late disconnect that cost a player something.
         ignored: By engine, the seat of each turn that it closed without applying the decision.
         stuck: By engine, the seats whose decided turn is still open after `ENGINE_TIMEOUT`.
@@ -81,13 +80,11 @@ class Traffic:
 
     since: int
     disruptions: list[Interval] = field(default_factory=list)
-    sources: set[tuple[Producer, str]] = field(default_factory=set)
     refusals: Counter[tuple[str, str]] = field(default_factory=Counter)
     refusal_details: dict[tuple[str, str], str] = field(default_factory=dict)
     delays: defaultdict[str, list[int]] = field(default_factory=lambda: defaultdict(list))
     sessionless: set[str] = field(default_factory=set)
     acted_while_disconnected: list[str] = field(default_factory=list)
-    outlived_resets: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     late_disconnects: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     ignored: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     stuck: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
@@ -117,12 +114,12 @@ class Traffic:
         if at < self.since:
             return  # A stream cannot be read from an exact time.
         if record["type"] == _REFUSAL:
-            key = data["refused_source"] or "an unknown source", data["code"]
+            key = process_name(data["refused_source"] or "an unknown source"), data["code"]
             self.refusal_details[key] = data["detail"]
             self.refusals[key] += 1
         elif record["type"] == late_disconnects.TYPE:
             if data["missed"] != "nothing" and not self.is_disrupted(at, at):
-                self.late_disconnects[data["gateway"]].append(record["subject"])
+                self.late_disconnects[process_name(data["gateway"])].append(record["subject"])
         else:
             self._add_turn(record["subject"], data)
 
@@ -131,35 +128,24 @@ class Traffic:
         entries = [entry for entry in state.changes.seats.values() if entry]
         seats = [entry.value for entry in entries]
         for engine, waiting in find_unapplied(seats, state.last_tick or 0).items():
-            self.stuck[engine] += map(_subject, waiting)
+            self.stuck[process_name(engine)] += map(_subject, waiting)
         active = [entry for entry in entries if entry.last_arrival >= self.since]
         self.tables += len({entry.value.table_id for entry in active})
-        resets = state.changes.resets_by_gateway()
         for entry in active:
-            self._add_seat(entry.value, resets)
+            self._add_seat(entry.value)
             for event in entry.timeline.entries if entry.timeline else ():
                 if isinstance(event, EventEntry) and event.name and event.timestamp:
                     self._add_event(event.name, event.source, event.timestamp, event.arrival)
         for gateway in state.changes.gateways:
-            self.sources.add((Producer.GATEWAY, gateway.source))
             if gateway.status is GatewayStatus.LIVE and gateway.expires_at and gateway.published:
                 ttl_start = gateway.expires_at - gateway.ttl  # No later than the arrival.
                 self._add_delay(gateway.source, gateway.published, ttl_start)
 
-    def _add_seat(self, seat: Seat, resets: SessionResets) -> None:
+    def _add_seat(self, seat: Seat) -> None:
         if _lacks_session(seat):
             self.sessionless.add(_subject(seat))
         if turn := seat.turn:
-            self.sources.add((Producer.ENGINE, turn.engine))
             self.policies[turn.policy.digest] = turn.policy
-        for session in seat.sessions:
-            # A disconnect is dated at the session's last activity.
-            if session.connected_at is not None and any(
-                session.opened < reset.date < end.date - MAX_DELAY and end.arrival >= self.since
-                for reset in resets.get(session.source, ())
-                for end in session.disconnects
-            ):
-                self.outlived_resets[session.source].append(_subject(seat))
 
     def _add_turn(self, seat: str, data: Event) -> None:
         entries, policy = data["entries"], data["policy"]
@@ -186,18 +172,16 @@ class Traffic:
         if decision and start and ending.by != "decision" and not start["payload"].get("shadow"):
             waited = from_rfc3339(ending.at) - from_rfc3339(decision["processed_at"])
             if waited > MAX_DELAY:
-                self.ignored[start["source"]].append(seat)
+                self.ignored[process_name(start["source"])].append(seat)
 
     def _add_event(self, name: str, source: str, sent: int, arrival: int) -> None:
-        if (declared := EVENT_TYPES.get(name)) and len(declared.producers) == 1:
-            self.sources.update((role, source) for role in declared.producers)
         if name not in _BACKDATED:
             self._add_delay(source, sent, arrival)
 
     def _add_delay(self, source: str, sent: int, arrival: int) -> None:
         # Waiting can only make a clock seem behind.
         if sent > arrival or not self.is_disrupted(arrival, arrival):
-            self.delays[source].append(arrival - sent)
+            self.delays[process_name(source)].append(arrival - sent)
 
 
 def _subject(seat: Seat) -> str:
@@ -218,13 +202,11 @@ async def check_integration(connection: Connection, context: CheckContext) -> li
     traffic = await _observe(connection, context)
     if traffic is None:
         return []
-    stuck = [await _diagnose_stuck(connection, *item) for item in sorted(traffic.stuck.items())]
     findings = [
         *_find_other_policies(traffic, context.policies),
         *_find_refusals(traffic),
         *_find_missing_sessions(traffic),
-        *await _find_shared_sources(connection, traffic),
-        *stuck,
+        *_find_stuck_decisions(traffic),
         *_find_ignored_decisions(traffic),
         *_find_late_disconnects(traffic),
         *_find_skewed_clocks(traffic),
@@ -332,60 +314,23 @@ def _find_missing_sessions(traffic: Traffic) -> Iterator[Finding]:
             f" at {_format_seats(turns)}"
         )
         remedy = (
-            "Publish `player.connected` after every reconnect.\nGive each gateway process its own"
-            " `source`, because `gateway.reset` ends all the sessions of a source."
+            "Publish `player.connected` after every reconnect.\nAfter `gateway.reset`, publish it"
+            " again for every session that is still open."
         )
         yield Finding("sessions", Level.WARNING, message, remedy)
 
 
-async def _find_shared_sources(connection: Connection, traffic: Traffic) -> list[Finding]:
-    findings = []
-    for role, source in sorted(traffic.sources, key=lambda item: item[1]):
-        queue = topology.backend_queue(role, source)
-        stats = await connection.queue_stats(queue)
-        if stats is not None and stats.consumers > 1:
-            message = (
-                f"{stats.consumers} processes share the source {source};\n"
-                f"each message in the queue {queue} reaches only one of them\n"
-                "(consumers on a broker node that is down are counted too)"
-            )
-            findings.append(Finding("sources", Level.ERROR, message, _own_source(role)))
-    for source, seats in traffic.outlived_resets.items():
+def _find_stuck_decisions(traffic: Traffic) -> Iterator[Finding]:
+    for engine, seats in sorted(traffic.stuck.items()):
         message = (
-            f"several processes seem to share the source {source};\n"
-            f"its sessions at {_format_seats(seats)} were still active after its `gateway.reset`"
+            f"engine {engine} has {pluralize(len(seats), 'decision')} unapplied after"
+            f" {ENGINE_TIMEOUT // SECOND} s, at {_format_seats(seats)}"
         )
-        findings.append(Finding("sources", Level.WARNING, message, _own_source(Producer.GATEWAY)))
-    return findings
-
-
-def _own_source(role: Producer) -> str:
-    return (
-        "Give each process its own `source`, also each worker of a pre-fork server,\n"
-        f"and create its queue with `seatwarden topology add-{role.value} SOURCE`."
-    )
-
-
-async def _diagnose_stuck(connection: Connection, engine: str, seats: list[str]) -> Finding:
-    queue = topology.backend_queue(Producer.ENGINE, engine)
-    stats = await connection.queue_stats(queue)
-    add = f"`seatwarden topology add-engine {shlex.quote(engine)}`"
-    if stats is None:
-        cause, remedy = "does not exist", f"Run {add}."
-    elif not stats.consumers:
-        cause, remedy = "has no consumer", "Start the engine, or have another claim its tables."
-    else:
-        cause = f"has {pluralize(stats.consumers, 'consumer')}"
         remedy = (
-            "Check that only one process uses this source, and that it publishes `turn.acted`.\n"
-            f"To restore the queue's binding, run {add}."
+            "If the engine has stopped, have another one recover its tables.\n"
+            "Otherwise check that it consumes its queue and publishes `turn.acted`."
         )
-    message = (
-        f"engine {engine} has {pluralize(len(seats), 'decision')} unapplied after"
-        f" {ENGINE_TIMEOUT // SECOND} s, at {_format_seats(seats)};\nits queue {queue} {cause}"
-    )
-    remedy += "\nThen have the engine query its tables for the decisions that it missed."
-    return Finding("decisions", Level.ERROR, message, remedy)
+        yield Finding("decisions", Level.ERROR, message, remedy)
 
 
 def _find_ignored_decisions(traffic: Traffic) -> Iterator[Finding]:
@@ -395,8 +340,7 @@ def _find_ignored_decisions(traffic: Traffic) -> Iterator[Finding]:
             f" at {_format_seats(seats)}"
         )
         remedy = (
-            f"Consume {topology.backend_queue(Producer.ENGINE, engine)} in one process, apply each"
-            " decision and publish `turn.acted` with `by: decision`.\n"
+            "Apply each decision and publish `turn.acted` with `by: decision`.\n"
             "If a client fell back instead, its log shows why it could not reach the service.\n"
             "If the engine's own timers are meant to be in charge, set `shadow` in `turn.started`."
         )

@@ -1,9 +1,7 @@
 """Describe, create and inspect the broker topology, and recreate lost journals."""
 
 import asyncio
-import re
 from collections.abc import AsyncIterator, Collection, Iterator
-from hashlib import sha256
 from typing import Any, NamedTuple
 
 from actors.admin.formatting import format_slots
@@ -11,7 +9,6 @@ from actors.broker.slots import SLOTS
 from actors.broker.streams import StreamMissingError, find_end_offset, read_range
 from actors.broker.topology import (
     AUDIT,
-    DECISIONS,
     EVENTS,
     PROBE_TYPE,
     Layout,
@@ -21,10 +18,8 @@ from actors.broker.topology import (
 from actors.broker.transport import (
     Binding,
     Connection,
-    Exchange,
     Message,
     PublishResult,
-    Queue,
     Topology,
 )
 from actors.shard import audit_messages
@@ -36,8 +31,8 @@ from actors.worker.options import Options
 from statecharts.base.formatting import escape_unprintable, format_time_of_day, pluralize
 from statecharts.base.states import State
 from statecharts.base.time import SECOND, to_datetime
-from statecharts.messages.outputs import SeatChanged, gateway_key, routing_token
-from statecharts.messages.payloads import Producer, full_type
+from statecharts.messages.outputs import SeatChanged
+from statecharts.messages.payloads import full_type
 from statecharts.policies.policy import Policies
 
 Event = dict[str, Any]
@@ -117,25 +112,6 @@ async def apply(
         else:
             problems.append(f"{error}; --recreate-journals replaces it, abandoning open turns")
     return changes, problems
-
-
-def backend_queue(role: Producer, source: str) -> str:
-    """Return the name of the queue of the engine or gateway with this `source`."""
-    # AMQP clients accept only a few characters in a queue name, and `%` is not one of them.
-    if re.fullmatch(r"[A-Za-z0-9_.:/@-]{1,96}", source):
-        return f"{role.value}.{source}"
-    return f"{role.value}.#{sha256(source.encode()).hexdigest()[:32]}"
-
-
-def backend_topology(role: Producer, source: str) -> Topology:
-    """Return the queue and bindings of the engine or gateway with this `source`."""
-    queue, token = backend_queue(role, source), routing_token(source)
-    keys = {
-        Producer.ENGINE: [f"*.*.*.*.{token}"],
-        Producer.GATEWAY: [gateway_key(source)],
-    }
-    bindings = tuple(Binding(queue, DECISIONS, key) for key in keys[role])
-    return Topology((Exchange(DECISIONS),), (Queue(queue),), bindings)
 
 
 async def find_orphaned_queue(connection: Connection) -> str | None:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from itertools import pairwise
 from typing import Any, NamedTuple
 
+from statecharts.base.formatting import process_name
 from statecharts.base.states import OPEN_STATES, State
 from statecharts.base.time import from_rfc3339
 from statecharts.model.presence import Presence
@@ -130,7 +131,7 @@ def extract_facts(event: Event) -> dict[str, Any]:
         "ended_by": ending.by if ending else None,
         "rule": decision.get("rule"),
         "action": decision.get("action"),
-        "gateway": data.get("gateway"),
+        "gateway": process_name(data["gateway"]) if "gateway" in data else None,
         "disconnects": disconnects,
         "returned": int(disconnects > 0 and (acted or presence == Presence.CONNECTED)),
         "extra_ms": extra_ms,

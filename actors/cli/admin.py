@@ -18,7 +18,6 @@ from actors.admin.findings import TIMEOUT_SECONDS, CheckContext, Finding, Level
 from actors.admin.resharding import Resharder
 from actors.broker.clock import SystemClock
 from actors.broker.topology import Layout
-from actors.broker.transport import Connection
 from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, YesOption, confirm_or_exit, exit_with_error
 from actors.cli.connection import (
     AmqpOption,
@@ -34,12 +33,7 @@ from actors.worker import layout
 from actors.worker.telemetry.logs import create_logger
 from statecharts.base.formatting import escape_unprintable, pluralize
 from statecharts.base.time import to_rfc3339
-from statecharts.messages.payloads import MAX_STRING_LENGTH, Producer
 from statecharts.policies.policy import Policies
-
-Sources = Annotated[
-    list[str], typer.Argument(help="The `source` of each one's events.", metavar="SOURCE")
-]
 
 topology_app = typer.Typer(
     help="Show, create or check exchanges, queues and streams.", no_args_is_help=True
@@ -114,33 +108,6 @@ def check(amqp_url: AmqpOption = None) -> None:
         typer.echo("\n".join(map(_format_finding, problems)))
         raise typer.Exit(EXIT_FAILURE)
     typer.echo("topology ok")
-
-
-@topology_app.command()
-def add_engine(sources: Sources, amqp_url: AmqpOption = None) -> None:
-    """Create a queue for each engine's own messages. Safe to run repeatedly."""
-    _add_backends(Producer.ENGINE, sources, amqp_url)
-
-
-@topology_app.command()
-def add_gateway(sources: Sources, amqp_url: AmqpOption = None) -> None:
-    """Create a queue for each gateway's countdowns and refusals. Safe to run repeatedly."""
-    _add_backends(Producer.GATEWAY, sources, amqp_url)
-
-
-def _add_backends(role: Producer, sources: list[str], amqp_url: str | None) -> None:
-    if not all(0 < len(source) <= MAX_STRING_LENGTH and source.isprintable() for source in sources):
-        exit_with_error(f"a source needs 1 to {MAX_STRING_LENGTH} printable characters")
-
-    settings = load_settings(amqp_url)
-
-    async def add(connection: Connection) -> None:
-        for source in sources:
-            required = topology.backend_topology(role, source)
-            created = await layout.declare_missing(connection, required)
-            typer.echo(f"{'created' if created else 'found'} and bound {required.queues[0].name}")
-
-    run_on_broker(settings, add)
 
 
 def shards(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:

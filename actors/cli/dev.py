@@ -87,7 +87,7 @@ def dev(
     if stdin and (sys.stdin.seekable() or sys.stdin.isatty()):
         exit_with_error("--stdin needs a pipe as standard input")
     # The environment may describe a real broker, whose credentials do not suit a private one.
-    unset = () if amqp_url else ("amqp_password_file", "publishers", *tls.SETTINGS.values())
+    unset = () if amqp_url else ("amqp_password_file", *tls.SETTINGS.values())
     settings = load_settings(
         amqp_url or f"amqp://{LOCALHOST}",
         policy=policy,

@@ -34,6 +34,7 @@ from structlog.typing import FilteringBoundLogger
 from actors.broker.transport import TransportError
 from actors.worker.supervisor import OwnershipState
 from actors.worker.worker import Worker
+from statecharts.base.formatting import process_name
 from statecharts.base.states import State
 from statecharts.base.time import to_rfc3339
 
@@ -194,7 +195,10 @@ def _collect(worker: Worker) -> CollectorRegistry:
     for ownership in OwnershipState:
         metrics.shards.labels(ownership).set(sum(shard.state is ownership for shard in shards))
     metrics.unconfirmed.set(sum(lease.unconfirmed for lease in leases))
-    unapplied = sum((Counter(lease.unapplied) for lease in leases), Counter[str]())
+    unapplied = Counter[str]()
+    for lease in leases:
+        for source, count in lease.unapplied.items():
+            unapplied[process_name(source)] += count
     metrics.unapplied.clear()
     for engine, count in unapplied.most_common(MAX_ENGINE_LABELS):
         metrics.unapplied.labels(engine).set(count)

@@ -241,7 +241,7 @@ class Outbox:
                     "decision_unroutable",
                     exchange=DECISIONS,
                     key=message.routing_key,
-                    hint="run `seatwarden topology add-engine SOURCE`",
+                    hint="the engine has stopped, or has not declared and bound its queue",
                 )
             return True
         return result is PublishResult.CONFIRMED

@@ -194,17 +194,9 @@ groups:
           summary: The archiver has set aside records that it cannot read.
           runbook: deploy/runbooks.md#archiverecordsunreadable
 
-  # These need the rabbitmq_prometheus plugin and the scrape jobs in prometheus.yaml.
+  # These need the rabbitmq_prometheus plugin and the scrape job in prometheus.yaml.
   - name: seatwarden-broker
     rules:
-      - alert: NoEngineConsumers
-        expr: rabbitmq_detailed_queue_consumers{queue=~"engine[.].+"} == 0
-        for: 1m
-        labels: {severity: page}
-        annotations:
-          summary: "{{ $labels.queue }} has no consumers, so decisions are not being applied."
-          runbook: deploy/runbooks.md#noengineconsumers
-
       - alert: BrokerDiskLow
         expr: rabbitmq_disk_space_available_bytes < 3 * rabbitmq_disk_space_available_limit_bytes
         for: 5m

@@ -24,12 +24,3 @@ scrape_configs:
   - job_name: rabbitmq
     static_configs:
       - targets: ["broker:15692"]
-
-  # Per-queue metrics, for the NoEngineConsumers alert.
-  - job_name: rabbitmq-queues
-    metrics_path: /metrics/detailed
-    params:
-      vhost: [seatwarden]
-      family: [queue_coarse_metrics, queue_consumer_count]
-    static_configs:
-      - targets: ["broker:15692"]

@@ -1,5 +1,7 @@
 """Format times, durations and untrusted text for display."""
 
+import re
+
 from statecharts.base.time import MILLISECOND, SECOND
 
 
@@ -10,6 +12,15 @@ def format_time_of_day(timestamp: str) -> str:
     '20:16:03.250'
     """
     return timestamp[11:23]
+
+
+def process_name(source: str) -> str:
+    """Return a `source` without the random part that is new for each process.
+
+    >>> process_name("/gateways/eu-1@0123456789ab"), process_name("urn:ann@example")
+    ('/gateways/eu-1', 'urn:ann@example')
+    """
+    return re.sub(r"@[0-9a-f]{12}\Z", "", source)
 
 
 def format_duration(microseconds: int) -> str:

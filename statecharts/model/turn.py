@@ -41,6 +41,8 @@ class Choice(Stored, frozen=True):
     card: str | None
     source: str
     date: int
+    is_initial: bool = False
+    """Whether it came with `turn.started`."""
 
 
 class Grace(Stored, frozen=True):

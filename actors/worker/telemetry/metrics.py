@@ -19,6 +19,7 @@ from prometheus_client import (
 )
 
 from actors.worker.journal import LeaseLossReason
+from statecharts.base.formatting import process_name
 from statecharts.base.states import Trigger
 from statecharts.messages.errors import RefusalCode
 
@@ -129,8 +130,9 @@ class Metrics:
         self.connected = gauge("connected", "Whether the worker is connected to the broker")
         self.blocked = gauge("blocked", "Whether the broker has blocked the connection")
 
-    def gateway_label(self, gateway: str) -> str:
+    def gateway_label(self, source: str) -> str:
         """Return a gateway's label value. Publishers choose the names, so only some are kept."""
+        gateway = process_name(source)
         if len(self._gateways) < MAX_GATEWAY_LABELS:
             self._gateways.add(gateway)
         return gateway if gateway in self._gateways else OTHER_GATEWAYS

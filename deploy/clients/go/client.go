@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log"
+	"sync/atomic"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -13,14 +14,15 @@ import (
 type client struct {
 	url, user string
 	role      string // "engine" or "gateway".
-	source    string // Unique to one process, and the same after it restarts.
+	source    string // New for each process.
 }
 
-func newClient(url, role, source string) (client, error) {
+func newClient(url, role, name string) (client, error) {
 	uri, err := amqp.ParseURI(url)
 	if err != nil { // The parser's message could contain the password.
 		return client{}, errors.New("the URL must have the form amqp://user:password@host/vhost")
 	}
+	source := "/" + role + "s/" + name + "@" + newID()[:12]
 	return client{url, uri.Username, role, source}, nil
 }
 
@@ -28,10 +30,13 @@ func (c client) dial() (*amqp.Connection, error) {
 	return amqp.DialConfig(c.url, amqp.Config{Heartbeat: 5 * time.Second})
 }
 
-// isDenied reports an authentication or permission error, which a retry cannot fix.
+// hasStarted is set once the credentials have worked. A node with a full disk refuses those too.
+var hasStarted atomic.Bool
+
+// isDenied reports an authentication or permission error at start-up, which a retry cannot fix.
 func isDenied(err error) bool {
 	var cause *amqp.Error
-	return errors.As(err, &cause) && cause.Code == amqp.AccessRefused
+	return !hasStarted.Load() && errors.As(err, &cause) && cause.Code == amqp.AccessRefused
 }
 
 // retry repeats an operation until it succeeds, is denied, or ctx is cancelled.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"log"
-	"strings"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -23,22 +22,19 @@ type output struct {
 	} `json:"data"`
 }
 
-// subscribe consumes the client's own queue, and creates it if it is missing.
+// subscribe declares and consumes the process's own queue, which may have expired since last time.
 func (c client) subscribe(connection *amqp.Connection) (<-chan amqp.Delivery, error) {
-	queue := queueName(c.role, c.source)
-	deliveries, err := openConsumer(connection, queue)
-	if err == nil || !strings.Contains(err.Error(), "NOT_FOUND - no queue") {
-		return deliveries, err
-	}
-	if err := c.declare(connection, queue); err != nil {
-		return nil, fmt.Errorf("run `seatwarden topology add-%s %s`: %w", c.role, c.source, err)
-	}
-	return openConsumer(connection, queue)
-}
-
-func openConsumer(connection *amqp.Connection, queue string) (<-chan amqp.Delivery, error) {
 	channel, err := connection.Channel()
 	if err != nil {
+		return nil, err
+	}
+	queue := queueName(c.role, c.source)
+	properties := amqp.Table{"x-queue-type": "quorum", "x-expires": 300_000}
+	if _, err := channel.QueueDeclare(queue, true, false, false, false, properties); err != nil {
+		return nil, err
+	}
+	key := bindingKey(c.role, c.source)
+	if err := channel.QueueBind(queue, key, "seatwarden.decisions", false, nil); err != nil {
 		return nil, err
 	}
 	if err := channel.Qos(100, 0, false); err != nil {
@@ -47,30 +43,6 @@ func openConsumer(connection *amqp.Connection, queue string) (<-chan amqp.Delive
 	// A lost node keeps its consumers until it times out, so the newest one must outrank them.
 	arguments := amqp.Table{"x-priority": time.Now().UnixMilli()}
 	return channel.Consume(queue, "", false, false, false, false, arguments)
-}
-
-func (c client) declare(connection *amqp.Connection, queue string) error {
-	const exchange = "seatwarden.decisions"
-	channel, err := connection.Channel()
-	if err != nil {
-		return err
-	}
-	defer channel.Close()
-	// Without the exchange, the queue would be left without bindings.
-	err = channel.ExchangeDeclarePassive(exchange, "topic", true, false, false, false, nil)
-	if err != nil {
-		return err
-	}
-	arguments := amqp.Table{"x-queue-type": "quorum"}
-	if _, err := channel.QueueDeclare(queue, true, false, false, false, arguments); err != nil {
-		return err
-	}
-	for _, key := range bindingKeys(c.role, c.source) {
-		if err := channel.QueueBind(queue, key, exchange, false, nil); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // consume handles outputs until the connection fails. It calls ready once it has subscribed.

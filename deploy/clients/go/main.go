@@ -2,10 +2,7 @@
 //
 //	go mod tidy && go run . ENGINE_URL [GATEWAY_URL]
 //
-// With the bundled broker users, give each role its own URL, and create the queues first:
-//
-//	seatwarden topology add-engine /engines/example-go
-//	seatwarden topology add-gateway /gateways/example-go
+// One URL is enough if its user has both roles, like the bundled user `backend`.
 package main
 
 import (
@@ -30,9 +27,9 @@ func main() {
 		os.Exit(2)
 	}
 	ctx := context.Background()
-	engineClient, err := newClient(os.Args[1], "engine", "/engines/example-go")
+	engineClient, err := newClient(os.Args[1], "engine", "example-go")
 	check(err)
-	gatewayClient, err := newClient(os.Args[len(os.Args)-1], "gateway", "/gateways/example-go")
+	gatewayClient, err := newClient(os.Args[len(os.Args)-1], "gateway", "example-go")
 	check(err)
 	engine, gateway := &publisher{client: engineClient}, &publisher{client: gatewayClient}
 
@@ -51,6 +48,7 @@ func main() {
 		close(closed)
 	})
 	listen(ctx, gatewayClient, func(output) {}) // A real gateway shows seat.changed countdowns.
+	hasStarted.Store(true)
 	stopGateway := startGateway(ctx, gatewayClient)
 	defer stopGateway()
 
@@ -78,14 +76,9 @@ func listen(ctx context.Context, c client, handle func(output)) {
 	<-subscribed
 }
 
-// startGateway ends the sessions of a previous run, and sends heartbeats until stop is called.
+// startGateway sends heartbeats until stop is called, which reports the shutdown.
 func startGateway(ctx context.Context, c client) (stop func()) {
 	p := &publisher{client: c} // A separate publisher, so that no retry delays a heartbeat.
-	reset := func() {
-		data := map[string]any{"gateway": c.source}
-		check(p.publish(ctx, event{"gateway.reset", "", time.Now(), data}))
-	}
-	reset()
 	check(p.heartbeat(ctx, "all")) // This waits in every shard's queue, even if no worker is running.
 	done := make(chan bool)
 	go func() {
@@ -102,7 +95,8 @@ func startGateway(ctx context.Context, c client) (stop func()) {
 	}()
 	return func() {
 		done <- true
-		reset()
+		data := map[string]any{"gateway": c.source}
+		check(p.publish(ctx, event{"gateway.reset", "", time.Now(), data}))
 	}
 }
 

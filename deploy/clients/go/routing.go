@@ -33,11 +33,11 @@ func queueName(role, source string) string {
 	return role + ".#" + digest(source)
 }
 
-func bindingKeys(role, source string) []string {
+func bindingKey(role, source string) string {
 	if role == "engine" {
-		return []string{"*.*.*.*." + tokenOf(source)}
+		return "*.*.*.*." + tokenOf(source)
 	}
-	return []string{"gateway." + tokenOf(source)}
+	return "gateway." + tokenOf(source)
 }
 
 func digest(text string) string {

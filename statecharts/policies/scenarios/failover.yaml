@@ -31,3 +31,39 @@ scenarios:
       - [110, table.paused, {arrives: 18}]
       - [118, table.resumed, {arrives: 18}]
     decisions: [[28, check]]
+  - name: a restarted discard keeps the chosen card (clause D6a)
+    events:
+      - [0, turn.started, {turn_id: a, kind: discard, cards: [As, Kd, 7c], source: /old}]
+      - [1, card.chosen, {turn_id: a, card: As, source: /old}]
+      - [5, turn.cancelled, {turn_id: a, source: /new}]
+      - [5, turn.started, {turn_id: b, kind: discard, cards: [As, Kd, 7c], source: /new}]
+    decisions: [[28, discard, {turn_id: b, rule: chosen-card, card: As}]]
+  - name: a discard that is restarted twice keeps the card of its first start
+    events:
+      - [0, turn.started, {turn_id: a, kind: discard, cards: [As, Kd, 7c], chosen: Kd}]
+      - [5, turn.cancelled, {turn_id: a}]
+      - [5, turn.started, {turn_id: b, kind: discard, cards: [As, Kd, 7c]}]
+      - [6, turn.started, {turn_id: c, kind: discard, cards: [As, Kd, 7c]}]
+    decisions: [[29, discard, {turn_id: c, card: Kd}]]
+  - name: a restart that repeats the first start does not undo a later choice
+    events:
+      - [0, turn.started, {turn_id: a, kind: discard, cards: [As, Kd, 7c], chosen: Kd}]
+      - [1, card.chosen, {turn_id: a, card: As, source: /gateway}]
+      - [5, turn.started, {turn_id: b, kind: discard, cards: [As, Kd, 7c], chosen: Kd}]
+    decisions: [[28, discard, {turn_id: b, card: As}]]
+  - name: a restart can name a new choice
+    events:
+      - [0, turn.started, {turn_id: a, kind: discard, cards: [As, Kd, 7c], chosen: Kd}]
+      - [5, turn.cancelled, {turn_id: a}]
+      - [5, turn.started, {turn_id: b, kind: discard, cards: [As, Kd, 7c], chosen: As}]
+    decisions: [[28, discard, {turn_id: b, card: As}]]
+  - name: a cancelled discard's choice does not reach another hand or player
+    events:
+      - [0, turn.started, {turn_id: a, kind: discard, cards: [As, Kd, 7c], chosen: As}]
+      - [0, turn.started, {seat: 2, turn_id: b, kind: discard, cards: [As, Kd, 7c], chosen: As}]
+      - [5, turn.cancelled, {turn_id: a}]
+      - [5, turn.cancelled, {seat: 2, turn_id: b}]
+      - [5, seat.vacated, {seat: 2}]
+      - [6, turn.started, {turn_id: c, hand_id: h2, kind: discard, cards: [As, Kd, 7c]}]
+      - [7, turn.started, {seat: 2, turn_id: d, player_id: p3, kind: discard, cards: [As, Kd, 7c]}]
+    decisions: [[29, discard, {card: 7c}], [30, discard, {card: 7c}]]

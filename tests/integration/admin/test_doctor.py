@@ -6,7 +6,7 @@ import asyncio
 import json
 from pathlib import Path
 from typing import Any
-from unittest.mock import AsyncMock, patch
+from unittest.mock import patch
 
 import aio_pika
 import pytest
@@ -18,8 +18,7 @@ from actors.admin.doctor import run_checks
 from actors.admin.findings import CheckContext, Finding, Level
 from actors.broker.clock import SystemClock
 from actors.broker.rabbitmq import RabbitConnection, RabbitTransport, node_transports
-from actors.broker.slots import routing_key
-from actors.broker.topology import DEAD_LETTER_EXCHANGE, EVENTS, LAYOUT, WORKERS, Layout, Retention
+from actors.broker.topology import DEAD_LETTER_EXCHANGE, LAYOUT, WORKERS, Layout, Retention
 from actors.broker.transport import Message, Queue, Topology
 from actors.worker import layout
 from actors.worker.options import Options
@@ -28,7 +27,6 @@ from tests.conftest import Broker
 from tests.support.cli import app
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
-from tests.support.workers import TURN, encode_event
 
 OPTIONS = Options(shards=2)
 
@@ -362,27 +360,3 @@ def test_invalid_settings_or_policies_exit_with_status_2(broker: Broker, tmp_pat
     assert result.exit_code == 2
     assert "error    policies" in result.stdout
     assert "ok       broker" in result.stdout, "the broker checks still run"
-
-
-async def test_source_shared_by_plain_amqp_clients(broker: Broker) -> None:
-    arguments: dict[str, Any] = {"x-queue-type": "quorum"}
-    async with (
-        Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as service,
-        await aio_pika.connect(broker.url) as connection,
-    ):
-        await service.wait_for("ready")
-        for _ in range(2):
-            channel = await connection.channel()
-            queue = await channel.declare_queue("engine./engine", durable=True, arguments=arguments)
-            await queue.consume(AsyncMock())
-        turn = {**TURN, "turn_id": "u1", "turn_seconds": 600}
-        body = encode_event("turn.started", "e1", turn, "t1/1", SystemClock().now())
-        exchange = await channel.get_exchange(EVENTS)
-        await exchange.publish(aio_pika.Message(body), routing_key("t1"))
-        findings: dict[str, list[Finding]] = {}
-        async with asyncio.timeout(60):
-            while "sessions" not in findings:
-                findings = await run_all_checks(broker)
-    [shared] = findings["sources"]
-    assert shared.level is Level.ERROR
-    assert "2 processes share the source /engine" in shared.message

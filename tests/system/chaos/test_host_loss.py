@@ -276,8 +276,6 @@ async def test_decisions_resume(
     game = Game(network.urls("engine", case.backend), network.urls("gateway", case.backend))
     async with asyncio.timeout(TIMEOUT_SECONDS), AsyncExitStack() as stack:
         await command("topology", "apply")
-        await command("topology", "add-engine", ENGINE)
-        await command("topology", "add-gateway", GATEWAY)
         workers = [
             await start(f"worker-{number}", Service(urls("seatwarden", node), settings))
             for number, node in enumerate(case.workers)

@@ -62,11 +62,7 @@ def url(seatwarden: Seatwarden) -> str:
 @pytest.fixture(scope="module")
 def deployed_node(installation: Installation) -> Iterator[DeployedBroker]:
     with deploy(installation) as deployed:
-        for command in (
-            ("apply",),
-            ("add-engine", "/engines/1", "/engines/é.2", "/engines/example-go"),
-            ("add-gateway", "/gateways/1", "/gateways/example-go"),
-        ):
+        for command in (("apply",),):
             arguments = ("topology", *command, "--amqp", deployed.url("operator"))
             result = invoke(*arguments, SEATWARDEN_SHARDS=SETTINGS["SEATWARDEN_SHARDS"])
             assert result.exit_code == 0, result.output

@@ -37,11 +37,7 @@ def project(tmp_path: Path) -> Path:
 async def deployment(installation: Installation) -> AsyncIterator[list[str]]:
     """Run a worker with the bundled broker users, and provide the options to connect to it."""
     with deploy(installation) as broker:
-        for command in (
-            ["apply"],
-            ["add-engine", "/engines/1", "/engines/2"],
-            ["add-gateway", "/gateways/1", "/gateways/2"],
-        ):
+        for command in (["apply"],):
             arguments = ("topology", *command, "--amqp", broker.url("operator"))
             result = await asyncio.to_thread(invoke, *arguments, SEATWARDEN_SHARDS="2")
             assert result.exit_code == 0, result.output

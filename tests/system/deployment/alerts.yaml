@@ -25,8 +25,6 @@ tests:
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="0.01"}', values: 0+99.5x60}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="5"}', values: 0+100x60}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="+Inf"}', values: 0+100x60}
-      - {series: 'rabbitmq_detailed_queue_consumers{queue="engine./engines/1", vhost="seatwarden"}', values: 2x60}
-      - {series: 'rabbitmq_detailed_queue_consumers{queue="reader.decisions", vhost="seatwarden"}', values: 0x60}
       - {series: 'rabbitmq_disk_space_available_bytes{instance="b1"}', values: 80000000000x60}
       - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="b1"}', values: 4000000000x60}
       - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="0.002"}', values: 0+120x60}
@@ -50,7 +48,6 @@ tests:
       - {eval_time: 20m, alertname: EventsRefused}
       - {eval_time: 20m, alertname: ClockSkew}
       - {eval_time: 20m, alertname: EventLoopLag}
-      - {eval_time: 20m, alertname: NoEngineConsumers}
       - {eval_time: 20m, alertname: BrokerDiskLow}
 
   - name: both workers are ready but one shard has no owner
@@ -157,22 +154,17 @@ tests:
         eval_time: 28m
         exp_samples: [{labels: '{gateway="a"}', value: 1}]
 
-  - name: the engine disconnects and the broker runs low on disk
+  - name: the broker runs low on disk
     interval: 30s
     input_series:
       - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x60}
-      - {series: 'rabbitmq_detailed_queue_consumers{queue="engine./engines/1"}', values: 2x4 0x30}
       - {series: 'rabbitmq_disk_space_available_bytes{instance="b1"}', values: 80000000000x4 11000000000x30}
       - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="b1"}', values: 4000000000x40}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing", alertname!~"Archive.*"})', eval_time: 2m}
       - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!~"Archive.*"})
-        eval_time: 4m
-        exp_samples: [{labels: '{alertname="NoEngineConsumers"}', value: 1}]
-      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!~"Archive.*"})
         eval_time: 9m
         exp_samples:
-          - {labels: '{alertname="NoEngineConsumers"}', value: 1}
           - {labels: '{alertname="BrokerDiskLow"}', value: 1}
 
   - name: a broker on a volume of 10 GiB is reported while it is still empty

@@ -19,9 +19,8 @@ def deployed_node(installation: Installation) -> Iterator[DeployedBroker]:
 def deployed(deployed_node: DeployedBroker) -> Iterator[DeployedBroker]:
     """Provide the node with the topology applied. Its virtual host is reset after each test."""
     url = deployed_node.url("operator")
-    for command in ("apply", "add-engine /engine/1 /engine/2", "add-gateway /gateway/1"):
-        result = invoke("topology", *command.split(), "--amqp", url, SEATWARDEN_SHARDS="2")
-        assert result.exit_code == 0, result.output
+    result = invoke("topology", "apply", "--amqp", url, SEATWARDEN_SHARDS="2")
+    assert result.exit_code == 0, result.output
     yield deployed_node
     print(deployed_node.node.log[-10_000:])  # noqa: T201 - shown if the test failed
     deployed_node.node.eval(f'ok = rabbit_vhost:delete(<<"{VHOST}">>, <<"tests">>)')

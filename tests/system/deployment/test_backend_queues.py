@@ -4,13 +4,12 @@ import asyncio
 
 import pytest
 
-from actors.admin.topology import backend_queue
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import DECISIONS
 from actors.broker.transport import Delivery, Message, PublishResult
 from statecharts.messages.outputs import gateway_key, routing_token
 from statecharts.messages.payloads import Producer
-from tests.support.cli import invoke
+from tests.support.publishers import backend_queue, declare_queue
 from tests.system.deployment.broker import DeployedBroker
 
 
@@ -38,20 +37,15 @@ async def peek(deployed: DeployedBroker, role: Producer, source: str) -> bytes:
 async def test_any_source_gets_its_own_messages(deployed: DeployedBroker, role: Producer) -> None:
     names = ["a.b", "a-b", "a%2Eb", "#", "*", "桌", "桌" * 40]
     sources = [f"/{role.value}s/{name}" for name in names]
-    command = ("topology", f"add-{role.value}", "--amqp", deployed.url("operator"))
-    assert (await asyncio.to_thread(invoke, *command, "")).exit_code == 2
-    assert (await asyncio.to_thread(invoke, *command, *sources, *sources)).exit_code == 0
+    for source in sources:
+        await declare_queue(deployed.url(role.value), role, source)
     await publish(deployed, "event.refused", [(source, source.encode()) for source in sources])
     assert [(await peek(deployed, role, source)).decode() for source in sources] == sources
 
 
-async def test_decision_survives_a_crash_loop(deployed: DeployedBroker) -> None:
-    await publish(deployed, "decision.made", [("/engine/1", b"fold")])
-    for _ in range(25):
-        assert await peek(deployed, Producer.ENGINE, "/engine/1") == b"fold"
-
-
 async def test_full_gateway_queue_drops_only_its_own_messages(deployed: DeployedBroker) -> None:
+    for role in Producer:
+        await declare_queue(deployed.url("backend"), role, f"/{role.value}/1")
     bodies = [("/engine/1", bytes([number]) * 2**18) for number in range(80)]
     await publish(deployed, "seat.changed", bodies)
     assert (await peek(deployed, Producer.GATEWAY, "/gateway/1"))[0] > 0

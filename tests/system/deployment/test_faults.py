@@ -15,10 +15,12 @@ from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, Layout
 from actors.shard import audit_messages
 from statecharts.messages.batches import MAX_BYTES
+from statecharts.messages.payloads import Producer
 from tests.conftest import Broker
 from tests.support.cli import invoke
+from tests.support.publishers import declare_queue
 from tests.support.service import Service
-from tests.support.workers import TURN, encode_event
+from tests.support.workers import TURN, encode_event, key_for
 from tests.system.deployment.broker import RABBITMQ, VHOST, DeployedBroker
 
 LAYOUT = Layout(1, 2)
@@ -44,13 +46,13 @@ def permit(deployed: DeployedBroker, user: str, configure: str) -> None:
     deployed.node.eval(f"rabbit_auth_backend_internal:set_permissions({arguments})")
 
 
-async def publish(channel: AbstractChannel, body: bytes) -> None:
+async def publish(channel: AbstractChannel, body: bytes, key: str = KEY) -> None:
     """Publish for the table t1 as soon as its slot is bound."""
     exchange = await channel.get_exchange(EVENTS)
     async with asyncio.timeout(60):
         while True:
             try:
-                await exchange.publish(aio_pika.Message(body), KEY)
+                await exchange.publish(aio_pika.Message(body), key)
             except aio_pika.exceptions.PublishError:
                 await asyncio.sleep(0.2)
             else:
@@ -179,6 +181,8 @@ async def test_full_engine_queue_affects_nobody_else(
     policy |= {"name": "small", "pattern": "^engine./engine/1$", "priority": 1}
     (deployed.folder / "small.json").write_text(json.dumps({"policies": [policy]}))
     assert deployed.import_definitions("small.json") == "ok"
+    for source in ("/engine/1", "/engine/2", "/gateway/1"):
+        await declare_queue(deployed.url("backend"), Producer(source.split("/")[1]), source)
     for seat, engine in enumerate("1112"):
         data = {**TURN, "turn_id": f"u{seat}", "to_call": 0, "turn_seconds": 1}
         now, mark = time.time_ns() // 1000, len(service.log_lines())
@@ -188,7 +192,9 @@ async def test_full_engine_queue_affects_nobody_else(
             ("turn.started", data, f"t{seat}/1", f"/engine/{engine}"),
         ):
             await publish(
-                channel, encode_event(name, str(seat), payload, subject, now, source=source)
+                channel,
+                encode_event(name, str(seat), payload, subject, now, source=source),
+                key_for(name),
             )
         await service.wait_for("decision", after=mark)
     for queue, count in (

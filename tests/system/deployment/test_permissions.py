@@ -21,6 +21,8 @@ from actors.broker.topology import (
     WORKERS,
     Layout,
 )
+from statecharts.messages.payloads import Producer
+from tests.support.publishers import declare_queue
 from tests.system.deployment.broker import DeployedBroker
 
 SERVICE_QUEUES = (
@@ -51,6 +53,8 @@ OTHER_KEYS = (
 
 @pytest.fixture
 async def connection(deployed: DeployedBroker, user: str) -> AsyncIterator[AbstractConnection]:
+    for role in Producer:
+        await declare_queue(deployed.url(role.value), role, f"/{role.value}/1")
     async with await aio_pika.connect(deployed.url(user)) as connection:
         yield connection
 
@@ -207,14 +211,12 @@ async def test_gateway_cannot_bind_to_decisions(connection: AbstractConnection) 
         ("operator", SERVICE_QUEUES),
     ],
 )
-async def test_queue_access(
-    connection: AbstractConnection, user: str, readable: tuple[str, ...]
-) -> None:
+async def test_queue_access(connection: AbstractConnection, readable: tuple[str, ...]) -> None:
     for queue in SERVICE_QUEUES + BACKEND_QUEUES:
         async with allowed(connection) if queue in readable else refused(connection) as channel:
             await channel.basic_consume(queue, AsyncMock())
     for queue in BACKEND_QUEUES:
-        may_delete = (user == "operator" or queue in readable) and queue != "reader.decisions"
+        may_delete = queue in readable and queue != "reader.decisions"
         async with allowed(connection) if may_delete else refused(connection) as channel:
             await channel.queue_delete(queue)
 

@@ -144,7 +144,6 @@ async def test_publisher_roles_are_enforced(deployed: DeployedBroker) -> None:
     [
         ("@", "wrong@", "/gateway/1", None, "login"),
         (f"/{VHOST}", "/missing", "/gateway/1", None, "virtual host 'missing'"),
-        ("", "", "/gateway/9", None, "topology add-gateway /gateway/9"),
         ("", "", "/gateway/1", "engine", "user_id"),
     ],
 )

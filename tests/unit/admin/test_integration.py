@@ -11,14 +11,15 @@ from actors import policy as policies
 from actors.admin.dead_letters import get_remedy
 from actors.admin.findings import CheckContext, Finding, Level
 from actors.admin.integration import MAX_FINDINGS, check_integration
-from actors.admin.topology import backend_topology
+from actors.audit.facts import extract_facts
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.slots import BROADCAST_KEY
+from actors.broker.topology import AUDIT
 from actors.shard import audit_messages, timeline
 from statecharts.base.time import SECOND
-from statecharts.messages.payloads import Producer
 from statecharts.policies.policy import Policies
-from tests.support.telemetry import samples, scrape
+from tests.support.audit import audit_records
+from tests.support.telemetry import counts, samples, scrape
 from tests.support.workers import JOURNAL, START, TURN, WorkerHarness, running_worker
 
 GATEWAY = {"source": "/gateway"}
@@ -120,7 +121,7 @@ async def test_player_who_changed_seat_has_no_session(harness: WorkerHarness, en
     assert "player.connected" in finding.remedy
 
 
-async def test_players_who_act_after_another_process_reset_their_source(
+async def test_players_who_act_after_their_gateway_was_reset(
     harness: WorkerHarness,
 ) -> None:
     await connect(harness)
@@ -135,30 +136,7 @@ async def test_players_who_act_after_another_process_reset_their_source(
         await act(harness, "player", turn)
     [finding] = await diagnose(harness)
     assert finding.check == "sessions"
-    assert "own `source`" in finding.remedy
-
-    await harness.publish("player.disconnected", SESSION, attributes=GATEWAY)
-    _, shared = await diagnose(harness)
-    assert shared.check == "sources"
-    assert "/gateway" in shared.message
-
-
-@pytest.mark.parametrize("role", Producer)
-async def test_shared_source(harness: WorkerHarness, role: Producer) -> None:
-    required = backend_topology(role, f"/{role.value}")
-    await harness.declare(required)
-    await connect(harness)
-    heartbeat = {"ttl_seconds": 60}
-    await harness.publish("gateway.heartbeat", heartbeat, key=BROADCAST_KEY, attributes=GATEWAY)
-    await harness.start_turn()
-    for _ in range(2):
-        assert await diagnose(harness) == []
-        process = await MemoryTransport(harness.broker).connect()
-        await process.consume(required.queues[0].name, lambda _: None, prefetch=1)
-    [finding] = await diagnose(harness)
-    assert (finding.check, finding.level) == ("sources", Level.ERROR)
-    assert f"/{role.value}" in finding.message
-    assert f"add-{role.value}" in finding.remedy
+    assert "gateway.reset" in finding.remedy
 
 
 async def alerted_engines(harness: WorkerHarness) -> list[str]:
@@ -179,9 +157,6 @@ async def test_unapplied_decision_is_an_error_until_its_turn_closes(
     assert (finding.check, finding.level) == ("decisions", Level.ERROR)
     assert await alerted_engines(harness) == ["/engine"]
     assert "t1/1" in finding.message
-    assert "add-engine /engine" in finding.remedy
-    await harness.declare(backend_topology(Producer.ENGINE, "/engine"))
-    assert "add-engine" not in (await diagnose(harness))[0].remedy
 
     data = {"hand_id": "h1", "turn_id": "u1", "action": "fold", "by": "engine"}
     await harness.publish(closing, data, subject="t1/1" if "turn" in closing else "t1")
@@ -189,6 +164,28 @@ async def test_unapplied_decision_is_an_error_until_its_turn_closes(
     assert (finding.check, finding.level) == ("decisions", Level.WARNING)
     assert "/engine did not apply 1 decision" in finding.message
     assert await alerted_engines(harness) == []
+
+
+async def test_processes_are_named_without_their_random_part(harness: WorkerHarness) -> None:
+    for seat in (1, 2):
+        subject, session = f"t1/{seat}", {**SESSION, "player_id": f"p{seat}"}
+        engine, gateway = ({"source": f"/{role}@{seat:012x}"} for role in ("engine", "gateway"))
+        turn = {**TURN, "turn_id": f"u{seat}", "player_id": f"p{seat}", "turn_seconds": 2}
+        await harness.publish("player.connected", session, subject=subject, attributes=gateway)
+        await harness.publish("turn.started", turn, subject=subject, attributes=engine)
+        await harness.advance(6)
+        lost = 6 * seat - 5
+        await harness.publish(
+            "player.disconnected", session, subject=subject, seconds=lost, attributes=gateway
+        )
+    await harness.advance(30)
+    findings = await diagnose(harness)
+    assert [finding.check for finding in findings] == ["decisions", "late disconnects"]
+    assert not any("@" in finding.message for finding in findings)
+    assert await alerted_engines(harness) == ["/engine"]
+    assert {name for name, _ in +counts(harness.worker.metrics.late_disconnects)} == {"/gateway"}
+    late = audit_records(harness.broker.messages(AUDIT), "late")
+    assert [extract_facts(record)["gateway"] for record in late] == ["/gateway"] * 2
 
 
 @pytest.mark.parametrize(("to_call", "checks"), [(100, ["late disconnects"]), (0, [])])

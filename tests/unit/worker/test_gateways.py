@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
-from actors.admin.topology import backend_queue, backend_topology
 from actors.broker.memory import MemoryConnection, MemoryConsumer
 from actors.broker.slots import BROADCAST_KEY, HEARTBEAT_KEY
 from actors.broker.topology import EVENTS, HEARTBEATS
@@ -19,6 +18,7 @@ from actors.worker.outbox import Outbox
 from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.payloads import Producer
 from tests.support.clients import until
+from tests.support.publishers import backend_queue, backend_topology
 from tests.support.workers import START, WorkerHarness, encode_event, running_worker
 
 GATEWAY = {"source": "/gateway/1"}

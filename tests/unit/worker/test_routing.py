@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 from actors import policy as policies
-from actors.admin.topology import backend_queue, backend_topology
 from statecharts.messages.outputs import routing_token
 from statecharts.messages.payloads import Producer
 from statecharts.policies.policy import Policies
+from tests.support.publishers import backend_queue, backend_topology
 from tests.support.workers import TURN, WorkerHarness, running_worker, turn_started
 
 
