@@ -48,7 +48,6 @@ def open_turn(step: Step) -> None:
         start.player_id,
         start.kind,
         step.policy,
-        step.table.recipient(event.source, step.date),
         step.source,
         step.date,
         max(0, event.timestamp - step.at),
@@ -81,10 +80,9 @@ def announce_uncovered(step: Step) -> None:
     start, seat = step.payload(TurnStarted), step.seat
     _record_start(step, start)
     seat.remember_closed(start.turn_id, start_hashes(step.event)[1])
-    engine = step.table.recipient(step.event.source, step.date)
     reason = uncovered_reason(step)
     step.effects.append(
-        TurnUncovered(**header(seat, start, engine, step.policy, step.at), reason=reason)
+        TurnUncovered(**header(seat, start, step.source, step.policy, step.at), reason=reason)
     )
 
 

@@ -70,7 +70,6 @@ class Admission(Enum):
     CLOSED_BEFORE_START = "that turn has not started, and will not be opened", None
     ADVICE_RESET = "that turn is not open, but the action resets the counts for seat advice", None
     DEPARTURE_RECORDED = "the departure ends no turn; earlier sessions are removed", None
-    TABLE_CLAIMED = "an engine took over the turns that started before its claim", None
     PAUSE_RECORDED = "the turn's clock does not run while the table is paused", None
     OUTAGE = "the turn's clock does not run during an outage", None
 
@@ -276,7 +275,7 @@ def _admit_departure(step: Step) -> Admission:
         seat.departures = departures
     if turn is None or player_id not in (None, turn.player_id):
         return Admission.DEPARTURE_RECORDED
-    if turn.source == step.source and turn.date > step.date:
+    if turn.engine == step.source and turn.date > step.date:
         sync_pauses(step)  # closing a table ends its pause
         return Admission.DEPARTURE_RECORDED
     return ends_turn
@@ -310,13 +309,6 @@ def forget_departed(step: Step, admission: Admission) -> None:
     elif admission is Admission.TABLE_CLOSED:
         step.store(accounts.Account(seat.player))
     seat.choices_from = max(seat.choices_from, step.date)
-
-
-def _admit_claim(step: Step) -> Admission:
-    if (turn := step.seat.turn) is None:
-        return Admission.NOT_AFFECTED
-    turn.engine = step.table.recipient(turn.engine, turn.date)
-    return Admission.TABLE_CLAIMED
 
 
 # -- The turn's clock
@@ -554,7 +546,6 @@ _HANDLERS: Mapping[Trigger, Callable[[Step], Admission]] = {
     Trigger.HAND_ENDED: _admit_hand_end,
     Trigger.TABLE_PAUSED: _admit_pause,
     Trigger.TABLE_RESUMED: _admit_pause,
-    Trigger.TABLE_CLAIMED: _admit_claim,
     **dict.fromkeys(PRESENCE_TRIGGERS, _admit_presence),
 }
 """How each event type is admitted. The others, such as `protection.reset`, affect no seat."""

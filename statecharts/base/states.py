@@ -38,7 +38,6 @@ class Trigger(StrEnum):
     TABLE_PAUSED = "table.paused"
     TABLE_RESUMED = "table.resumed"
     PROTECTION_RESET = "protection.reset"
-    TABLE_CLAIMED = "table.claimed"
     TABLE_QUERY = "table.query"
     TABLE_CLOSED = "table.closed"
     DEADLINE = "deadline"

@@ -482,15 +482,6 @@ class TableResumed(Payload):
     """
 
 
-@event_type(Trigger.TABLE_CLAIMED, scope=Scope.TABLE, producers={Producer.ENGINE})
-class TableClaimed(Payload):
-    """An engine took over the table.
-
-    Its `source` receives further messages about the turns that started up to this event's `time`.
-    A claim is ignored unless it is dated after the table's previous claim.
-    """
-
-
 @event_type(Trigger.TABLE_QUERY, scope=Scope.TABLE, producers={Producer.ENGINE, Producer.GATEWAY})
 class TableQuery(Payload):
     """A request for the table's state.

@@ -1,7 +1,7 @@
 """The immutable state that the seats of a poker table share.
 
 An event's *date* is its timestamp, capped at its arrival time. Dates are compared only within one
-source, except for claims. Hand and player ids are digests, and times are Unix microseconds.
+source. Hand and player ids are digests, and times are Unix microseconds.
 """
 
 from zlib import crc32
@@ -64,13 +64,6 @@ def add_if_newer(known: tuple[PlayerEvent, ...], event: PlayerEvent) -> tuple[Pl
     return (*others, event)[-MAX_SOURCES:]
 
 
-class Claim(Stored, frozen=True):
-    """A `table.claimed` event."""
-
-    engine: str
-    date: int
-
-
 class Table(Stored, frozen=True):
     """The state of a poker table, apart from its seats."""
 
@@ -85,18 +78,10 @@ class Table(Stored, frozen=True):
     """The union of the recent pauses that have ended."""
     paused_at: int | None = None
     """When the table was paused, or None if it is running."""
-    repeated_pause: int | None = None
-    """The date of a pause that arrived after its resume. See `_repeat_pause`."""
-    claim: Claim | None = None
-    """The latest takeover. Arrival order cannot identify a delayed claim, so its date does."""
     future_events: tuple[tuple[int, int], ...] = ()
     """The timestamps and checksums of recent events that were dated after their arrival."""
     discard_hand: tuple[str, int] | None = None
     """The id of a running hand whose audit records may name cards, and its first discard's date."""
-
-    def recipient(self, engine: str, started: int) -> str:
-        """Return the recipient for a turn of `engine`, given the date of its start."""
-        return self.claim.engine if self.claim and self.claim.date >= started else engine
 
     def shift(self, offset: int) -> "Table":
         """Return the same table for a shard whose time has been moved by `offset`."""
@@ -104,7 +89,6 @@ class Table(Stored, frozen=True):
             self,
             pauses=tuple((start + offset, end + offset) for start, end in self.pauses),
             paused_at=self.paused_at and self.paused_at + offset,
-            repeated_pause=self.repeated_pause and self.repeated_pause + offset,
         )
 
     def has_seen(self, event: Event) -> bool:
@@ -145,10 +129,6 @@ def apply_table_event(table: Table, event: Event, arrival: int, latest_date: int
             return _end_hand(table, event, source, date)
         case Trigger.TABLE_PAUSED | Trigger.TABLE_RESUMED:
             updated = _pause_or_resume(table, event, arrival, date)
-        case Trigger.TABLE_CLAIMED if not table.claim or date > table.claim.date:
-            # A claim starts a recovery, so its backdated pause is new even if it repeats a date.
-            others = tuple(item for item in table.pause_events if item.source != source)
-            updated = replace(table, claim=Claim(event.source, date), pause_events=others)
         case Trigger.TABLE_CLOSED:
             closings = add_if_newer(table.closings, PlayerEvent(0, source, date))
             if closings is not table.closings:
@@ -204,7 +184,7 @@ def _pause_or_resume(table: Table, event: Event, arrival: int, date: int) -> Tab
     known = {item.source: item for item in table.pause_events}
     last = known.pop(source, PauseEvent(source, -1, resumed=True))
     if not is_future and (last.date, last.resumed) >= (date, resumed):
-        return table if resumed else _repeat_pause(table, start)
+        return table if resumed else _insert_pause(table, start)
     # A future timestamp proves nothing, so it must not make the next resume look outdated.
     latest = PauseEvent(source, last.date + 1 if is_future else date, resumed)
     table = replace(table, pause_events=(*known.values(), latest)[-MAX_SOURCES:])
@@ -213,25 +193,22 @@ def _pause_or_resume(table: Table, event: Event, arrival: int, date: int) -> Tab
 
 def _pause(table: Table, date: int) -> Table:
     paused_at = date if table.paused_at is None else min(table.paused_at, date)
-    return replace(table, paused_at=paused_at, repeated_pause=None)
+    return replace(table, paused_at=paused_at)
 
 
-def _repeat_pause(table: Table, date: int) -> Table:
+def _insert_pause(table: Table, date: int) -> Table:
     """Apply a pause that is dated before its source's latest pause or resume.
 
-    It lasted until the next resume. It may be a duplicate, so it does not stop the table again. But
-    an engine that recovers twice repeats its backdated pause, so a new resume ends it once more.
+    It lasted until the next resume. It may be a duplicate, so it does not stop the table again.
     """
     end = next((end for _, end in table.pauses if end >= date), None)
     if end is None:
         return table if table.paused_at is None else _pause(table, date)
-    repeated = date if table.paused_at is None else None
-    pauses = union([*table.pauses, (date, end)])
-    return replace(table, pauses=pauses, repeated_pause=repeated)
+    return replace(table, pauses=union([*table.pauses, (date, end)]))
 
 
 def _resume(table: Table, arrival: int) -> Table:
     """End the pause when the event arrives, whatever its date."""
-    start = min(at for at in (table.paused_at, table.repeated_pause, arrival) if at is not None)
+    start = arrival if table.paused_at is None else min(table.paused_at, arrival)
     pauses = union([*table.pauses, (start, arrival)])[-MAX_PAUSES:]
-    return replace(table, pauses=pauses, paused_at=None, repeated_pause=None)
+    return replace(table, pauses=pauses, paused_at=None)

@@ -67,8 +67,7 @@ class Turn(Struct, array_like=True, gc=False):
     kind: str
     policy: Policy
     engine: str
-    """The source that receives the messages about this turn."""
-    source: str
+    """The source of `turn.started`, which receives the messages about this turn."""
     date: Instant
     """The timestamp of `turn.started`, capped at its arrival time."""
     skew: int

@@ -1,11 +1,10 @@
-# Engine restarts and takeovers.
+# Engine restarts.
 policy: adda52
 scenarios:
-  - name: a takeover and a query leave the deadline unchanged
+  - name: a query leaves the deadline unchanged
     events:
       - [0, turn.started, {turn_seconds: 20, to_call: 0}]
       - [1, player.disconnected, {}]
-      - [5, table.claimed, {}]
       - [6, table.query, {}]
     decisions: [[20, check]]
 
@@ -16,15 +15,14 @@ scenarios:
       - [5, table.paused, {arrives: 15}]
       - [60, table.resumed, {}]
     decisions: [[75, check]]
-  - name: after a new claim, a repeated backdated pause stops the table again
+  - name: a duplicate of a pause that has ended changes nothing
     events:
       - [0, turn.started, {connected: false}]
       - [10, table.paused, {arrives: 15}]
       - [15, table.resumed]
-      - [24, table.claimed]
-      - [10, table.paused, {arrives: 24}]
-      - [60, table.resumed]
-    decisions: [[70, check]]
+      - [10, table.paused, {arrives: 18}]
+      - [22, table.resumed]
+    decisions: [[25, check]]
   - name: an engine whose clock is ahead can still backdate a pause
     events:
       - [100, turn.started, {connected: false, arrives: 0}]

@@ -1,4 +1,4 @@
-"""Table queries and takeovers."""
+"""Table queries."""
 
 import json
 from typing import Any
@@ -10,12 +10,10 @@ from actors import policy
 from actors.broker.memory import MemoryTransport
 from actors.broker.topology import AUDIT, EVENTS
 from actors.broker.transport import Delivery, Message, Queue, Topology
-from actors.policy import simulate
 from actors.shard.shard import Shard
 from actors.worker.journal import Journal, LeaseLossReason, LeaseLostError
 from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.messages.events import decode
-from statecharts.messages.outputs import DecisionMade
 from tests.support.schemas import strict_validator
 from tests.support.workers import (
     START,
@@ -52,10 +50,6 @@ async def send(
     return [json.loads(reply.body) for reply in replies]
 
 
-def claim(source: str, seconds: int) -> bytes:
-    return encode_event("table.claimed", "c", {}, "t1", START + seconds * SECOND, source=source)
-
-
 async def test_reply_has_the_deadlines_and_later_the_original_decision() -> None:
     async with running_worker() as harness:
         await harness.start_turn(trace=TRACE, connected=False)
@@ -66,13 +60,12 @@ async def test_reply_has_the_deadlines_and_later_the_original_decision() -> None
         await harness.advance(39)
         [decision] = [event for event in harness.outputs if "action" in event["data"]]
         assert decision["time"] == seat["act_by"]
-        await send(harness, claim("/b", 39))
         await harness.stop()
         harness.restart()
         await harness.advance(2)
         [reply] = await send(harness)
         [seat] = reply["data"]["seats"]
-        assert (seat["decision"], seat["engine"], seat["act_by"]) == (decision, "/b", None)
+        assert (seat["decision"], seat["engine"], seat["act_by"]) == (decision, "/engine", None)
         await harness.publish("turn.acted", {"hand_id": "h1", "turn_id": "u1", "by": "decision"})
         [reply] = await send(harness)
         [seat] = reply["data"]["seats"]
@@ -132,33 +125,3 @@ def test_query_changes_nothing(events: list[bytes]) -> None:
     [reply] = shard.apply(decode(QUERY), START + 100 * SECOND).outputs
     assert len(reply.data()["seats"]) == len(events)
     assert shard.snapshot() == before
-
-
-@pytest.mark.parametrize(
-    ("events", "recipient"),
-    [
-        pytest.param([turn_started(), claim("/b", 1)], "/b", id="takeover"),
-        pytest.param([claim("/b", 1), turn_started()], "/b", id="delayed start"),
-        pytest.param([claim("/b", -1), turn_started()], "/engine", id="later turn"),
-        pytest.param([turn_started(), claim("/b", -1)], "/engine", id="claim predates turn"),
-        pytest.param([turn_started(), claim("/c", 2), claim("/b", 1)], "/c", id="late claim"),
-        pytest.param([turn_started(), claim("/b", 1), turn_started()], "/b", id="repeated start"),
-        pytest.param([turn_started(), claim("/b", 1), claim("/engine", 2)], "/engine", id="back"),
-        pytest.param(
-            [turn_started(), claim("/b", 1), claim("/c", 2), claim("/b", 1)], "/c", id="duplicate"
-        ),
-    ],
-)
-def test_decision_goes_to_the_latest_owner(events: list[bytes], recipient: str) -> None:
-    outputs = simulate.run_outputs(events, Shard(policy.load_bundled()))
-    decisions = [(item.recipient, item.at) for item in outputs if isinstance(item, DecisionMade)]
-    assert decisions == [(recipient, START + 23 * SECOND)]
-
-
-def test_repeated_future_dated_claim_does_not_take_the_table_back() -> None:
-    shard = Shard(policy.load_bundled())
-    for second, event in enumerate(
-        [turn_started(), claim("/b", 900), claim("/c", 2), claim("/b", 900)]
-    ):
-        shard.apply(decode(event), START + second * SECOND)
-    assert shard.query(decode(QUERY), START).seats[0].engine == "/c"

@@ -68,7 +68,6 @@ async def record() -> list[Line]:
         await publish("card.chosen", {"hand_id": "h1", "card": "Kd"}, subject="t4/1")
         await harness.start_turn("paused", "t5/1")
         await publish("table.paused", {}, subject="t5")
-        await publish("table.claimed", {}, subject="t5")
         await publish("seat.vacated", {"player_id": "p2"}, subject="t6/2")
         await publish("hand.ended", {"hand_id": "h0"}, subject="t6")
         await harness.start_turn("unsent", "t6/1", TRACE, turn_seconds=2.5, to_call=0)
