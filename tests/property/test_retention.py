@@ -263,7 +263,7 @@ def test_table_that_plays_for_ever_stops_growing() -> None:
                      "table.paused", "table.resumed", "seat.vacated", "hand.ended"):  # fmt: skip
             data = {**ids, **player, "seconds": 1, "card": "As"}
             assert (
-                harness.send(ModelEvent(name, now + 1, data, seat=1, source=turn.engine))
+                harness.send(ModelEvent(name, now + 1, data, seat=1, source=turn.source))
                 is Verdict.APPLIED
             )
         sizes.append(len(json.dumps(dump(harness.shard.snapshot()))))
