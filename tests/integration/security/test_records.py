@@ -25,7 +25,7 @@ SETTINGS = {"SEATWARDEN_SHARDS": "1"}
 @pytest.fixture(scope="module")
 def deployed(installation: Installation) -> Iterator[DeployedBroker]:
     with deploy(installation) as broker:
-        result = invoke("topology", "apply", "--amqp", broker.url("operator"), **SETTINGS)
+        result = invoke("topology", "apply", "--amqp", broker.url("seatwarden"), **SETTINGS)
         assert result.exit_code == 0, result.output
         yield broker
 

@@ -262,7 +262,7 @@ async def test_decisions_resume(
         return ",".join(network.urls(user, first))
 
     async def command(*arguments: str) -> None:
-        result = await asyncio.to_thread(invoke, *arguments, "--amqp", network.urls("operator")[0])
+        result = await asyncio.to_thread(invoke, *arguments, "--amqp", network.urls("seatwarden")[0])
         assert result.exit_code == 0, result.output
 
     async def start(name: str, service: Service) -> Service:
@@ -288,7 +288,7 @@ async def test_decisions_resume(
 
         lost_at = time.time()
         (network.isolate if case.is_reachable else network.silence)(network.hosts[case.lost])
-        assert network.hosts[case.lost].address in await diagnose(urls("operator", 0), report)
+        assert network.hosts[case.lost].address in await diagnose(urls("seatwarden", 0), report)
         if case.heals:
             await asyncio.sleep(lost_at + HEAL_SECONDS - time.time())
             network.heal()

@@ -63,7 +63,7 @@ def url(seatwarden: Seatwarden) -> str:
 def deployed_node(installation: Installation) -> Iterator[DeployedBroker]:
     with deploy(installation) as deployed:
         for command in (("apply",),):
-            arguments = ("topology", *command, "--amqp", deployed.url("operator"))
+            arguments = ("topology", *command, "--amqp", deployed.url("seatwarden"))
             result = invoke(*arguments, SEATWARDEN_SHARDS=SETTINGS["SEATWARDEN_SHARDS"])
             assert result.exit_code == 0, result.output
         yield deployed

@@ -38,7 +38,7 @@ async def deployment(installation: Installation) -> AsyncIterator[list[str]]:
     """Run a worker with the bundled broker users, and provide the options to connect to it."""
     with deploy(installation) as broker:
         for command in (["apply"],):
-            arguments = ("topology", *command, "--amqp", broker.url("operator"))
+            arguments = ("topology", *command, "--amqp", broker.url("seatwarden"))
             result = await asyncio.to_thread(invoke, *arguments, SEATWARDEN_SHARDS="2")
             assert result.exit_code == 0, result.output
         async with Service(broker.url("seatwarden"), SETTINGS) as worker:

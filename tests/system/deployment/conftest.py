@@ -18,7 +18,7 @@ def deployed_node(installation: Installation) -> Iterator[DeployedBroker]:
 @pytest.fixture
 def deployed(deployed_node: DeployedBroker) -> Iterator[DeployedBroker]:
     """Provide the node with the topology applied. Its virtual host is reset after each test."""
-    url = deployed_node.url("operator")
+    url = deployed_node.url("seatwarden")
     result = invoke("topology", "apply", "--amqp", url, SEATWARDEN_SHARDS="2")
     assert result.exit_code == 0, result.output
     yield deployed_node

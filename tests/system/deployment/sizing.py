@@ -65,7 +65,7 @@ def turn_messages(number: int, tables: int) -> list[tuple[str, bytes]]:
 
 async def publish_turns(deployed: DeployedBroker, turns: int, tables: int) -> int:
     """Publish turns and return the number of messages."""
-    connection = await aio_pika.connect(deployed.url("operator"))
+    connection = await aio_pika.connect(deployed.url("seatwarden"))
     async with connection:
         channel = await connection.channel(publisher_confirms=True)
         events = await channel.get_exchange(EVENTS, ensure=False)
@@ -159,7 +159,7 @@ def main() -> None:
     parser.add_argument("--tables", type=int, default=1_000)
     options = parser.parse_args()
     with deploy(find()) as deployed:
-        applied = invoke("topology", "apply", "--amqp", deployed.url("operator"))
+        applied = invoke("topology", "apply", "--amqp", deployed.url("seatwarden"))
         assert applied.exit_code == 0, applied.output
         for line in asyncio.run(measure(deployed, options.turns, options.tables)):
             sys.stdout.write(f"{line}\n")

@@ -36,8 +36,9 @@ async def service(deployed: DeployedBroker) -> AsyncIterator[Service]:
 
 @pytest.fixture
 async def channel(deployed: DeployedBroker) -> AsyncIterator[AbstractChannel]:
-    permit(deployed, "operator", ".*")
-    async with await aio_pika.connect(deployed.url("operator")) as connection:
+    """Provide an administrator's channel, without widening the rights of the workers' user."""
+    permit(deployed, "reader", ".*")
+    async with await aio_pika.connect(deployed.url("reader")) as connection:
         yield await connection.channel(on_return_raises=True)
 
 
@@ -81,7 +82,7 @@ async def test_idle_worker_restores_the_topology(
     await (await channel.get_queue(LAYOUT.queue(0))).unbind(EVENTS, "55.#")
     await publish(channel, b"{")
     await read(channel, DEAD_LETTERS, 1)
-    command = ("topology", "check", "--amqp", deployed.url("operator"))
+    command = ("topology", "check", "--amqp", deployed.url("seatwarden"))
     assert (await asyncio.to_thread(invoke, *command, SEATWARDEN_SHARDS="2")).exit_code == 0
 
 

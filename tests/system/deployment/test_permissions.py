@@ -95,7 +95,6 @@ async def publish(
         ("reader", (), ENGINE_KEYS + GATEWAY_KEYS + OTHER_KEYS),
         ("archiver", (), ENGINE_KEYS + GATEWAY_KEYS),
         ("seatwarden", ENGINE_KEYS + GATEWAY_KEYS, ()),
-        ("operator", ENGINE_KEYS + GATEWAY_KEYS, ()),
     ],
 )
 async def test_event_routing_keys(
@@ -208,7 +207,6 @@ async def test_gateway_cannot_bind_to_decisions(connection: AbstractConnection) 
         ("archiver", (AUDIT,)),
         ("console", (AUDIT, LAYOUT, DEAD_LETTERS, *SERVICE_QUEUES[:2])),
         ("seatwarden", SERVICE_QUEUES),
-        ("operator", SERVICE_QUEUES),
     ],
 )
 async def test_queue_access(connection: AbstractConnection, readable: tuple[str, ...]) -> None:

@@ -33,7 +33,7 @@ async def run_listing(deployed: DeployedBroker, command: list[str]) -> list[list
 
 async def test_find_and_close_an_unexpected_consumer(deployed: DeployedBroker) -> None:
     consumers, channels, connections, close = commands("ShardsUnowned")
-    other_client = RabbitTransport(deployed.url("operator"), name="reporting on vm-7")
+    other_client = RabbitTransport(deployed.url("seatwarden"), name="reporting on vm-7")
     connection = await other_client.connect()
     await connection.consume(QUEUE, lambda _: None, prefetch=1)
     rows = await run_listing(deployed, consumers)
@@ -42,7 +42,7 @@ async def test_find_and_close_an_unexpected_consumer(deployed: DeployedBroker) -
     [connection_pid] = [line[1] for line in rows if line[0] == channel_pid]
     rows = await run_listing(deployed, connections)
     [(pid, _, user, properties)] = [line for line in rows if line[0] == connection_pid]
-    assert (user, "reporting on vm-7" in properties) == ("operator", True)
+    assert (user, "reporting on vm-7" in properties) == ("seatwarden", True)
     assert close[:3] == ["rabbitmqctl", "close_connection", "'<PID>'"]
     await asyncio.to_thread(deployed.node.ctl, close[1], pid, "tests")
     assert "tests" in await asyncio.wait_for(connection.lost, 10)

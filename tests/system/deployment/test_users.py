@@ -79,7 +79,7 @@ async def receive(deployed: DeployedBroker, name: str, **fields: str) -> dict[st
 
 async def run_as_operator(deployed: DeployedBroker, *command: str, **settings: str) -> str:
     """Run a command as the operator, assert that it succeeds, and return its output."""
-    url = deployed.url("operator")
+    url = deployed.url("seatwarden")
     result = await asyncio.to_thread(invoke, *command, SEATWARDEN_AMQP_URL=url, **settings)
     assert result.exit_code == 0, result.output
     return result.output
