@@ -7,7 +7,7 @@ import { WebSocketServer } from 'ws';
 import { Hand } from './hand.js';
 
 const TURN_SECONDS = 4;
-const { url, source, address, directory, tableIds } = JSON.parse(process.env.CONFIG);
+const { url, name, address, directory, tableIds } = JSON.parse(process.env.CONFIG);
 
 class Table {
   constructor(id) {
@@ -58,19 +58,19 @@ class Table {
 }
 
 function broadcast(type, data, recipients = gateways.clients) {
-  for (const socket of recipients) socket.send(JSON.stringify({ ...data, type, engine: source }));
+  for (const socket of recipients) socket.send(JSON.stringify({ ...data, type, engine: seatwarden.source }));
 }
 
 const tables = new Map(tableIds.map((id) => [id, new Table(id)]));
 // Decisions are broadcast only so that the bots can check them.
 const onEvent = (type, data) => type === 'decision.made' && broadcast('decision', data);
-const seatwarden = new Engine({ url, source, onEvent });
+const seatwarden = new Engine(url, { name, onEvent });
 
 const server = createServer();
 const gateways = new WebSocketServer({ server });
 gateways.on('connection', (socket) => {
   for (const { prompt } of tables.values()) if (prompt) broadcast('turn', prompt, [socket]);
-  socket.on('error', (error) => console.error(`${source}: ${error.message}`));
+  socket.on('error', (error) => console.error(`${name}: ${error.message}`));
   socket.on('message', (text) => {
     const request = JSON.parse(text);
     tables.get(request.table_id)?.request(request);

@@ -3,10 +3,10 @@
 import { Gateway } from 'seatwarden-client';
 import { WebSocket, WebSocketServer } from 'ws';
 
-const { url, source, engineAddresses } = JSON.parse(process.env.CONFIG);
+const { url, name, engineAddresses } = JSON.parse(process.env.CONFIG);
 const viewers = new Map(); // socket -> table id
 const tables = new Map(); // table id -> its latest turn and the socket of its engine
-const logError = (error) => console.error(`${source}: ${error.message}`);
+const logError = (error) => console.error(`${name}: ${error.message}`);
 
 function send(socket, message) {
   if (socket?.readyState === WebSocket.OPEN) socket.send(JSON.stringify(message));
@@ -39,7 +39,7 @@ async function accept(socket, request) {
 
   // A real gateway authenticates the player here. watch() pings the socket and reports its end.
   const seat = Number(seatName);
-  seatwarden.watch(socket, `${table_id}-player-${seat}`).join(table_id, seat);
+  seatwarden.watch(`${table_id}-player-${seat}`, socket).join(table_id, seat);
   socket.on('message', (text) => {
     const [turn_id, action] = String(text).split(' ');
     send(tables.get(table_id)?.engine, { table_id, seat, turn_id, action });
@@ -50,9 +50,8 @@ async function accept(socket, request) {
   send(socket, { type: 'countdowns', seats: seats.filter(({ until }) => until) });
 }
 
-const seatwarden = new Gateway({
-  url,
-  source,
+const seatwarden = new Gateway(url, {
+  name,
   onEvent(type, { table_id, seat, seq, to, until }) {
     if (type !== 'seat.changed') return;
     broadcast({ type: 'countdown', table_id, seat, seq, state: to, until });
@@ -60,7 +59,7 @@ const seatwarden = new Gateway({
 });
 
 process.on('disconnect', () => process.exit());
-await seatwarden.start(); // Closes this source's earlier sessions and starts the heartbeats.
+await seatwarden.start();
 engineAddresses.forEach(connectEngine);
 const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
 server.on('connection', (socket, request) => accept(socket, request).catch(logError));

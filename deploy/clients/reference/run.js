@@ -49,12 +49,12 @@ async function startSeatwarden() {
 
 async function start(file, config) {
   const env = { ...process.env, CONFIG: JSON.stringify(config) };
-  const child = supervise(fork(new URL(file, import.meta.url), { env }), config.source);
+  const child = supervise(fork(new URL(file, import.meta.url), { env }), config.name);
   const [address] = await once(child, 'message');
-  console.error(`Started ${config.source}`);
+  console.error(`Started ${config.name}`);
   const kill = () => {
     child.kill('SIGKILL');
-    console.error(`Killed ${config.source}`);
+    console.error(`Killed ${config.name}`);
   };
   return { address, kill };
 }
@@ -93,7 +93,7 @@ const tablesOf = (number) => tableIds.filter((_, index) => index % 2 === number 
 const startEngine = (number) =>
   start('engine.js', {
     url,
-    source: `/engines/${number}`,
+    name: `engine-${number}`,
     address: engineAddresses[number - 1],
     tableIds: tablesOf(number),
     directory,
@@ -101,7 +101,7 @@ const startEngine = (number) =>
 const startGateway = (number) =>
   start('gateway.js', {
     url: options['gateway-amqp'] ?? url,
-    source: `/gateways/${number}`,
+    name: `gateway-${number}`,
     engineAddresses,
   });
 

@@ -1,101 +1,99 @@
 import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Connection, PREFETCH, SHARING_FIX, UNCHECKED, permanentError } from './connection.js';
-import { ClientError, deferred, withTimeout } from './errors.js';
-import { checkTableId, decode, encode, encodeBatch, setSource } from './messages.js';
-import { groupKey } from './routing.js';
+import { Connection, denial, parseUrls } from './connection.js';
+import { ClientError, deferred, describe, withTimeout } from './errors.js';
+import { decode, encode, encodeBatch, groupKey, newSource } from './messages.js';
+import { EVENTS, check, refuse } from './validation.js';
 
 const REMEMBERED_IDS = 100_000;
-const QUERY_RETRY_MS = 2000;
 const PROBE_MS = 2000;
-const SILENCE_MS = 5000;
-const RECOUNT_MS = 10_000;
-const MAX_UNACKNOWLEDGED = PREFETCH / 2;
+const QUERY_RETRY_MS = 2000;
+const MAX_QUERY_RETRY_MS = 30_000;
 const MAX_BACKLOG = 1000;
 const DROPS_PER_LOG_LINE = 1000;
-const DEFAULTS = { timeoutMs: 10_000, sourceWaitMs: 20_000, maxPending: 100_000, logger: console };
+const DEFAULTS = { timeoutMs: 10_000, maxPending: 100_000, logger: console };
 
-function parseUrl(text) {
-  if (!/^amqps?:\/\//.test(text) || !URL.canParse(text)) {
-    throw new ClientError('invalid', 'url must have the form amqp://user:password@host/vhost');
-  }
-  const url = new URL(text);
-  if (!url.searchParams.has('heartbeat')) url.searchParams.set('heartbeat', '5');
-  return url;
-}
-
-/** What engines and gateways share. `index.d.ts` documents the public methods. */
+/**
+ * What engines and gateways share. `index.d.ts` documents the public methods, and those with an
+ * underscore are for the other modules. A subclass implements `_run`, which does the role's periodic
+ * work, and `_onClose`, which buffers its last events.
+ */
 export class Client {
   #stop = new AbortController();
   #outgoing = new Map(); // Unconfirmed events by slot group.
   #pending = 0;
   #dropped = 0;
   #backlogs = new Map(); // Unhandled outputs by table.
-  #unacknowledged = new Map();
   #seenIds = new Set();
   #queries = new Map();
-  #isStarting = true;
-  #answeredAt = -Infinity;
   #settled = deferred(); // Start-up has succeeded, or has met a failure that may last.
-  #answered = deferred();
-  #options;
+  #opened = deferred(); // The next connection has opened.
+  #hasStarted = false;
   #urls;
   #connection;
   #lastError;
-  #started;
-  #closed;
+  #starting;
+  #closing;
 
-  source;
-
-  constructor(role, options) {
-    const given = Object.entries(options).filter(([, value]) => value !== undefined);
-    const sources = [options.source].flat();
-    // Events are encoded with the first source until one has been acquired.
-    this.#options = { ...DEFAULTS, ...Object.fromEntries(given), role, sources, source: sources[0] };
-    this.#urls = [options.url].flat().map(parseUrl);
-    const isValid = (source) => typeof source === 'string' && source;
-    if (!this.#urls.length || !sources.length || !sources.every(isValid)) {
-      throw new ClientError('invalid', `Pass a url, and a source such as "/${role}s/1"`);
-    }
+  constructor(role, url, options) {
+    this.#urls = parseUrls(role, url);
+    const checked = check(role, options);
+    this.source = newSource(role, checked.name);
+    this._options = { ...DEFAULTS, ...checked, role, source: this.source };
     setMaxListeners(0, this.#stop.signal);
     this.#stop.signal.addEventListener('abort', () => {
-      this.#settled.reject(this.#stop.signal.reason);
-      this._onStop(this.#stop.signal.reason);
+      for (const { reject } of [this.#settled, this.#opened]) reject(this.#stop.signal.reason);
     });
   }
 
-  get _isAnswering() {
-    return performance.now() - this.#answeredAt < SILENCE_MS;
-  }
-
-  /** For subclasses: the current connection, which may not be open. */
-  get _connection() {
-    return this.#connection;
-  }
-
   start() {
-    return (this.#started ??= this.#start());
+    return (this.#starting ??= this.#start());
   }
 
-  publish(type, fields, { time } = {}) {
-    return this._queue(type, fields, { time }).confirmed;
+  close() {
+    return (this.#closing ??= this.#close());
   }
 
-  async query(table_id, { timeoutMs } = {}) {
+  publish(type, fields, options) {
+    this._checkStarted();
+    const events = EVENTS[this._options.role];
+    if (!Object.hasOwn(events, type)) refuse('publish', `the type must be one of ${Object.keys(events).join(', ')}`);
+    const [checked, { time }] = [check(type, fields, events[type]), check('publish', options)];
+    return this._queue(type, checked, { time, force: type === 'table.resumed' }).confirmed;
+  }
+
+  async query(table_id, options) {
+    this._checkStarted();
+    const { timeoutMs } = check('query', { ...options, table_id });
     return (await this._query(table_id, timeoutMs)).data;
   }
 
+  get _isClosing() {
+    return Boolean(this.#closing) || this.#stop.signal.aborted;
+  }
+
+  /** Throw unless the client has started. Handlers may still publish while it is closing. */
+  _checkStarted() {
+    this.#stop.signal.throwIfAborted();
+    if (!this.#hasStarted) throw new ClientError('closed', 'Await start() first');
+  }
+
+  /** Throw unless the client can take on a turn or a session. */
+  _checkOpen() {
+    this._checkStarted();
+    if (this.#closing) throw new ClientError('closed', 'The client is closing');
+  }
+
   /**
-   * For subclasses: buffer an event and return it, with `isDropped` if the buffer is full. `force`
-   * exceeds the limit, for an event that closes what a buffered one opened, which bounds their number.
+   * Buffer an event and return it, with `isDropped` if the buffer is full. `force` exceeds the limit,
+   * for an event that closes what a buffered one opened, which bounds their number.
    */
-  _queue(type, fields, { time, force } = {}) {
-    this.#checkRunning();
+  _queue(type, fields, { force, ...attributes } = {}) {
     const { promise: confirmed, resolve, reject } = deferred();
-    const event = { ...encode(this.#options, type, fields, time), confirmed, resolve, reject };
+    const event = { ...encode(this._options, type, fields, attributes), confirmed, resolve, reject };
     event.settled = confirmed.catch(() => {});
-    if (this.#pending >= this.#options.maxPending && !force) {
+    if (this.#pending >= this._options.maxPending && !force) {
       const problem = `Dropped ${type} because ${this.#pending} events are unconfirmed`;
       const fix = 'check the broker or raise maxPending';
       const error = new ClientError('buffer-full', `${problem}: ${fix}`, this.#lastError);
@@ -111,138 +109,109 @@ export class Client {
     return event;
   }
 
-  /** For subclasses: return the whole `table.state` event. */
+  /** Wait for the events that are buffered now, but not for later ones. */
+  async _flush() {
+    await Promise.all([...this.#outgoing.values()].map((events) => events.at(-1)?.settled));
+  }
+
+  /** Publish without buffering or retries, and return whether the broker confirmed the event. */
+  async _publishOnce(type, fields, { correlationId, routingKey } = {}) {
+    const event = { ...encode(this._options, type, fields), ...(routingKey && { routingKey }) };
+    if (!this.#connection.isOpen) return false;
+    try {
+      await this.#connection.send(event, correlationId);
+      return true;
+    } catch (error) {
+      this.#warn('Publishing failed', error);
+      return false;
+    }
+  }
+
+  /** Wait briefly for the service. Publishing also reveals a denied key or a partitioned node. */
+  async _probe() {
+    await this._query('probe', PROBE_MS).catch(() => {}); // The connection logs its own failures.
+  }
+
+  /** Return the whole `table.state` event. */
   async _query(table_id, timeoutMs) {
-    this.#checkRunning();
-    checkTableId(table_id);
     const id = randomUUID();
     const reply = new Promise((resolve) => this.#queries.set(id, resolve));
-    // A reply is lost if the connection or the worker fails, so ask again, with a new event id.
-    const ask = async () => {
-      this.#stop.signal.throwIfAborted();
-      const connection = await this.#connected(() => this.#queries.has(id));
-      if (!this.#queries.has(id)) return undefined;
-      await connection.send(encode(this.#options, 'table.query', { table_id }), id);
-      return (await Promise.race([reply, this.#sleep(QUERY_RETRY_MS)])) ?? ask();
-    };
     try {
-      const last = this.#outgoing.get(groupKey(table_id, this.#options.role))?.at(-1);
-      const asking = Promise.resolve(last?.settled).then(() => this.#retry('The query', ask));
       const problem = `No state received for table ${table_id}: check that a worker is running`;
-      const event = await this.#limit(Promise.race([reply, asking]), problem, timeoutMs);
-      const { type, data } = event;
-      if (type !== 'event.refused') return event;
-      const code = data.code === 'forbidden-publisher' ? 'permission' : 'invalid';
-      throw new ClientError(code, `The query was refused: ${data.detail}`);
+      const event = await this.#limit(Promise.race([reply, this.#ask(table_id, id)]), problem, timeoutMs);
+      if (event.type === 'event.refused') refuse('query', event.data.detail);
+      return event;
     } finally {
       this.#queries.delete(id);
     }
   }
 
-  close() {
-    return (this.#closed ??= this.#close());
-  }
-
-  /** For subclasses: runs once the source is acquired. `start` waits for it. */
-  async _onConnect() {}
-
-  /** For subclasses: runs on shutdown. `flush` waits for running handlers and buffered events. */
-  async _onClose(flush) {
-    await flush();
-  }
-
-  /** For subclasses: runs when the client has closed or failed. */
-  _onStop(error) {}
-
-  /** For subclasses: receives each output and reply, before the backend's handler does. */
+  /** Receive each output and reply, before the backend's handler does. */
   _observe({ type, data }) {
     if (type === 'event.refused') this._log('error', `${type} ${JSON.stringify(data)}`);
   }
 
-  /** For subclasses: publish without buffering or retries, and return whether it was confirmed. */
-  async _publishOnce(type, fields, { correlationId, routingKey } = {}) {
-    if (!this.#connection.isOpen) return false;
-    const event = { ...encode(this.#options, type, fields), ...(routingKey && { routingKey }) };
-    try {
-      await this.#connection.send(event, correlationId);
-      return true;
-    } catch (error) {
-      this.#warn(`Publishing ${type} failed`, error);
-      return false;
-    }
+  /** Return the connection once it is open, or throw if the client stops first. */
+  async _connected() {
+    while (!this.#connection.isOpen) await this.#opened.promise;
+    return this.#connection;
   }
 
-  /** For subclasses: wait for the events that are buffered now, but not for later ones. */
-  async _flush() {
-    await Promise.all([...this.#outgoing.values()].map((events) => events.at(-1)?.settled));
+  /** Wait, but only until the client stops. */
+  _sleep(milliseconds) {
+    return sleep(Math.max(0, milliseconds), null, { signal: this.#stop.signal }).catch(() => {});
   }
 
   _log(level, message) {
-    this.#options.logger[level](`seatwarden ${this.#options.source}: ${message}`);
+    this._options.logger[level](`seatwarden ${this.source}: ${message}`);
   }
 
   async #start() {
     this.#stayConnected();
+    this._run().catch(this.#ignoreStop);
     await this.#settled.promise;
-    this.#isStarting = false;
+    this.#hasStarted = true;
     return this;
   }
 
-  async #begin(source) {
-    this.source = this.#options.source = source;
-    for (const event of [...this.#outgoing.values()].flat()) setSource(event, source);
-    // A gateway's heartbeats test its connection, so it only has to learn whether it is authorized.
-    if (this.#options.role === 'engine') this.#sendProbes();
-    else this.#probe();
-    this.#monitorSource();
-    await this._onConnect();
-    await Promise.race([this.#answered.promise, this.#sleep(PROBE_MS)]);
-    this.#settled.resolve();
-  }
-
   async #close() {
-    const flush = async () => {
+    const drain = async () => {
       while (this.#backlogs.size) await [...this.#backlogs.values()][0].handled;
-      while (this.#outgoing.size) await [...this.#outgoing.values()][0].at(-1).settled;
+      while (this.#outgoing.size) await this._flush();
     };
     try {
-      if (this.#isStarting || this.#stop.signal.aborted) return;
-      await this.#limit(this._onClose(flush), 'Closed with unconfirmed events or running handlers');
+      if (!this.#hasStarted) return;
+      this._onClose();
+      await this.#limit(drain(), 'Closed with unconfirmed events or running handlers');
     } finally {
       this.#stop.abort(new ClientError('closed', 'The client is closed: create a new one'));
       await this.#connection?.close();
     }
   }
 
-  #probe() {
-    return this._publishOnce('table.query', { table_id: 'probe' }, { correlationId: 'probe' });
-  }
-
-  /** Query the service regularly. A missing confirm also reveals a partitioned node. */
-  async #sendProbes() {
-    for (let wasAnswering = true; !this.#stop.signal.aborted; ) {
-      await this.#probe();
-      await this.#sleep(PROBE_MS);
-      if (this._isAnswering === wasAnswering || this.#stop.signal.aborted) continue;
-      wasAnswering = !wasAnswering;
-      this._log('warn', `The service is ${wasAnswering ? 'answering again' : 'not answering'}`);
-    }
-  }
-
-  /** Report another process that uses the source, or that the broker would not reveal one. */
-  async #monitorSource() {
-    let wasRefused = false;
-    for (let timesShared = 0; !this.#stop.signal.aborted; await this.#sleep(RECOUNT_MS)) {
-      if (!this.#connection.isOpen) continue;
-      const count = await this.#connection
-        .countConsumers(this.source)
-        .catch((error) => this.#warn('Counting the consumers failed', error));
-      if (count === null && !wasRefused) this._log('warn', UNCHECKED);
-      wasRefused = count === null;
-      timesShared = count > 1 ? timesShared + 1 : 0;
-      if (timesShared !== 2) continue;
-      const problem = 'Unless a broker node is unreachable, two processes share this source';
-      this._log('error', `Its queue has another consumer. ${problem}: ${SHARING_FIX}`);
+  /**
+   * Try each URL in turn, which amqplib's own recovery cannot. Only `start` takes a denial as final:
+   * a node with a full disk refuses correct passwords, and giving up would abandon the open turns.
+   */
+  async #stayConnected() {
+    const denials = [];
+    for (let attempt = 0, failures = 0; !this.#stop.signal.aborted; attempt++) {
+      const url = this.#urls[attempt % this.#urls.length];
+      const connection = (this.#connection = new Connection(url, this._options));
+      await connection.open(this.#receiveOutput, this.#receiveReply);
+      if (connection.isOpen && !this.#stop.signal.aborted) {
+        this.#opened.resolve();
+        this.#opened = deferred();
+        if (!this.#hasStarted) this._probe().then(() => connection.isOpen && this.#settled.resolve());
+      }
+      const error = await connection.ended;
+      if (!this.#hasStarted && denials.push(denial(error, this._options.role)) === this.#urls.length) {
+        if (denials.every(Boolean)) this.#stop.abort(denials[0]);
+        else this.#settled.resolve();
+      }
+      if (connection.hasWorked) [failures, this.#lastError] = [0, undefined];
+      this.#warn(`The connection to ${url.host} failed, reconnecting`, error);
+      await this.#backOff(failures++);
     }
   }
 
@@ -252,13 +221,10 @@ export class Client {
     try {
       for (let isFirst = true; events.length; isFirst = false) {
         const count = await this.#retry('Publishing', async (failures) => {
-          const connection = await this.#connected();
+          const connection = await this._connected();
           // A single event's confirm proves that the group is bound to all of its shards.
           const message = isFirst || failures ? events[0] : encodeBatch(events);
-          await connection.send(message).catch((error) => {
-            this.#settleIfConnected();
-            throw error;
-          });
+          await connection.send(message);
           return message.count;
         });
         this.#pending -= count;
@@ -270,100 +236,41 @@ export class Client {
     this.#outgoing.delete(group);
   }
 
-  #checkRunning() {
-    this.#stop.signal.throwIfAborted();
-    if (!this.#started) throw new ClientError('closed', 'Call start() first');
-  }
-
-  // amqplib's own recovery supports only one URL.
-  async #stayConnected() {
-    const { signal } = this.#stop;
-    for (let attempt = 0, failures = 0; !signal.aborted; attempt++) {
-      const url = this.#urls[attempt % this.#urls.length];
-      this.#connection = new Connection(url, this.#options);
-      await this.#connection.open(
-        this.source,
-        (message, ack) => this.#receive(message, ack),
-        (reply) => reply && this.#receiveReply(reply),
-      );
-      if (this.#connection.isOpen) {
-        failures = 0;
-        this.#lastError = undefined;
-        if (!this.source) this.#begin(this.#connection.source).catch((error) => this.#fail(error));
-      }
-      const error = await this.#connection.ended;
-      if (signal.aborted) return;
-      const context = { role: this.#options.role, isStarting: this.#isStarting };
-      const permanent = permanentError(error, context);
-      if (permanent) return this.#fail(permanent);
-      this.#warn(`The connection to ${url.host} failed, reconnecting`, error);
-      if (attempt + 1 >= this.#urls.length) this.#settled.resolve();
-      await this.#backOff(failures++);
+  /** Send a query after the table's earlier events, and repeat it, because a reply can be lost. */
+  async #ask(table_id, correlationId) {
+    await this.#outgoing.get(groupKey(table_id, this._options.role))?.at(-1)?.settled;
+    for (let delay = QUERY_RETRY_MS; ; delay = Math.min(2 * delay, MAX_QUERY_RETRY_MS)) {
+      await this._connected();
+      if (!this.#queries.has(correlationId)) return;
+      await this._publishOnce('table.query', { table_id }, { correlationId });
+      await this._sleep(delay);
     }
   }
 
-  #fail(error) {
-    if (this.#stop.signal.aborted) return;
-    this.#stop.abort(error);
-    if (this.#isStarting) return; // start() rejects instead.
-    process.nextTick(() => {
-      if (!this.#options.onError) throw error;
-      this.#options.onError(error);
-    });
-  }
-
-  async #connected(isNeeded = () => true) {
-    while (!this.#connection?.isOpen && isNeeded()) {
-      this.#stop.signal.throwIfAborted();
-      await sleep(50);
-    }
-    return this.#connection;
-  }
-
-  #receiveReply({ content, properties }) {
-    const reply = decode(content);
-    if (reply.type === 'table.state') {
-      this.#answeredAt = performance.now();
-      this.#answered.resolve();
-    }
+  #receiveReply = (message) => {
+    const reply = this.#decode(message);
+    if (!reply) return;
     this._observe(reply);
-    this.#queries.get(properties.correlationId)?.(reply);
-  }
+    this.#queries.get(message.properties.correlationId)?.(reply);
+  };
 
-  /**
-   * A message is acknowledged after its handler, or earlier if so many are waiting that the broker
-   * would stop delivering those of other tables.
-   */
-  #receive(message, ack) {
-    if (this.#closed) return undefined; // The message stays in the queue for the next start.
-    let event;
-    try {
-      event = decode(message.content);
-    } catch (error) {
-      this.#warn('Discarding a malformed message', error);
-      return ack();
-    }
-    if (this.#seenIds.has(event.id)) return ack();
-    this.#remember(event.id);
-    this._observe(event);
-    if (!this.#options.onEvent) return ack();
-    this.#unacknowledged.set(event.id, ack);
-    if (this.#unacknowledged.size > MAX_UNACKNOWLEDGED) {
-      this.#release(this.#unacknowledged.keys().next().value);
-    }
-    return this.#enqueue(event);
-  }
-
-  #remember(id) {
-    this.#seenIds.add(id);
-    if (this.#seenIds.size >= 2 * REMEMBERED_IDS) {
+  #receiveOutput = (message) => {
+    const event = this.#decode(message);
+    if (!event || this.#closing || this.#seenIds.has(event.id)) return;
+    if (this.#seenIds.add(event.id).size >= 2 * REMEMBERED_IDS) {
       this.#seenIds = new Set([...this.#seenIds].slice(-REMEMBERED_IDS));
     }
-  }
+    this._observe(event);
+    if (this._options.onEvent) this.#enqueue(event);
+  };
 
-  #release(id) {
-    this.#unacknowledged.get(id)?.();
-    this.#unacknowledged.delete(id);
+  #decode({ content }) {
+    try {
+      return decode(content);
+    } catch (error) {
+      this._log('warn', `Discarding a malformed message: ${error.message}`);
+      return undefined;
+    }
   }
 
   #enqueue(event) {
@@ -371,25 +278,23 @@ export class Client {
     const backlog = this.#backlogs.get(table_id);
     if (!backlog) {
       const events = [event];
-      this.#backlogs.set(table_id, { events, handled: this.#handleTable(table_id, events) });
+      const handled = this.#handleTable(table_id, events).catch(this.#ignoreStop);
+      this.#backlogs.set(table_id, { events, handled });
     } else if (backlog.events.push(event) > MAX_BACKLOG) {
-      const dropped = backlog.events.shift();
-      this._log('error', `onEvent is stuck at table ${table_id}: dropping ${JSON.stringify(dropped)}`);
-      this.#release(dropped.id);
+      const dropped = JSON.stringify(backlog.events.shift());
+      this._log('error', `onEvent is stuck at table ${table_id}: dropping ${dropped}`);
     }
   }
 
   async #handleTable(tableId, events) {
     try {
       while (events.length) {
-        const { id, type, data } = events.shift();
-        await this.#retry(`The handler for ${type}`, () => this.#options.onEvent(type, data));
-        this.#release(id);
+        const { type, data } = events.shift();
+        await this.#retry(`The handler for ${type}`, () => this._options.onEvent(type, data));
       }
-    } catch (error) {
-      if (error !== this.#stop.signal.reason) throw error;
+    } finally {
+      this.#backlogs.delete(tableId);
     }
-    this.#backlogs.delete(tableId);
   }
 
   /** Repeat an operation until it succeeds or the client stops. */
@@ -406,27 +311,21 @@ export class Client {
   }
 
   #backOff(failures) {
-    return this.#sleep(Math.min(100 * 2 ** failures, 2000) * (0.5 + Math.random() / 2));
+    return this._sleep(Math.min(100 * 2 ** failures, 2000) * (0.5 + Math.random() / 2));
   }
 
-  #sleep(milliseconds) {
-    return sleep(milliseconds, null, { signal: this.#stop.signal }).catch(() => {}); // Stopping wakes it.
+  #ignoreStop = (error) => {
+    if (error !== this.#stop.signal.reason) throw error;
+  };
+
+  #limit(promise, problem, timeoutMs = this._options.timeoutMs) {
+    return withTimeout(promise, timeoutMs, () => new ClientError('timeout', problem, this.#lastError));
   }
 
-  /** A returned or rejected message does not end the connection, and must not hold up `start`. */
-  #settleIfConnected() {
-    setImmediate(() => this.#connection.isOpen && this.#settled.resolve());
-  }
-
-  #limit(promise, problem, timeoutMs = this.#options.timeoutMs) {
-    const makeError = () => new ClientError('timeout', problem, this.#lastError);
-    return withTimeout(promise, timeoutMs, makeError);
-  }
-
+  /** Log a failure that will be retried, unless it repeats the previous one. */
   #warn(problem, error) {
     if (this.#stop.signal.aborted) return;
+    if (describe(error) !== describe(this.#lastError)) this._log('warn', `${problem}: ${describe(error)}`);
     this.#lastError = error;
-    const cause = error?.message || error?.code || error;
-    this._log('warn', `${problem}: ${cause}`);
   }
 }

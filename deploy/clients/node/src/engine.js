@@ -1,108 +1,108 @@
-import { randomUUID } from 'node:crypto';
 import { Client } from './client.js';
-import { ClientError } from './errors.js';
+import { ClientError, withTimeout } from './errors.js';
 import { CANCELLED, OpenTurns, idsOf } from './turns.js';
+import { TURN, check, refuse } from './validation.js';
 
-const TURN_METHODS = { 'turn.started': 'startTurn', 'turn.acted': 'turn.act', 'turn.cancelled': 'turn.cancel' };
-
-/** The service checks everything else, but a refused turn still needs a fallback. */
-function checkTurn({ turn_seconds, time_bank_seconds, kind, cards }) {
-  if (!Number.isFinite(turn_seconds) || !Number.isFinite(time_bank_seconds ?? 0)) {
-    throw new ClientError('invalid', 'turn_seconds and time_bank_seconds must be numbers');
-  }
-  if (kind === 'discard' && !(Array.isArray(cards) && cards.length)) {
-    throw new ClientError('invalid', 'A discard turn needs an array of cards');
-  }
-}
+const PROBE_MS = 2000;
+const SILENCE_MS = 5000;
+const RECOVER_MS = 3000;
+const PAUSE_EVENTS = ['table.paused', 'table.resumed', 'table.closed'];
 
 /** Starts turns and ends each of them exactly once, even while the service is down. */
 export class Engine extends Client {
+  #answeredAt = -Infinity;
+  #recoveries = new Set();
   #turns;
-  #shadow;
 
-  constructor({ shadow = false, allowanceSeconds = 300, ...options }) {
-    super('engine', options);
-    this.#shadow = shadow;
-    this.#turns = new OpenTurns(this, { shadow, allowanceSeconds });
+  constructor(url, options) {
+    super('engine', url, options);
+    this.#turns = new OpenTurns(this, this._options);
   }
 
   get isAnswering() {
-    return this._isAnswering;
+    return performance.now() - this.#answeredAt < SILENCE_MS;
   }
 
-  startTurn(event) {
-    checkTurn(event);
-    if (this.#turns.find(event)) {
-      throw new ClientError('invalid', `Turn ${event.turn_id} is already open: use a new turn_id`);
-    }
-    const start = this._queue('turn.started', { ...event, shadow: this.#shadow || undefined });
-    return this.#track({ ...event }, start);
+  startTurn(fields, options) {
+    this._checkOpen();
+    const event = check('startTurn', fields, TURN);
+    const { onDeadline, traceparent } = check('startTurn', options);
+    if (this.#turns.find(event)) refuse('startTurn', `${event.turn_id} is already open: use a new turn_id`);
+    // A broker's power cut can make the service forget a pause.
+    if (this.#turns.isPaused(event.table_id)) this._queue('table.paused', { table_id: event.table_id });
+    const start = this._queue('turn.started', { ...event, shadow: this._options.shadow }, { traceparent });
+    const turn = this.#turns.add(event, start, onDeadline);
+    return {
+      event: structuredClone(event),
+      outcome: turn.result.promise,
+      get deadline() {
+        return turn.deadline;
+      },
+      act: (action, details) => this.#turns.end(turn, { by: 'player', ...check('act', { ...details, action }) }),
+      cancel: () => this.#turns.end(turn, CANCELLED),
+      extend: (seconds) => void this.publish('turn.extended', { ...idsOf(event), seconds }),
+      choose: (card) => {
+        if (card !== null && !event.cards?.includes(card)) refuse('choose', "pass one of the turn's cards, or null");
+        this.publish('card.chosen', { ...idsOf(event), card });
+      },
+    };
   }
 
-  publish(type, fields, { time } = {}) {
-    if (TURN_METHODS[type]) {
-      throw new ClientError('invalid', `Use ${TURN_METHODS[type]}, so that the turn has one outcome`);
-    }
-    if (type === 'turn.extended' && !(Number.isFinite(fields.seconds) && fields.seconds > 0)) {
-      throw new ClientError('invalid', 'seconds must be a positive number');
-    }
-    const { confirmed } = this._queue(type, fields, { time, force: type === 'table.resumed' });
-    this.#turns.observeInput(type, fields, time);
-    return confirmed;
-  }
-
-  async recover(table_id, turns = [], { downSince, paused } = {}) {
-    turns.forEach(checkTurn);
-    this.publish('table.claimed', { table_id }); // Only the owner can pause the table.
-    this.publish('table.paused', { table_id }, { time: downSince });
-    const timeoutMs = this.isAnswering ? 5000 : 2000;
-    const { seats } = await this.query(table_id, { timeoutMs }).catch((error) => {
+  async recover(table_id) {
+    this._checkOpen();
+    check('recover', { table_id });
+    const recovery = { table_id, isOutdated: false };
+    this.#recoveries.add(recovery);
+    const cancelling = this.#cancelOthers(table_id); // It continues after a timeout.
+    try {
+      const problem = `No state received for table ${table_id}: its old turns will be cancelled later`;
+      const { paused } = await withTimeout(cancelling, RECOVER_MS, () => new ClientError('timeout', problem));
+      if (paused && !recovery.isOutdated) this.#turns.observeInput('table.paused', { table_id });
+    } catch (error) {
       if (error.code !== 'timeout') throw error;
-      this._log('warn', `Restarting the turns of table ${table_id}: ${error.message}`);
-      return { seats: [] };
-    });
-    // A turn continues only if the downtime has cost the player nothing.
-    const kept = seats.filter(
-      ({ decision }) => downSince && !(new Date(decision?.data.deadline) > downSince),
-    );
-    const find = (list, { seat, turn_id }) =>
-      list.find((other) => other.seat === seat && other.turn_id === turn_id);
-    for (const turn of [...turns, ...seats.filter((it) => it.turn_id && !find(turns, it))]) {
-      if (find(turns, turn) && find(kept, turn)) continue;
-      this._queue('turn.cancelled', { table_id, seat: turn.seat, turn_id: turn.turn_id });
+      this._log('warn', error.message);
+    } finally {
+      this.#recoveries.delete(recovery);
     }
-    if (!paused) this.publish('table.resumed', { table_id });
-    return turns.map((event) => {
-      const state = find(kept, event);
-      if (!state) return this.startTurn({ ...event, turn_id: randomUUID() });
-      const turn = this.#track(event);
-      if (state.decision) this.#turns.observeOutput({ ...state.decision, type: 'decision.made' });
-      return turn;
-    });
+    return this.#turns.isPaused(table_id);
+  }
+
+  /** Cancel the table's turns that other processes started, and return its state. */
+  async #cancelOthers(table_id) {
+    const { data } = await this._query(table_id, Infinity);
+    for (const seat of data.seats.filter(({ turn_id, engine }) => turn_id && engine !== this.source)) {
+      this._queue('turn.cancelled', idsOf({ ...seat, table_id }), { force: true });
+    }
+    return data;
+  }
+
+  publish(type, fields, options) {
+    const confirmed = super.publish(type, fields, options);
+    this.#turns.observeInput(type, fields, options?.time);
+    // A reply that is on its way would report the pause from before this event.
+    for (const recovery of PAUSE_EVENTS.includes(type) ? this.#recoveries : []) {
+      recovery.isOutdated ||= recovery.table_id === fields.table_id;
+    }
+    return confirmed;
   }
 
   _observe(event) {
     super._observe(event);
+    if (event.type === 'table.state') this.#answeredAt = performance.now();
     this.#turns.observeOutput(event);
   }
 
-  _onStop(error) {
-    this.#turns.abandon(error);
+  async _run() {
+    for (let wasAnswering = true; ; ) {
+      await Promise.all([this._probe(), this._sleep(PROBE_MS)]);
+      if (this._isClosing) return;
+      if (this.isAnswering === wasAnswering) continue;
+      wasAnswering = !wasAnswering;
+      this._log('warn', `The service is ${wasAnswering ? 'answering again' : 'not answering'}`);
+    }
   }
 
-  #track(event, start) {
-    const turn = this.#turns.add(event, start);
-    return {
-      event,
-      outcome: turn.result.promise,
-      get fallbackAt() {
-        const left = turn.deadline - performance.now();
-        return left === Infinity ? null : new Date(Date.now() + left);
-      },
-      act: (action, { data, by = 'player' } = {}) => this.#turns.end(turn, { by, action, data }),
-      cancel: () => this.#turns.end(turn, CANCELLED),
-      extend: (seconds) => void this.publish('turn.extended', { ...idsOf(event), seconds }),
-      choose: (card) => void this.publish('card.chosen', { ...idsOf(event), card }),
-    };
+  _onClose() {
+    this.#turns.abandon(new ClientError('closed', 'The engine closed during the turn'));
   }
 }

@@ -3,10 +3,13 @@ export class ClientError extends Error {
   name = 'ClientError';
 
   constructor(code, message, cause) {
-    super(cause ? `${message} (${cause.message || cause.code})` : message, cause && { cause });
+    super(cause ? `${message} (${describe(cause)})` : message, cause && { cause });
     this.code = code;
   }
 }
+
+/** Return the cause of a failure. A failed connection to several addresses has only a code. */
+export const describe = (error) => error?.message || error?.code || String(error);
 
 /** Return a promise with its `resolve` and `reject`. Awaiting it is optional. */
 export function deferred() {
@@ -18,6 +21,7 @@ export function deferred() {
 
 /** Wait for a promise, but reject with the result of `makeError` if it takes too long. */
 export function withTimeout(promise, milliseconds, makeError) {
+  if (milliseconds === Infinity) return promise;
   let timer;
   const timeout = new Promise((_, reject) => {
     timer = setTimeout(() => reject(makeError()), milliseconds);

@@ -15,7 +15,6 @@ type Policy = { name: string; digest: string };
 interface TurnSettings extends Turn, Player {
   turn_seconds: number;
   format: 'cash' | 'tournament';
-  time_bank_seconds?: number;
   variant?: string;
   street?: string;
   policy?: string;
@@ -25,6 +24,7 @@ interface TurnSettings extends Turn, Player {
 
 export interface BettingTurn extends TurnSettings {
   kind?: 'betting';
+  time_bank_seconds?: number;
   to_call: Amount;
   contributed: Amount;
   pots: readonly Amount[];
@@ -39,16 +39,17 @@ export interface DiscardTurn extends TurnSettings {
   chosen?: string;
 }
 
-export type TurnStarted = BettingTurn | DiscardTurn | (TurnSettings & { kind: 'bring_in' | 'draw' });
+export type TurnStarted =
+  | BettingTurn
+  | DiscardTurn
+  | (TurnSettings & { kind: 'bring_in' | 'draw'; time_bank_seconds?: number });
 
 /** The events that either role can publish. */
-export interface PlayerEvents {
-  'player.away': Player;
-  'player.back': Player;
+export interface SharedEvents {
   'card.chosen': Seat & { hand_id: string; card: string | null; turn_id?: string };
 }
 
-export interface EngineEvents extends PlayerEvents {
+export interface EngineEvents extends SharedEvents {
   'turn.extended': Seat & { turn_id: string; seconds: number; hand_id?: string };
   'seat.vacated': Player;
   'hand.ended': Table & { hand_id: string; players?: readonly string[] };
@@ -65,7 +66,6 @@ export type State = Extensible<
   | 'buffer'
   | 'disconnection_grace'
   | 'returned'
-  | 'storm_hold'
   | 'discarding'
   | 'auto_action'
 >;

@@ -1,22 +1,16 @@
 import type {
-  Decision, EngineEvents, Output, PlayerEvents, TableState, TurnStarted,
+  Decision, EngineEvents, Output, SharedEvents, TableState, TurnStarted,
 } from './events.js';
 
 export type * from './events.js';
 
 export interface Options {
-  /** The broker's URL, or several to try in turn. */
-  url: string | readonly string[];
-  /** Identifies this process. From a list, it takes the first that no other process is using. */
-  source: string | readonly string[];
+  /** The name of this process in metrics and reports. Default: the host name. */
+  name?: string;
   /** Receives outputs, such as countdowns and advice. It is retried if it throws. */
   onEvent?: (...output: Output) => unknown;
-  /** Receives the error that stopped a running client. By default it is an uncaught exception. */
-  onError?: (error: ClientError) => void;
   /** The limit for a connection attempt, a confirm, a query and `close`. Default: 10,000. */
   timeoutMs?: number;
-  /** How long to wait for another process to release a source. Default: 20,000. */
-  sourceWaitMs?: number;
   /** The number of unconfirmed events to buffer. Default: 100,000. */
   maxPending?: number;
   /** The AMQP `user_id` property. Default: the user in the URL. */
@@ -43,11 +37,11 @@ export interface GatewayOptions extends Options {
 }
 
 declare class Client<Events> {
-  /** The source that this process has acquired, once it has reached the broker. */
-  readonly source: string | undefined;
+  /** The name and a random suffix, such as `/engines/eu1@3fa94c0b17de`. */
+  readonly source: string;
   /**
-   * Connect and subscribe. If the broker or the service is down, this resolves anyway and the client
-   * keeps trying. Handlers may be called before it resolves.
+   * Connect, and declare this process's queue. This rejects only if every node denies access. If the
+   * broker or the service is down, it resolves anyway. From then on, every failure is retried.
    */
   start(): Promise<this>;
   /**
@@ -63,40 +57,51 @@ declare class Client<Events> {
   ): Promise<void>;
   /** Return a table's state, including the effect of this client's earlier events. */
   query(tableId: string, options?: { timeoutMs?: number }): Promise<TableState>;
-  /** Wait for running handlers and buffered events, then disconnect. */
+  /**
+   * Cancel an engine's open turns, or report a gateway's shutdown, which is not charged to its players.
+   * Then wait for running handlers and buffered events, and disconnect.
+   */
   close(): Promise<void>;
 }
 
 /** Starts turns and ends each of them exactly once, even while the service is down. */
 export class Engine extends Client<EngineEvents> {
-  constructor(options: EngineOptions);
+  /** @param url The broker's URL, or one for each node of a cluster. */
+  constructor(url: string | readonly string[], options?: EngineOptions);
   /** Whether the service has answered a query in the last 5 seconds. One is sent every 2. */
   readonly isAnswering: boolean;
-  /** Report a turn and start its timeout. This never waits for the broker. */
-  startTurn(event: TurnStarted): Turn;
   /**
-   * Take over a table after a restart, or from an engine that has stopped.
+   * Report a turn and start its timeout. This never waits for the broker.
    *
-   * A turn keeps the time that it had at `downSince`, and a decision from before then still applies.
-   * Any other turn starts again with a new `turn_id`. The table's other turns are cancelled.
-   *
-   * @param turns The `event` of each turn that is open according to your own storage.
-   * @param options `downSince` is when actions were last accepted. `paused` leaves the table paused.
-   * @returns One turn for each of `turns`, in order. Store their `event` again.
+   * @throws {ClientError} If the event is invalid, its turn is already open, or the engine is not.
    */
-  recover(
-    tableId: string,
-    turns?: readonly TurnStarted[],
-    options?: { downSince?: Date; paused?: boolean },
-  ): Promise<Turn[]>;
+  startTurn(event: TurnStarted, options?: TurnOptions): Turn;
+  /**
+   * Take charge of a table by cancelling the turns that other processes left open. Then start the
+   * current turn again, with a new `turn_id`. If the service does not answer within 3 seconds, the
+   * cancelling continues in the background.
+   *
+   * @returns Whether the table is known to be paused. If so, it stays paused until you publish `table.resumed`.
+   */
+  recover(tableId: string): Promise<boolean>;
+}
+
+export interface TurnOptions {
+  /** Receives `turn.deadline` just after the start, and whenever it changes. An error is logged. */
+  onDeadline?: (deadline: Date | null) => unknown;
+  /** A W3C trace context, which the turn's outputs will carry. */
+  traceparent?: string;
 }
 
 export interface Turn {
   readonly event: TurnStarted;
-  /** How the turn ended, which the client has already reported. Rejects if the engine stops first. */
+  /** How the turn ended, which the client has already reported. Rejects if the engine closes first. */
   readonly outcome: Promise<Outcome>;
-  /** The earliest time for a fallback, or null while the table is paused. */
-  readonly fallbackAt: Date | null;
+  /**
+   * The time to count down to, or null while the table is paused: the end of the turn timer, then of
+   * the time bank, then of any grace period. If no decision is coming, it is the time of the fallback.
+   */
+  readonly deadline: Date | null;
   /**
    * End the turn with an action that you have validated, but not yet applied.
    *
@@ -118,12 +123,16 @@ export type Outcome =
   | { by: 'cancelled'; action?: undefined };
 
 /** Reports presence and receives countdowns. It sends its own resets and heartbeats. */
-export class Gateway extends Client<PlayerEvents> {
-  constructor(options: GatewayOptions);
-  /** Open a session that is lost while a pong is overdue, and ends when the socket closes. */
-  watch(socket: Socket, playerId: string): Session;
-  /** Open a session for another transport. You must detect a dead connection and close it. */
-  session(playerId: string): Session;
+export class Gateway extends Client<SharedEvents> {
+  /** @param url The broker's URL, or one for each node of a cluster. */
+  constructor(url: string | readonly string[], options?: GatewayOptions);
+  /**
+   * Open a session, which is alive while its pongs arrive. The socket is pinged every second, and never closed.
+   *
+   * @param socket A `ws` or socket.io socket, whose pongs and closing are handled for you. For any
+   *   other transport, pass a function that sends a ping, and call the session's `pong` and `close`.
+   */
+  watch(playerId: string, socket: WsSocket | IoSocket | (() => unknown)): Session;
 }
 
 /** One connection of one player. Its methods do not wait for the broker. */
@@ -134,37 +143,24 @@ export interface Session {
   join(tableId: string, seat: number, options?: { sole?: boolean }): void;
   /** End the session at one table. */
   leave(tableId: string): void;
-  /** End the session at all its tables, as of `lastSeen` or else now. */
-  close(lastSeen?: Date): void;
+  /** Record the answer to a ping, and report the player as back if they were lost. */
+  pong(): void;
+  /** End the session at all its tables, as of the last pong. Policies know the reasons `background` and `kicked`. */
+  close(reason?: string): void;
 }
 
-/** The part of a `ws` WebSocket that `watch` uses. */
-export interface Socket {
-  readonly readyState: number;
-  ping(): void;
-  on(event: 'pong' | 'close', listener: () => void): unknown;
-  off(event: 'pong' | 'close', listener: () => void): unknown;
-}
+type WsSocket = { readonly readyState: number; ping(): void };
+type IoSocket = { readonly connected: boolean; readonly conn: object };
 
 export class ClientError extends Error {
   private constructor();
   readonly code:
     | 'authentication' // The user name or password is wrong.
-    | 'permission' // The user lacks a permission, or the operator must create the queue.
-    | 'source-in-use' // Other processes use all of the client's sources.
-    | 'invalid' // An option, table id or amount is invalid, or an event exceeds 64 KiB.
+    | 'permission' // The broker refuses the virtual host, or the user lacks the role.
+    | 'invalid' // An argument, option or field is wrong. The message names it.
     | 'buffer-full' // Too many events are unconfirmed, so this one was dropped.
     | 'timeout' // `query` or `close` took too long. An unconfirmed event may still take effect.
     | 'closed'; // The client is not running.
 }
-
-/** Return the name of a source's queue. */
-export function queueName(role: 'engine' | 'gateway', source: string): string;
-
-/** Return a table's slot, the first word of an event's routing key. */
-export function slotOf(tableId: string): number;
-
-/** Return a table id or source as it appears in output routing keys. */
-export function tokenOf(text: string): string;
 
 export {};

@@ -1,4 +1,3 @@
 export { Engine } from './engine.js';
 export { ClientError } from './errors.js';
 export { Gateway } from './gateway.js';
-export { queueName, slotOf, tokenOf } from './routing.js';

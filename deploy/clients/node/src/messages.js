@@ -1,12 +1,40 @@
-import { randomUUID } from 'node:crypto';
-import { ClientError } from './errors.js';
-import { groupKey, slotOf } from './routing.js';
+// The wire format and the routing keys, as in the protocol reference.
+import { createHash, randomBytes, randomUUID } from 'node:crypto';
+import { hostname } from 'node:os';
+import { crc32 } from 'node:zlib';
+import { refuse } from './validation.js';
 
-const AMOUNTS = ['to_call', 'contributed', 'contributed_voluntarily', 'pots', 'big_blind', 'stack'];
 const MAX_BYTES = 64 * 1024;
 const MAX_BATCH_EVENTS = 256;
+const MAX_TOKEN_BYTES = 96;
+const GROUP_SIZE = 32;
+const ESCAPES = { '%': '%25', '.': '%2E', '*': '%2A', '#': '%23' };
 
 let lastMicroseconds = 0;
+
+/** Return a source that no other process has. */
+export function newSource(role, name = hostname().replace(/[^\w.-]/g, '-').slice(0, 64)) {
+  return `/${role}s/${name}@${randomBytes(6).toString('hex')}`;
+}
+
+export const slotOf = (tableId) => crc32(tableId) % 256;
+
+/** Return the routing key for a batch with events of the table's slot group. */
+export function groupKey(tableId, role) {
+  const first = Math.floor(slotOf(tableId) / GROUP_SIZE) * GROUP_SIZE;
+  return `${first}-${first + GROUP_SIZE - 1}.${role}`;
+}
+
+/** Return a source as one word of a routing key. */
+export function tokenOf(text) {
+  const escaped = text.replace(/[%.*#]/g, (character) => ESCAPES[character]);
+  if (Buffer.byteLength(escaped) <= MAX_TOKEN_BYTES) return escaped;
+  return `%%${createHash('sha256').update(text).digest('hex').slice(0, 32)}`;
+}
+
+export function bindingKey(role, source) {
+  return role === 'engine' ? `*.*.*.*.${tokenOf(source)}` : `gateway.${tokenOf(source)}`;
+}
 
 /** Return a strictly increasing timestamp, because the service orders events by their time. */
 function timestamp() {
@@ -15,29 +43,8 @@ function timestamp() {
   return new Date(Math.floor(lastMicroseconds / 1000)).toISOString().replace('Z', `${fraction}Z`);
 }
 
-/** The service cannot detect an integer that JavaScript has already rounded. */
-function checkAmounts(data) {
-  for (const field of AMOUNTS) {
-    for (const amount of [data[field] ?? []].flat()) {
-      if (typeof amount === 'string' || Number.isSafeInteger(amount)) continue;
-      const fix = 'use integer numbers below 2**53, or decimal strings such as "0.50"';
-      throw new ClientError('invalid', `${field} is the ${typeof amount} ${amount}: ${fix}`);
-    }
-  }
-}
-
-/** A slash would turn part of the id into a seat number. The service checks everything else. */
-export function checkTableId(tableId) {
-  if (typeof tableId !== 'string' || !/^[^/]+$/.test(tableId)) {
-    throw new ClientError('invalid', `table_id is ${tableId}: use a non-empty string without "/"`);
-  }
-}
-
 /** Encode an event once, so that every retry has the same id, time and content. */
-export function encode({ role, source }, type, { table_id, seat, ...data }, time) {
-  const isGlobal = type.startsWith('gateway.');
-  if (!isGlobal) checkTableId(table_id);
-  checkAmounts(data);
+export function encode({ role, source }, type, { table_id, seat, ...data }, { time, traceparent } = {}) {
   const event = {
     specversion: '1.0',
     id: randomUUID(),
@@ -45,20 +52,14 @@ export function encode({ role, source }, type, { table_id, seat, ...data }, time
     type: `seatwarden.${type}.v1`,
     time: time?.toISOString() ?? timestamp(),
     subject: seat === undefined ? table_id : `${table_id}/${seat}`,
+    traceparent,
     data,
   };
-  const routingKey = isGlobal ? 'all' : `${slotOf(table_id)}.${role}`;
-  const group = isGlobal ? 'all' : groupKey(table_id, role);
+  const routingKey = table_id ? `${slotOf(table_id)}.${role}` : 'all';
+  const group = table_id ? groupKey(table_id, role) : 'all';
   const body = Buffer.from(JSON.stringify(event));
-  if (body.length > MAX_BYTES) {
-    throw new ClientError('invalid', `The event has ${body.length} bytes: the limit is ${MAX_BYTES}`);
-  }
+  if (body.length > MAX_BYTES) refuse(type, `the event has ${body.length} bytes, but the limit is ${MAX_BYTES}`);
   return { id: event.id, routingKey, group, body, count: 1 };
-}
-
-/** Change the source of an event that was encoded before the client had acquired one. */
-export function setSource(event, source) {
-  event.body = Buffer.from(JSON.stringify({ ...JSON.parse(event.body), source }));
 }
 
 /** Return one message with as many of a slot group's oldest events as fit. */

@@ -1,12 +1,14 @@
-// The open turns of an engine, and the timeout that ends them if the service does not.
+// The open turns of an engine, their countdowns, and the timeout that ends them if the service does not.
 // Times are on the monotonic clock. A pause moves all of a turn's times when it ends.
-import { deferred } from './errors.js';
+import { deferred, describe } from './errors.js';
 
 const OVERDUE_MS = 500; // How late a message may be before the table is queried.
 const QUERY_MS = 1000; // With OVERDUE_MS, the longest that a turn outlasts its fallback deadline.
 const RECHECK_MS = 2000;
 const MAX_QUERIES = 8; // If this many are unanswered, only a fallback is worth another.
 const MAX_TIMER_MS = 2 ** 31 - 1;
+const MIN_CHANGE_MS = 250; // A smaller move of a countdown comes from latency or the hosts' clocks.
+const OWN_TIME = ['acting', 'discarding', 'time_bank'];
 const FORCED_ACTIONS = { bring_in: 'post', draw: 'stand_pat' };
 
 export const CANCELLED = Object.freeze({ by: 'cancelled' });
@@ -24,34 +26,41 @@ class OpenTurn {
   started = now();
   actBy = -Infinity; // The latest deadline that the service has announced.
   reason = 'unavailable'; // Why a fallback would apply. With any other, no decision will come.
+  follows = 'service'; // What the countdown shows: `given`, the `fallback`, or another engine's `pause`.
   result = deferred();
   isOpen = true;
   wake = () => {};
 
-  constructor(event, table, allowanceMs, start) {
-    Object.assign(this, { event, table, allowanceMs, start });
+  constructor(event, table, allowanceMs, start, onDeadline) {
+    Object.assign(this, { event, table, allowanceMs, start, onDeadline });
     this.durationMs = (event.turn_seconds + (event.time_bank_seconds ?? 0)) * 1000;
     this.ends = this.started + this.durationMs;
-    this.expected = this.started + event.turn_seconds * 1000; // When the next message is due.
+    this.given = this.started + event.turn_seconds * 1000; // The end of the player's current time.
+    this.until = this.given; // The end of the seat's state, when the service's next message is due.
+    this.expected = this.given; // The same, but postponed after each query.
   }
 
   /** The earliest time for a fallback, which is infinite during a pause. */
-  get deadline() {
+  get fallbackAt() {
     if (this.table.pausedAt !== undefined) return Infinity;
     return Math.max(this.actBy, this.ends + (this.reason === 'uncovered' ? 0 : this.allowanceMs));
   }
 
   postpone(milliseconds) {
-    this.ends += milliseconds;
-    this.actBy += milliseconds;
-    this.expected += milliseconds;
+    for (const time of ['ends', 'actBy', 'given', 'until', 'expected']) this[time] += milliseconds;
   }
 
   /** Record the service's deadlines. Its own reading of the time cancels out clock skew. */
-  announce({ until, act_by }, time) {
+  announce(state, { until, act_by }, time) {
     if (!until) return;
-    this.expected = toMonotonic(until, time);
-    this.actBy = Math.max(this.actBy, toMonotonic(act_by ?? until, time));
+    const actBy = toMonotonic(act_by ?? until, time);
+    this.until = this.expected = toMonotonic(until, time);
+    this.actBy = Math.max(this.actBy, actBy);
+    if (OWN_TIME.includes(state)) this.given = this.until;
+    // A buffer with no grace period after it is not shown, or it would count 2, 1, 0, 3, 2, 1, 0.
+    else if (state === 'buffer' && !(act_by > until)) this.given = Math.min(this.shown, this.until);
+    else this.given = actBy;
+    if (this.until > now()) this.follows = 'service';
   }
 
   /** Wait until a time, or until `wake` is called. */
@@ -74,19 +83,19 @@ export class OpenTurns {
   #unqueried = new Set(); // The overdue turns that MAX_QUERIES has held back, oldest first.
   #options;
 
-  constructor(client, options) {
+  constructor(client, { shadow = false, allowanceSeconds = 300 }) {
     this.#client = client;
-    this.#options = options;
+    this.#options = { shadow, allowanceSeconds };
   }
 
-  /** Track a turn, which replaces any other at its seat. `start` is its buffered event, if any. */
-  add(event, start) {
+  /** Track a turn, which replaces any other at its seat. `start` is its buffered event. */
+  add(event, start, onDeadline) {
     const previous = this.#tables.get(event.table_id)?.turns.get(event.seat);
     if (previous) this.end(previous, CANCELLED);
     const table = this.#table(event.table_id);
-    const turn = new OpenTurn(event, table, this.#allowanceMs(event), start);
+    const turn = new OpenTurn(event, table, this.#allowanceMs(event), start, onDeadline);
     table.turns.set(event.seat, turn);
-    if (!start) turn.expected = now(); // Only the service knows how much time a recovered turn has.
+    this.#refresh(turn);
     if (!this.#options.shadow) this.#timeOut(turn);
     return turn;
   }
@@ -96,12 +105,16 @@ export class OpenTurns {
     return turn?.event.turn_id === turn_id ? turn : undefined;
   }
 
+  isPaused(tableId) {
+    return this.#tables.get(tableId)?.pausedAt !== undefined;
+  }
+
   /** End a turn and report how, or return false if it has already ended. */
   end(turn, outcome) {
     if (!turn.isOpen) return false;
     const { by, action } = outcome;
     const [type, fields] = by === 'cancelled' ? ['turn.cancelled'] : ['turn.acted', { action, by }];
-    if (!turn.start?.isDropped) {
+    if (!turn.start.isDropped) {
       this.#client._queue(type, { ...idsOf(turn.event), ...fields }, { force: true });
     }
     turn.result.resolve(outcome);
@@ -109,11 +122,11 @@ export class OpenTurns {
     return true;
   }
 
-  /** Reject every turn. They stay open in the service, for a successor. */
+  /** Reject every turn, and cancel it so that no timer runs while the player cannot act. */
   abandon(error) {
     for (const turn of this.#allTurns()) {
       turn.result.reject(error);
-      this.#remove(turn);
+      this.end(turn, CANCELLED);
     }
   }
 
@@ -134,12 +147,10 @@ export class OpenTurns {
       table.pausedAt = Math.min(table.pausedAt ?? now(), time ? toMonotonic(time) : now());
     }
     if (['table.resumed', 'table.closed'].includes(type) && table.pausedAt !== undefined) {
-      for (const turn of table.turns.values()) {
-        turn.postpone(now() - Math.max(table.pausedAt, turn.started));
-        turn.wake();
-      }
+      for (const turn of table.turns.values()) turn.postpone(now() - Math.max(table.pausedAt, turn.started));
       table.pausedAt = undefined;
     }
+    for (const turn of table.turns.values()) this.#refresh(turn);
     this.#forgetIfIdle(fields.table_id);
   }
 
@@ -150,22 +161,41 @@ export class OpenTurns {
     if (this.#options.shadow || !turn || turn.event.hand_id !== data.hand_id) return;
     if (type === 'decision.made') this.end(turn, decided(data));
     if (type === 'turn.uncovered') turn.reason = 'uncovered';
-    if (type === 'event.refused' && data.refused_id === turn.start?.id) {
+    if (type === 'event.refused' && data.refused_id === turn.start.id) {
       turn.reason = 'refused';
       turn.allowanceMs = this.#allowanceMs(turn.event, { isRefused: true });
     }
-    if (type === 'seat.changed') turn.announce(data);
-    if (type === 'seat.changed' && data.to === 'idle' && data.trigger === 'deadline') {
-      // The time is up, and the policy leaves a connected player to the engine.
-      Object.assign(turn, { reason: 'uncovered', actBy: -Infinity });
-    }
+    if (type === 'seat.changed') turn.announce(data.to, data);
+    this.#refresh(turn);
+  }
+
+  /** Reconsider a turn's timeout and its countdown, and report a change of the countdown. */
+  #refresh(turn) {
     turn.wake();
+    clearTimeout(turn.timer);
+    if (!turn.isOpen) return;
+    if (turn.follows === 'service' && turn.fallbackAt < Infinity && !this.#options.shadow) {
+      // Once the player's time is over, wait for the service's next message only if one is likely.
+      const isWaiting = now() >= turn.given && turn.reason === 'unavailable' && this.#client.isAnswering;
+      const due = isWaiting ? Math.max(turn.given, turn.until) + OVERDUE_MS + QUERY_MS : turn.given;
+      if (now() >= due) turn.follows = 'fallback';
+      else turn.timer = setTimeout(() => this.#refresh(turn), Math.min(due - now(), MAX_TIMER_MS));
+    }
+    const times = { service: turn.given, fallback: turn.fallbackAt, pause: Infinity };
+    const shown = turn.fallbackAt === Infinity ? Infinity : times[turn.follows];
+    if (shown === turn.shown || Math.abs(shown - turn.shown) < MIN_CHANGE_MS) return;
+    const deadline = shown === Infinity ? null : new Date(Date.now() + shown - now());
+    Object.assign(turn, { shown, deadline });
+    // Call the backend later, because it may use a turn that `startTurn` has yet to return.
+    Promise.resolve()
+      .then(() => turn.isOpen && turn.onDeadline?.(deadline))
+      .catch((error) => this.#client._log('error', `onDeadline failed: ${describe(error)}`));
   }
 
   async #timeOut(turn) {
     for (let recheckMs = RECHECK_MS; turn.isOpen; ) {
-      const isDecidable = turn.reason === 'unavailable' && turn.deadline < Infinity;
-      const due = isDecidable ? Math.min(turn.deadline, turn.expected) + OVERDUE_MS : turn.deadline;
+      const isDecidable = turn.reason === 'unavailable' && turn.fallbackAt < Infinity;
+      const due = isDecidable ? Math.min(turn.fallbackAt, turn.expected) + OVERDUE_MS : turn.fallbackAt;
       if (now() < due) {
         await turn.sleepUntil(due);
         continue;
@@ -176,13 +206,13 @@ export class OpenTurns {
         turn.expected = now() + recheckMs;
         recheckMs *= 2;
       }
-      if (turn.isOpen && (!isDecidable || now() >= turn.deadline + OVERDUE_MS)) this.#fallBack(turn);
+      if (turn.isOpen && (!isDecidable || now() >= turn.fallbackAt + OVERDUE_MS)) this.#fallBack(turn);
     }
   }
 
   /** Query the table, in case a message was lost or went to another consumer. */
   async #catchUp(turn) {
-    if (this.#queries >= MAX_QUERIES && now() < turn.deadline) {
+    if (this.#queries >= MAX_QUERIES && now() < turn.fallbackAt) {
       this.#unqueried.add(turn);
       return;
     }
@@ -192,19 +222,21 @@ export class OpenTurns {
     const reply = await this.#client._query(table_id, QUERY_MS).catch(() => undefined);
     this.#queries--;
     const state = reply?.data.seats.find((it) => it.seat === seat && it.turn_id === turn_id);
-    if (!state) return;
+    if (!state || !turn.isOpen) return;
     if (state.decision) {
       if (!this.end(turn, decided(state.decision.data)) || !this.#unqueried.size) return;
       const [waiting] = this.#unqueried; // One decision was missing, so others may be.
       this.#unqueried.delete(waiting);
       waiting.expected = -Infinity;
       waiting.wake();
-    } else if (reply.data.paused && turn.deadline < Infinity) {
+    } else if (reply.data.paused && turn.fallbackAt < Infinity) {
       this.#client._log('warn', `Table ${table_id} is paused, but not by this engine: resume it`);
       turn.actBy = Math.max(turn.actBy, now() + turn.durationMs + turn.allowanceMs);
+      turn.follows = 'pause';
     } else {
-      turn.announce(state, reply.time);
+      turn.announce(state.state, state, reply.time);
     }
+    this.#refresh(turn);
   }
 
   #fallBack(turn) {
@@ -229,7 +261,7 @@ export class OpenTurns {
     this.#policies = state;
     for (const turn of turns) {
       turn.allowanceMs = this.#allowanceMs(turn.event);
-      turn.wake();
+      this.#refresh(turn);
     }
   }
 
@@ -255,7 +287,7 @@ export class OpenTurns {
     turn.isOpen = false;
     this.#unqueried.delete(turn);
     turn.table.turns.delete(turn.event.seat);
-    turn.wake();
+    this.#refresh(turn);
     this.#forgetIfIdle(turn.event.table_id);
   }
 

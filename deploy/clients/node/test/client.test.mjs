@@ -1,16 +1,21 @@
-// tests/system/clients/test_examples.py runs this against a worker and the bundled broker users.
+// tests/system/clients/test_node.py runs this against a worker and the bundled broker users.
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
 import net from 'node:net';
+import { Transform } from 'node:stream';
 import { afterEach, beforeEach, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import amqp from 'amqplib';
-import { Engine, Gateway, queueName, slotOf, tokenOf } from 'seatwarden-client';
+import { Engine, Gateway } from 'seatwarden-client';
+import { Server } from 'socket.io';
+import { io } from 'socket.io-client';
 import { WebSocket, WebSocketServer } from 'ws';
+import { slotOf, tokenOf } from '../src/messages.js';
 
-const { ENGINE_URL, GATEWAY_URL, OPERATOR_URL, VECTORS } = process.env;
+const { ENGINE_URL, GATEWAY_URL, SERVICE_URL, VECTORS } = process.env;
 const UNREACHABLE = 'amqp://127.0.0.1:1';
 const OPEN = Buffer.from([0, 10, 0, 40]); // the class and method of connection.open
 const HEARTBEAT = Buffer.from([8, 0, 0, 0, 0, 0, 0, 206]);
@@ -18,7 +23,7 @@ let table_id, cleanups, operator, published, keys, logged;
 
 beforeEach(async () => {
   [table_id, published, keys, logged] = [`Стол.${randomUUID()}`, [], [], []];
-  const connection = await amqp.connect(OPERATOR_URL);
+  const connection = await amqp.connect(SERVICE_URL);
   cleanups = [() => connection.close()];
   operator = await connection.createChannel();
   const { queue } = await operator.assertQueue(`seatwarden.${randomUUID()}`, { exclusive: true });
@@ -46,34 +51,40 @@ async function until(condition) {
   }
 }
 
-async function start(Role, options) {
-  const client = await new Role({ logger: { warn: log, error: log }, ...options }).start();
+async function start(Role, { url, ...options }) {
+  const client = await new Role(url, { logger: { warn: log, error: log }, ...options }).start();
   cleanups.push(() => client.close());
   return client;
 }
 
-const startEngine = (options) =>
-  start(Engine, { url: ENGINE_URL, source: '/engines/1', ...options });
-const startGateway = (options) =>
-  start(Gateway, { url: GATEWAY_URL, source: '/gateways/1', ...options });
+const startEngine = (options) => start(Engine, { url: ENGINE_URL, ...options });
+const startGateway = (options) => start(Gateway, { url: GATEWAY_URL, ...options });
+
+/** Open a session whose every ping is answered. */
+function watch(gateway, playerId) {
+  const session = gateway.watch(playerId, () => session.pong());
+  return session;
+}
 
 const turn = (fields) => ({
   table_id, seat: 0, hand_id: 'h1', turn_id: 't1', player_id: 'p1', format: 'cash',
   turn_seconds: 1, to_call: '0.10', contributed: '0', pots: ['0.15'], big_blind: '0.10', ...fields,
 });
 
-/** Start a TCP proxy to the broker. */
+/** Start a TCP proxy to the broker or another server. */
 async function startProxy(target) {
   const url = new URL(target);
   const { port, hostname } = url;
   const sockets = [];
+  const hold = (isHeld) => sockets.forEach((socket) => (isHeld ? socket.cork() : socket.uncork()));
   const server = net.createServer((client) => {
     if (proxy.isDown) return client.destroy();
     const broker = net.connect(port, hostname);
+    const edit = (data) => Buffer.from(data.toString('latin1').replace(...proxy.edit), 'latin1');
     // A broker that is slow to open the virtual host sends a heartbeat first.
     if (proxy.isSlow) client.on('data', (data) => data.includes(OPEN) && client.write(HEARTBEAT));
     for (const socket of [client, broker]) sockets.push(socket.on('error', () => {}));
-    return client.pipe(broker).pipe(client);
+    return client.pipe(new Transform({ transform: (data, _, done) => done(null, edit(data)) })).pipe(broker).pipe(client);
   });
   await once(server.listen(0, hostname), 'listening');
   url.port = server.address().port;
@@ -81,7 +92,10 @@ async function startProxy(target) {
     url: url.href,
     isDown: false,
     isSlow: false,
+    edit: ['', ''], // Replaces text that the client sends.
     cut: () => sockets.forEach((socket) => socket.destroy()),
+    pause: () => hold(true),
+    resume: () => hold(false),
     freeze: () => sockets.forEach((socket) => socket.unpipe()),
   };
   cleanups.push(() => server.close(), proxy.cut);
@@ -89,8 +103,8 @@ async function startProxy(target) {
 }
 
 test('routing matches the test vectors', () => {
-  for (const [text, ...expected] of JSON.parse(readFileSync(VECTORS))) {
-    assert.deepEqual([slotOf(text), tokenOf(text), queueName('engine', text)], expected);
+  for (const [text, slot, token] of JSON.parse(readFileSync(VECTORS))) {
+    assert.deepEqual([slotOf(text), tokenOf(text)], [slot, token]);
   }
 });
 
@@ -98,7 +112,7 @@ test('a turn ends once, with the action, the decision or a fallback', async () =
   const states = [];
   const engine = await startEngine();
   const gateway = await startGateway({ onEvent: (_, data) => states.push(data.to) });
-  gateway.session('opponent').join(table_id, 9);
+  watch(gateway, 'opponent').join(table_id, 9);
   await gateway.query(table_id);
   const played = engine.startTurn(turn({ turn_seconds: 600 }));
   assert.throws(() => engine.startTurn(played.event), { code: 'invalid' });
@@ -115,83 +129,148 @@ test('a turn ends once, with the action, the decision or a fallback', async () =
   assert.deepEqual(sent('turn.acted').map(({ data }) => data.by), ['player', 'decision', 'fallback']);
 });
 
-test('a successor applies, restarts, continues or cancels each turn', async () => {
+test('processes with one name get their own sources and decisions', async () => {
+  const engines = await Promise.all([startEngine({ name: 'eu.1' }), startEngine({ name: 'eu.1' }), startEngine()]);
+  assert.equal(new Set(engines.map(({ source }) => source)).size, 3);
+  assert.match(engines[0].source, /^\/engines\/eu\.1@[0-9a-f]{12}$/);
+  const received = [];
+  const long = await startEngine({ name: '.'.repeat(64), onEvent: (type, { seat }) => received.push([type, seat]) });
+  const turns = [long, ...engines].map((engine, seat) =>
+    engine.startTurn(turn({ seat, turn_id: `t${seat}`, connected: false })),
+  );
+  for (const { outcome } of turns) assert.equal((await outcome).by, 'decision');
+  await until(() => received.some(([type]) => type === 'decision.made'));
+  assert.ok(received.every(([, seat]) => seat === 0));
+});
+
+test('recover cancels the turns of other processes, and a turn starts again in full', async () => {
   const decisions = [];
-  const onEvent = (type, data) => type === 'decision.made' && decisions.push(data);
   // In shadow mode, an engine leaves decisions unapplied as if it had crashed.
-  const first = await startEngine({ shadow: true, onEvent });
-  const [early, late, open, closed] = [0.1, 1, 600, 600].map((turn_seconds, seat) =>
+  const first = await startEngine({ shadow: true, onEvent: (type) => type === 'decision.made' && decisions.push(type) });
+  [0.1, 600].forEach((turn_seconds, seat) =>
     first.startTurn(turn({ seat, turn_id: `t${seat}`, turn_seconds, connected: false })),
   );
-  await until(() => decisions.length === 2);
-  assert.ok(sent('turn.started').every(({ data }) => data.shadow));
+  await until(() => decisions.length);
+
+  const second = await startEngine();
+  const own = second.startTurn(turn({ seat: 2, turn_id: 'own', turn_seconds: 600 }));
+  assert.equal(await second.recover(table_id), false);
+  const restarted = second.startTurn(turn({ seat: 1, turn_id: 'again', turn_seconds: 500 }));
+  const { seats } = await second.query(table_id);
+  assert.deepEqual(seats.map(({ turn_id }) => turn_id), [null, 'again', own.event.turn_id]);
+  assert.ok(new Date(seats[1].until) - restarted.deadline > -1000);
+  assert.deepEqual([sent('table.paused'), sent('table.resumed')], [[], []]);
+});
+
+test('a restarted discard keeps the chosen card', async () => {
+  const { hand_id, player_id, format } = turn();
+  const discard = { table_id, seat: 0, hand_id, player_id, format, kind: 'discard', variant: 'Crazy Pineapple' };
+  Object.assign(discard, { cards: ['As', 'Kd', '2c'], connected: false });
+  const first = await startEngine();
+  const open = first.startTurn({ ...discard, turn_id: 't1', turn_seconds: 600 });
+  assert.throws(() => open.choose('Qh'), { code: 'invalid' });
+  open.choose('As');
+  await first.query(table_id);
+  const second = await startEngine();
+  await second.recover(table_id);
+  const { by, card } = await second.startTurn({ ...discard, turn_id: 't2', turn_seconds: 0.1 }).outcome;
+  assert.deepEqual([by, card], ['decision', 'As']);
+});
+
+test('a planned stop cancels the open turns, and a successor honours the pause', async () => {
+  const first = await startEngine();
+  const open = first.startTurn(turn({ turn_seconds: 600 }));
+  first.publish('table.paused', { table_id });
   await first.close();
-  await assert.rejects(closed.outcome, { code: 'closed' });
+  await assert.rejects(open.outcome, { code: 'closed' });
+  assert.throws(() => first.startTurn(turn()), { code: 'closed' });
 
-  const second = await startEngine({ source: '/engines/é.2' });
-  const downSince = new Date(Date.parse(decisions[1].deadline) - 1);
-  const turns = await second.recover(table_id, [early.event, late.event, open.event], { downSince });
-  assert.deepEqual((await turns[0].outcome).decision, decisions[0]);
-  assert.notEqual((await turns[1].outcome).decision.turn_id, 't1');
-  const { paused, seats } = await second.query(table_id);
-  assert.deepEqual(seats.map(({ turn_id }) => turn_id), [null, null, 't2', null]);
-  assert.deepEqual([paused, seats[2].engine], [false, second.source]);
+  const second = await startEngine();
+  assert.equal((await second.query(table_id)).seats[0].state, 'idle');
+  assert.equal(await second.recover(table_id), true);
+  const uncovered = second.startTurn(turn({ turn_id: 't2', turn_seconds: 0.1, format: 'tournament' }));
+  assert.deepEqual([await Promise.race([uncovered.outcome, sleep(1000, 'open')]), uncovered.deadline], ['open', null]);
+  const recovering = second.recover(table_id); // Its reply still reports the pause.
+  await new Promise(setImmediate);
+  second.publish('table.resumed', { table_id });
+  assert.equal(await recovering, false);
+  assert.equal((await uncovered.outcome).by, 'fallback');
+  await until(() => sent('table.resumed').length);
+  assert.equal(sent('table.paused').length, 2); // A turn repeats the pause, which a power cut may have undone.
 });
 
-test('processes never share a source', async () => {
-  const source = ['/engines/1', '/engines/é.2'];
-  const engines = await Promise.all([startEngine({ source }), startEngine({ source })]);
-  assert.deepEqual(engines.map((engine) => engine.source).sort(), source);
-  await assert.rejects(startEngine({ source, sourceWaitMs: 0 }), { code: 'source-in-use' });
-  const successor = startEngine({ source });
-  await engines[0].close();
-  assert.equal((await successor).source, engines[0].source);
+test('recover finishes in the background if the service does not answer', async () => {
+  const first = await startEngine();
+  first.startTurn(turn({ turn_seconds: 600 }));
+  await first.query(table_id);
+  const proxy = await startProxy(ENGINE_URL);
+  proxy.isDown = true;
+  const second = await startEngine({ url: proxy.url });
+  assert.equal(await second.recover(table_id), false);
+  second.startTurn(turn({ seat: 1, turn_id: 't2', turn_seconds: 600 }));
+  proxy.isDown = false;
+  await until(() => sent('turn.cancelled').length);
+  assert.deepEqual((await second.query(table_id)).seats.map(({ turn_id }) => turn_id), [null, 't2']);
 });
 
-test('a consumer that receives nothing, as on a lost node, does not keep its source', async () => {
-  const [url, source] = [[ENGINE_URL, ENGINE_URL], '/engines/1'];
-  const connection = await amqp.connect(ENGINE_URL);
-  cleanups.push(() => connection.close());
-  const stuck = await connection.createChannel();
-  await stuck.prefetch(1);
-  let isFull = false;
-  await stuck.consume(queueName('engine', source), () => (isFull = true));
-  await operator.publish('seatwarden.decisions', `event.refused.%.%.${source}`, Buffer.from('{}'));
-  await until(() => isFull);
-  assert.equal((await startEngine({ url, source, sourceWaitMs: 0 })).source, source);
-  await assert.rejects(startEngine({ url, source, sourceWaitMs: 0 }), { code: 'source-in-use' });
-});
-
-test('a client starts with a warning if the broker refuses to count consumers', async (t) => {
-  // RabbitMQ 4.2.6 and 4.3.0 check a passive declaration as they do any other.
-  t.mock.method(Object.getPrototypeOf(operator), 'checkQueue', operator.assertQueue);
+test('a countdown restarts for a time bank and a grace period, but not for a buffer', async () => {
   const engine = await startEngine();
-  await until(() => logged.some((line) => line.includes('Cannot check whether another process')));
-  assert.equal((await engine.startTurn(turn()).outcome).by, 'decision');
-  await assert.rejects(startEngine({ url: GATEWAY_URL }), { code: 'permission' });
-  await assert.rejects(startEngine({ source: '/engines/new' }), { message: /topology add-engine/ });
+  const shown = [[], []];
+  const turns = [true, false].map((connected, seat) => {
+    const fields = { seat, turn_id: `t${seat}`, connected, turn_seconds: 3, time_bank_seconds: 2, contributed: '0.05' };
+    return engine.startTurn(turn(fields), { onDeadline: (deadline) => shown[seat].push(deadline) });
+  });
+  const started = turns[0].deadline - 3000;
+  assert.equal((await turns[0].outcome).by, 'decision');
+  const seconds = shown.map((dates) => dates.map((date) => Math.round((date - started) / 1000)));
+  assert.deepEqual(seconds, [[3, 5], [3, 5, 23]]);
+  assert.deepEqual(turns[1].deadline, shown[1][2]);
 });
+
+test('a turn carries its traceparent, and survives a failing onDeadline', async () => {
+  const traceparent = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01';
+  const engine = await startEngine();
+  const onDeadline = () => Promise.reject(new Error('no socket'));
+  assert.equal((await engine.startTurn(turn({ connected: false }), { traceparent, onDeadline }).outcome).by, 'decision');
+  assert.equal(sent('turn.started')[0].traceparent, traceparent);
+  assert.ok(logged.some((line) => line.includes('no socket')));
+});
+
+for (const [refusal, edit] of Object.entries({
+  'its password': [/\0engine\0[^]/, '\0engine\0!'],
+  'its virtual host': ['\nseatwarden', '\nseatwardeN'],
+  'its queue': ['engine./engines/', 'denied./engines/'],
+  'its routing key': [/(seatwarden\.events[^]\d+)\.engine/g, '$1.denied'],
+})) {
+  test(`a running client keeps trying when the broker refuses ${refusal}`, async () => {
+    const proxy = await startProxy(ENGINE_URL);
+    const engine = await startEngine({ url: proxy.url });
+    proxy.edit = edit;
+    proxy.cut();
+    await until(() => logged.some((line) => /ACCESS.REFUSED|ConnectionClose/.test(line)));
+    const open = engine.startTurn(turn({ connected: false }));
+    proxy.edit = ['', ''];
+    assert.equal((await open.outcome).by, 'decision');
+  });
+}
 
 test('a client that starts without a broker keeps trying', async () => {
   const proxy = await startProxy(ENGINE_URL);
   proxy.isDown = true;
-  await startEngine();
-  const source = ['/engines/1', '/engines/é.2'];
-  const engine = await startEngine({ url: proxy.url, source, allowanceSeconds: 0 });
+  const engine = await startEngine({ url: proxy.url, allowanceSeconds: 0 });
   assert.equal((await engine.startTurn(turn()).outcome).by, 'fallback');
   assert.equal(engine.isAnswering, false);
   proxy.isDown = false;
   await until(() => engine.isAnswering && sent('turn.acted').length);
-  assert.equal(sent('turn.acted')[0].source, source[1]);
 });
 
 test('a handler that keeps failing does not block other tables', async () => {
   const handled = [];
   const onEvent = (_, data) => (data.table_id === table_id && !handled.length ? data.fail() : handled.push(data));
-  await startEngine({ onEvent });
+  const engine = await startEngine({ onEvent });
   for (const table of [...Array(1001).fill(table_id), 'other']) {
     const event = { id: randomUUID(), type: 'seatwarden.seat.changed.v1', data: { table_id: table } };
-    operator.sendToQueue('engine./engines/1', Buffer.from(JSON.stringify(event)));
+    operator.sendToQueue(`engine.${engine.source}`, Buffer.from(JSON.stringify(event)));
   }
   await until(() => handled.length >= 1002);
 });
@@ -207,7 +286,7 @@ test('outputs are handled once and in order, despite duplicates and failures', a
   const engine = await startEngine({ url: proxy.url, onEvent });
   const deliver = (id) => {
     const event = { id, type: 'seatwarden.decision.made.v1', data: { table_id, id } };
-    operator.sendToQueue('engine./engines/1', Buffer.from(JSON.stringify(event)));
+    operator.sendToQueue(`engine.${engine.source}`, Buffer.from(JSON.stringify(event)));
   };
   ['a', 'a', 'b'].forEach(deliver);
   await until(() => calls.includes('b'));
@@ -215,11 +294,6 @@ test('outputs are handled once and in order, despite duplicates and failures', a
   await until(() => calls.includes('c'));
   await engine.close();
   assert.deepEqual(calls, ['a', 'a', 'b', 'c']);
-
-  await startEngine({ onEvent }); // It would receive anything left unacknowledged.
-  deliver('d');
-  await until(() => calls.includes('d'));
-  assert.deepEqual(calls.slice(4), ['d']);
 });
 
 for (const failure of ['cut', 'freeze']) {
@@ -243,19 +317,22 @@ test('waiting events of a slot group form a batch, which a query follows', async
   assert.equal((await engine.query('t5')).paused, true);
   await until(() => sent('table.query').length);
   assert.deepEqual(keys.slice(0, 3), ['55.engine', '32-63.engine', '46.engine']);
-  const oversized = turn({ hand_id: 'h'.repeat(65_536) });
-  assert.throws(() => engine.startTurn(oversized), { code: 'invalid' });
+  const players = Array(300).fill('p'.repeat(256));
+  assert.throws(() => engine.publish('hand.ended', { table_id, hand_id: 'h1', players }), { code: 'invalid' });
 });
 
 test('an outage skips heartbeats, but keeps disconnects even with a full buffer', async () => {
   const proxy = await startProxy(GATEWAY_URL);
   const gateway = await startGateway({ url: proxy.url, maxPending: 1, timeScale: 5 });
+  await until(() => keys.includes('heartbeat'));
   proxy.isDown = true;
   proxy.cut();
+  await until(() => logged.length);
   const from = Date.now() + 1;
-  const session = gateway.session('p1');
+  const session = watch(gateway, 'p1');
   session.join(table_id, 1);
-  await assert.rejects(gateway.publish('player.away', { table_id }), { code: 'buffer-full' });
+  const choice = { table_id, seat: 1, hand_id: 'h1', card: null };
+  await assert.rejects(gateway.publish('card.chosen', choice), { code: 'buffer-full' });
   session.join('other', 1);
   session.close();
   await sleep(1000);
@@ -279,7 +356,8 @@ for (const gap of ['reconnect', 'stall']) {
   test(`a gateway restates its sessions after a ${gap}`, async () => {
     const proxy = await startProxy(GATEWAY_URL);
     const gateway = await startGateway({ url: proxy.url });
-    const [present, absent, departed] = ['p0', 'p1', 'p2'].map((id) => gateway.session(id));
+    await until(() => keys.includes('heartbeat'));
+    const [present, absent, departed] = ['p0', 'p1', 'p2'].map((id) => watch(gateway, id));
     [present, absent, departed].forEach((session, seat) => session.join(table_id, seat, { sole: true }));
     absent.close();
     departed.leave(table_id);
@@ -301,26 +379,55 @@ for (const gap of ['reconnect', 'stall']) {
   });
 }
 
-test('a half-open socket is reported at every table, until it answers again', async () => {
-  const gateway = await startGateway();
-  const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
-  await once(server, 'listening');
-  const player = new WebSocket(`ws://127.0.0.1:${server.address().port}`);
-  cleanups.push(() => server.close(), () => player.terminate());
+/** Each returns the argument for `watch`, and a player who can `pause`, `resume` and `close`. */
+const TRANSPORTS = {
+  async ws() {
+    const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
+    await once(server, 'listening');
+    const player = new WebSocket(`ws://127.0.0.1:${server.address().port}`);
+    cleanups.push(() => server.close(), () => player.terminate());
+    const [socket] = await once(server, 'connection');
+    return { socket, player, ping: () => once(player, 'ping'), pong: () => once(socket, 'pong') };
+  },
+  'socket.io': () => connectSocketIo({}),
+  'socket.io polling': () => connectSocketIo({ transports: ['polling'] }),
+};
+
+/** Connect an unmodified client to a server with the default options. */
+async function connectSocketIo(options) {
+  const http = createServer();
+  const server = new Server(http);
+  await once(http.listen(0, '127.0.0.1'), 'listening');
+  const proxy = await startProxy(`http://127.0.0.1:${http.address().port}`);
+  const client = io(proxy.url, { reconnection: false, ...options });
+  cleanups.push(() => void server.close(), () => client.close());
   const [socket] = await once(server, 'connection');
-  const session = gateway.watch(socket, 'p1');
+  const player = { pause: proxy.pause, resume: proxy.resume, close: () => client.close() };
+  const ping = () => new Promise((resolve) => client.io.once('ping', resolve));
+  return { socket, player, ping, pong: () => once(socket.conn, 'heartbeat') };
+}
+
+for (const [name, connect] of Object.entries(TRANSPORTS)) {
+  test(`a half-open socket is reported at every table, until it answers again: ${name}`, () => halfOpen(connect));
+}
+
+async function halfOpen(connect) {
+  const gateway = await startGateway();
+  await until(() => keys.includes('heartbeat'));
+  const { socket, player, ping, pong } = await connect();
+  const session = gateway.watch('p1', socket);
   session.join(table_id, 0);
   session.join('other', 2);
 
   // The socket survives a stall of the gateway while a pong is waiting.
-  await once(player, 'ping');
+  await ping();
   stall(3000);
-  await once(socket, 'pong');
+  await pong();
   await until(() => sent('player.connected').length === 4); // The stall causes a restatement.
   assert.deepEqual(sent('player.disconnected'), []);
   published = published.slice(published.indexOf(sent('player.connected')[2]));
   const before = Date.now();
-  await once(socket, 'pong');
+  await pong();
   const after = Date.now();
   player.pause();
 
@@ -329,7 +436,7 @@ test('a half-open socket is reported at every table, until it answers again', as
     assert.ok(before <= Date.parse(time) && Date.parse(time) <= after);
     assert.equal(data.reason, 'ping-timeout');
   }
-  assert.deepEqual([socket.readyState, session.isAlive], [WebSocket.OPEN, false]);
+  assert.equal(session.isAlive, false);
   player.resume();
   await until(() => sent('player.connected').length === 4);
   player.close();
@@ -338,20 +445,84 @@ test('a half-open socket is reported at every table, until it answers again', as
   assert.deepEqual(ids('player.disconnected'), ids('player.connected'));
   session.join(table_id, 0);
   await until(() => sent('player.disconnected').length === 5);
+  const late = gateway.watch('p1', socket);
+  await until(() => !late.isAlive);
+}
+
+test('a ping that never returns or fails does not stop heartbeats, and the lack of pongs is logged', async () => {
+  const gateway = await startGateway({ timeScale: 2 });
+  const pings = [() => new Promise(() => {}), () => assert.fail('no socket')];
+  pings.forEach((ping, seat) => gateway.watch(`p${seat}`, ping).join(table_id, seat));
+  await until(() => new Set(sent('player.disconnected').map(({ subject }) => subject)).size === 2);
+  const heartbeats = sent('gateway.heartbeat').length;
+  await until(() => sent('gateway.heartbeat').length > heartbeats);
+  assert.equal(logged.filter((line) => line.includes('session.pong()')).length, 1);
+  assert.ok(logged.some((line) => line.includes('no socket')));
 });
 
-test('inexact amounts throw, and refusals are handled and logged', async () => {
+test('closing a gateway reports a reset, and no disconnects', async () => {
+  const gateway = await startGateway();
+  await until(() => keys.includes('heartbeat'));
+  const { socket } = await TRANSPORTS['socket.io']();
+  const session = gateway.watch('p1', socket);
+  session.join(table_id, 0);
+  await until(() => sent('player.connected').length);
+  published = [];
+  const closing = gateway.close();
+  socket.disconnect(true);
+  session.leave(table_id);
+  await closing;
+  await (await startEngine()).publish('table.closed', { table_id });
+  await until(() => sent('table.closed').length);
+  assert.deepEqual([sent('gateway.reset').length, sent('player.disconnected')], [1, []]);
+});
+
+test('mistakes fail at the call, and publish nothing', async () => {
+  const [engine, gateway] = [await startEngine(), await startGateway()];
+  const [open, session] = [engine.startTurn(turn({ turn_id: 'open', turn_seconds: 600 })), watch(gateway, 'p1')];
+  const fields = [
+    ...['table_id', 'hand_id', 'turn_id', 'player_id'].map((name) => ({ [name]: 7 })),
+    ...[0.1, 2 ** 53, NaN, 1n, 15].map((amount) => ({ pots: [amount] })),
+    { seat: '1' }, { turn_seconds: 20_000 }, { timeBankSeconds: 30 }, { contributed: '0.151' }, { stack: '0.0' },
+    { hand_id: '\ud800' },
+  ];
+  for (const mistake of [
+    ...fields.map((field) => () => engine.startTurn(turn(field))),
+    () => engine.startTurn(),
+    () => engine.startTurn(turn(), () => {}),
+    () => engine.startTurn(turn(), { traceparent: 'abc' }),
+    () => engine.recover(7),
+    () => engine.query('x'.repeat(65)),
+    () => engine.publish('hand.ended', { table_id, hand_id: 7 }),
+    () => engine.publish('table.paused', { table_id }, { time: Date.now() }),
+    () => engine.publish('gateway.reset', { gateway: 'g' }),
+    () => gateway.publish('table.paused', { table_id }),
+    () => open.act({ type: 'call' }),
+    () => open.act('fold', { by: 'decision' }),
+    () => open.extend(30_000),
+    () => gateway.watch(7, () => {}),
+    () => gateway.watch(() => {}, 'p1'),
+    ...[undefined, new net.Socket(), new Server(), { ping() {} }].map((socket) => () => gateway.watch('p1', socket)),
+    () => session.join(table_id, '1'),
+    () => session.join(7, 1),
+    () => new Engine({ url: ENGINE_URL }),
+    () => new Engine(ENGINE_URL, { source: '/engines/1' }),
+    () => new Gateway(GATEWAY_URL, { name: 'a b' }),
+  ]) {
+    await assert.rejects(async () => mistake(), { code: 'invalid' }, String(mistake));
+  }
+  assert.equal(open.act('call'), true);
+  await until(() => sent('turn.acted').length);
+  const types = published.map(({ type }) => type.split('.').slice(1, 3).join('.'));
+  assert.deepEqual(types.filter((type) => !type.startsWith('gateway.')), ['turn.started', 'turn.acted']);
+});
+
+test('a refusal is handled and logged', async () => {
   const codes = [];
   const engine = await startEngine({ onEvent: (_, { code }) => code && codes.push(code) });
-  for (const amount of [0.1, 2 ** 53, NaN, 1n]) {
-    const fields = turn({ pots: [amount] });
-    assert.throws(() => engine.startTurn(fields), { code: 'invalid' });
-  }
-  engine.startTurn(turn({ turn_seconds: 601 }));
-  (await startGateway()).publish('player.away', { table_id, seat: 1 });
-  await until(() => codes.length && logged.some((line) => /gateways.*"code":"invalid"/.test(line)));
-  assert.deepEqual(codes, ['invalid']);
-  await assert.rejects(engine.query('x'.repeat(65)), { code: 'invalid' });
+  engine.startTurn(turn({ policy: 'misspelt', stack: null }));
+  await until(() => codes.length);
+  assert.ok(logged.some((line) => line.includes(`"code":"${codes[0]}"`)));
 });
 
 test('a slow broker is not taken for a refused virtual host', async () => {
@@ -368,7 +539,7 @@ test('start rejects with the cause', async () => {
     [{ url: ENGINE_URL.replace('@', 'wrong@') }, { code: 'authentication' }],
     [{ url: `${ENGINE_URL}-missing` }, { code: 'permission' }],
     [{ url: GATEWAY_URL }, { code: 'permission' }],
-    [{ source: '/new' }, { code: 'permission', message: /topology add-engine \/new/ }],
+    [{ url: [GATEWAY_URL, ENGINE_URL.replace('@', 'wrong@')] }, { code: 'permission' }],
     [{ url: 'localhost' }, { code: 'invalid' }],
   ]) {
     await assert.rejects(startEngine(options), expected);
@@ -376,12 +547,11 @@ test('start rejects with the cause', async () => {
   await assert.rejects(startGateway({ userId: 'engine' }), { code: 'permission' });
 });
 
-test('a forbidden routing key stops the client', async () => {
-  const codes = [];
-  const engine = await startEngine({ onError: ({ code }) => codes.push(code) });
-  await assert.rejects(engine.publish('gateway.reset', { gateway: 'g' }), { code: 'permission' });
-  await until(() => codes.includes('permission'));
-  assert.throws(() => engine.publish('table.closed', { table_id }), { code: 'permission' });
+test('start tries the other nodes when one refuses the password', async () => {
+  const refusing = ENGINE_URL.replace('@', 'wrong@');
+  await startEngine({ url: [refusing, UNREACHABLE] });
+  const engine = await startEngine({ url: [refusing, ENGINE_URL] });
+  await until(() => engine.isAnswering);
 });
 
 test('query and close time out without a broker', async () => {

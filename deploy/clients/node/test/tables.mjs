@@ -1,21 +1,25 @@
-// Plays tables until interrupted, and prints each turn, for tests/system/clients/test_outages.py.
-import { Engine } from 'seatwarden-client';
+// Plays tables until interrupted, and prints each turn as JSON. Usage: tables.mjs URL[,URL...] NAME TABLES
+import { Engine, Gateway } from 'seatwarden-client';
 
-const [url, tables] = process.argv.slice(2);
-const engine = await new Engine({ url, source: '/engines/node' }).start();
+const [urls, name, tables] = process.argv.slice(2);
+const engine = await new Engine(urls.split(','), { name }).start();
+const gateway = await new Gateway(urls.split(','), { name }).start();
 
 async function play(table) {
+  const table_id = `${name}-${table}`;
+  const session = gateway.watch('p1', () => session.pong());
+  session.join(table_id, 1);
   for (let number = 0; ; number++) {
-    const ids = { table_id: `node-${table}`, turn_id: `${number}`, hand_id: `${number}` };
+    const turn_id = String(number);
     const started = Date.now() / 1000;
     const turn = engine.startTurn({
-      ...ids, seat: 1, player_id: 'p1', turn_seconds: 1 + table / 10, format: 'cash', connected: false,
-      to_call: 100, contributed: 50, pots: [150], big_blind: 100,
+      table_id, seat: 1, hand_id: turn_id, turn_id, player_id: 'p1', turn_seconds: 1 + table / 10,
+      format: 'cash', connected: false, to_call: 100, contributed: 50, pots: [150], big_blind: 100,
     });
     if ((number + table) % 3 === 0) setTimeout(() => turn.act('call'), 500);
-    const { by } = await turn.outcome;
-    const times = { started, ended: Date.now() / 1000, due: turn.fallbackAt / 1000 };
-    console.log(JSON.stringify({ ...ids, ...times, by, answering: engine.isAnswering }));
+    const { by, decision } = await turn.outcome;
+    const times = { started, ended: Date.now() / 1000, deadline: turn.deadline / 1000 };
+    console.log(JSON.stringify({ table_id, turn_id, ...times, by, connected: decision?.connected ?? null }));
   }
 }
 

@@ -1,4 +1,4 @@
-// The client's timeout, in virtual time. tests/system/clients/test_examples.py passes the cases.
+// The client's timeout, in virtual time. tests/system/clients/test_node.py passes the cases.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { OpenTurns } from '../src/turns.js';
@@ -20,13 +20,15 @@ function output(type, data = {}) {
   return { type, time: new Date(), data: { ...IDS, ...defaults, ...withDates(data) } };
 }
 
-for (const { name, turn: fields, steps = [], ends, learned = true, shadow } of JSON.parse(process.env.CASES)) {
+for (const { name, turn: fields, steps = [], ends, shows, ...options } of JSON.parse(process.env.CASES)) {
+  const { learned = true, answering = true, shadow } = options;
   test(name, async ({ mock }) => {
     mock.timers.enable({ apis: ['setTimeout', 'Date'] });
     mock.method(performance, 'now', () => Date.now());
-    const reported = [];
+    const [reported, shown] = [[], []];
     let seat, ended;
     const client = {
+      isAnswering: answering,
       _log() {},
       _queue: (_, { by, action }) => reported.push([by, action]),
       async _query(_, timeoutMs) {
@@ -37,7 +39,8 @@ for (const { name, turn: fields, steps = [], ends, learned = true, shadow } of J
     };
     const turns = new OpenTurns(client, { shadow, allowanceSeconds: 300 });
     if (learned) turns.observeOutput(output('table.state'));
-    const turn = turns.add({ ...IDS, turn_seconds: 20, to_call: 100, ...fields }, { id: 'start' });
+    const onDeadline = (date) => shown.push([Date.now() / 1000, date && date / 1000]);
+    const turn = turns.add({ ...IDS, turn_seconds: 20, to_call: 100, ...fields }, { id: 'start' }, onDeadline);
     turn.result.promise.then((outcome) => (ended = { ...outcome, second: Date.now() / 1000 }));
 
     for (; Date.now() < 450_000; mock.timers.tick(STEP_MS)) {
@@ -53,6 +56,7 @@ for (const { name, turn: fields, steps = [], ends, learned = true, shadow } of J
     const [second, ...expected] = ends;
     assert.deepEqual([ended.by, ended.action, ended.card].filter(Boolean), expected);
     assert.ok(Math.abs(ended.second - second) <= 0.2, `ended at ${ended.second}`);
+    if (shows) assert.deepEqual(shown, shows);
     assert.deepEqual(reported, ended.by === 'cancelled' ? [] : [[ended.by, ended.action]]);
   });
 }

@@ -1,0 +1,119 @@
+// Checks what a backend passes in. The service would refuse the same values, but only later, and
+// the turn would then wait for a fallback.
+import * as z from 'zod';
+import { ClientError } from './errors.js';
+
+const DECIMAL = /^(?=.{1,38}$)(\d+)(?:\.(\d+))?(?:e([+-]?\d\d?))?$/i;
+const AMOUNT = 'must be an integer from 0 to 2**53 - 1, or a decimal string such as "0.50"';
+const TRACEPARENT = /^00-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}$/;
+
+/** An object with only these fields, so that a misspelt one is not ignored. A null option is absent. */
+function fields(required, optional = {}) {
+  const orAbsent = ([key, schema]) => [key, schema.nullish().transform((value) => value ?? undefined)];
+  return z.strictObject({ ...required, ...Object.fromEntries(Object.entries(optional).map(orAbsent)) });
+}
+
+const text = (max) => z.string().regex(RegExp(`^\\P{Cs}{1,${max}}$`, 'u'), `must have 1 to ${max} characters`);
+const [id, card, flag] = [text(256), text(8), z.boolean()];
+const callback = z.custom((value) => typeof value === 'function', 'must be a function');
+const positive = z.number().positive().lt(2 ** 31);
+const seconds = z.number().positive().max(600, 'must be in seconds, and at most 600');
+const time_bank_seconds = z.number().min(0).max(1e9);
+// The service could not detect an integer that JavaScript has already rounded.
+const amount = z.custom(
+  (it) => (typeof it === 'string' ? DECIMAL.test(it) && it < 1e38 : Number.isSafeInteger(it) && it >= 0),
+  AMOUNT,
+);
+
+const table = { table_id: text(64).regex(/^[^/\p{Cc}]*$/u, 'must not contain "/" or control characters') };
+const seat = { ...table, seat: z.int().min(0).max(10) };
+const turn = (kind, required, optional) =>
+  fields(
+    { ...seat, hand_id: id, turn_id: id, player_id: id, turn_seconds: seconds, ...required },
+    { variant: id, street: id, policy: id, connected: flag, stack: amount, ...optional },
+  ).extend({ kind, format: z.enum(['cash', 'tournament']) });
+const isDistinct = (cards) => new Set(cards).size === cards.length;
+
+export const TURN = z.discriminatedUnion('kind', [
+  turn(
+    z.literal('betting').optional(),
+    { to_call: amount, contributed: amount, pots: z.array(amount).min(1), big_blind: amount },
+    { time_bank_seconds, contributed_voluntarily: amount, protection_left: z.int().min(0).max(1e6) },
+  )
+    .refine(hasOneUnit, 'the amounts must be all integers or all decimal strings')
+    .refine(coversContribution, 'contributed is above the sum of pots: include every bet in pots')
+    .refine(({ stack }) => Number(stack) !== 0, 'a player with a stack of 0 has no decision to make'),
+  turn(
+    z.literal('discard'),
+    { cards: z.array(card).min(2).max(5).refine(isDistinct, 'must be distinct') },
+    { chosen: card },
+  ),
+  turn(z.enum(['bring_in', 'draw']), {}, { time_bank_seconds }),
+]);
+
+const choice = fields({ ...seat, hand_id: id, card: card.nullable() }, { turn_id: id });
+/** The events that each role may pass to `publish`. Turns and sessions have their own methods. */
+export const EVENTS = {
+  gateway: { 'card.chosen': choice },
+  engine: {
+    'card.chosen': choice,
+    'turn.extended': fields({ ...seat, turn_id: id, seconds }, { hand_id: id }),
+    'seat.vacated': fields({ ...seat, player_id: id }),
+    'hand.ended': fields({ ...table, hand_id: id }, { players: z.array(id) }),
+    'table.paused': fields(table),
+    'table.resumed': fields(table),
+    'table.closed': fields(table),
+    'protection.reset': fields(table, { player_id: id }),
+  },
+};
+
+const client = {
+  name: z.string().regex(/^[\w.-]{1,64}$/),
+  onEvent: callback,
+  timeoutMs: positive,
+  maxPending: positive,
+  userId: id,
+  socketOptions: z.looseObject({}),
+  logger: z.custom((logger) => logger.warn && logger.error, 'must have the methods warn and error'),
+};
+const service = { policy: z.string(), timeScale: z.number().min(1).max(1000) };
+/** The arguments and options of each constructor and method. */
+const CALLS = {
+  engine: fields({}, { ...client, shadow: flag, allowanceSeconds: z.number().min(0).max(1e6) }),
+  gateway: fields({}, { ...client, timeScale: positive }),
+  publish: fields({}, { time: z.date() }),
+  query: fields(table, { timeoutMs: positive }),
+  recover: fields(table),
+  startTurn: fields({}, { onDeadline: callback, traceparent: z.string().regex(TRACEPARENT) }),
+  act: fields({ action: id }, { by: z.enum(['player', 'engine']), data: z.unknown() }),
+  watch: fields({ player_id: id }),
+  join: fields(seat, { sole: flag }),
+  leave: fields(table),
+  close: fields({}, { reason: id }),
+  startSeatwarden: fields({}, { ...service, command: z.string(), environment: z.looseObject({}) }),
+  newService: fields({}, service),
+};
+
+export function refuse(name, problem) {
+  throw new ClientError('invalid', `${name}: ${problem}`);
+}
+
+/** Return a checked copy of an object, without the fields that are undefined. */
+export function check(name, value = {}, schema = CALLS[name]) {
+  const { data, error } = schema.safeParse(value);
+  if (error) refuse(name, z.prettifyError(error));
+  return Object.fromEntries(Object.entries(data).filter(([, item]) => item !== undefined));
+}
+
+function hasOneUnit({ to_call, contributed, pots, big_blind, stack, contributed_voluntarily }) {
+  const amounts = [to_call, contributed, ...pots, big_blind, stack, contributed_voluntarily];
+  return new Set(amounts.filter(Boolean).map((value) => typeof value)).size < 2;
+}
+
+function coversContribution({ contributed, pots }) {
+  const [own, ...all] = [contributed, ...pots].map((value) => {
+    const [, whole, fraction = '', exponent = 0] = DECIMAL.exec(value);
+    return BigInt(whole + fraction) * 10n ** BigInt(200 + Number(exponent) - fraction.length); // Exact.
+  });
+  return own <= all.reduce((sum, pot) => sum + pot, 0n);
+}

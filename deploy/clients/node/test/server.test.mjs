@@ -1,0 +1,79 @@
+// Plays on the guide's server with socket.io clients. tests/system/clients/test_node.py runs this.
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { on, once } from 'node:events';
+import { describe, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { io } from 'socket.io-client';
+
+const { BACKEND_URL, PROJECT, PORTS } = process.env;
+const ports = PORTS.split(',');
+const [TURN, BUFFER, GRACE] = [6, 3, 15];
+
+async function serve(t) {
+  const port = ports.pop();
+  const server = spawn('node', ['server.mjs', BACKEND_URL, port], { cwd: PROJECT, stdio: ['ignore', 'pipe', 'inherit'] });
+  t.after(() => server.kill());
+  await once(server.stdout, 'data');
+  return { port, server };
+}
+
+/** Take a seat. `next` returns the next message of a type, with the time when it arrived. */
+function sit(t, port, table, seat) {
+  const socket = io(`http://127.0.0.1:${port}`, { auth: { table, seat }, forceNew: true, reconnection: false });
+  t.after(() => socket.close());
+  const countdowns = [];
+  socket.on('countdown', (it) => countdowns.push({ ...it, ends: Date.now() / 1000 + it.seconds }));
+  const streams = Object.fromEntries(['countdown', 'action'].map((type) => [type, on(socket, type)]));
+  const next = async (type) => ({ ...(await streams[type].next()).value[0], at: Date.now() / 1000 });
+  return { socket, countdowns, next };
+}
+
+describe('processes that share one URL', { concurrency: true, timeout: 110_000 }, () => {
+  test('a connected player sees one countdown for each turn', async (t) => {
+    const player = sit(t, (await serve(t)).port, 'connected', 0);
+    const { turn_id, at } = await player.next('countdown');
+    const outcome = await player.next('action');
+    assert.deepEqual([outcome.action, outcome.by], ['fold', 'decision']);
+    assert.ok(outcome.at - at < TURN + BUFFER + GRACE);
+    assert.equal(player.countdowns.filter((it) => it.turn_id === turn_id).length, 1);
+  });
+
+  test('a player who comes back in the grace period sees its countdown and can act', async (t) => {
+    const { port } = await serve(t);
+    const first = sit(t, port, 'returning', 0);
+    await first.next('countdown');
+    first.socket.io.engine.close();
+    await sleep((TURN + BUFFER + 1) * 1000);
+    const player = sit(t, port, 'returning', 0);
+    const { turn_id } = await player.next('countdown');
+    assert.ok(Math.abs(player.countdowns[0].ends - first.countdowns[0].ends - BUFFER - GRACE) < 3);
+    player.socket.emit('act', turn_id, 'call');
+    const { action, by } = await player.next('action');
+    assert.deepEqual([action, by], ['call', 'player']);
+  });
+
+  test("a frozen copy of the guide's player gets the whole grace period", async (t) => {
+    const { port } = await serve(t);
+    const player = spawn('node', ['player.mjs', port], { cwd: PROJECT });
+    t.after(() => player.kill('SIGKILL'));
+    await once(player.stdout, 'data');
+    player.kill('SIGSTOP'); // Its socket stays open.
+    const opponent = sit(t, port, 't1', 1);
+    const outcome = await opponent.next('action');
+    assert.deepEqual([outcome.action, outcome.by], ['fold', 'decision']);
+    assert.ok(outcome.at - opponent.countdowns[0].ends > BUFFER + GRACE - 3);
+  });
+
+  test('a table moves to a new process during a deployment, with a full clock', async (t) => {
+    const [old, replacement] = await Promise.all([serve(t), serve(t)]);
+    await sit(t, old.port, 'moving', 0).next('countdown');
+    await sleep(TURN * 500);
+    old.server.kill();
+    const player = sit(t, replacement.port, 'moving', 0);
+    const { seconds, at } = await player.next('countdown');
+    const outcome = await player.next('action');
+    assert.deepEqual([Math.round(seconds), outcome.by], [TURN, 'decision']);
+    assert.ok(outcome.at - at >= TURN);
+  });
+});
