@@ -15,7 +15,6 @@ from zlib import crc32
 from msgspec import json
 from msgspec.structs import replace
 
-from statecharts import ownership
 from statecharts.base import money
 from statecharts.base.digests import digest64
 from statecharts.base.states import (
@@ -27,7 +26,7 @@ from statecharts.base.states import (
     State,
     Trigger,
 )
-from statecharts.base.time import from_seconds
+from statecharts.base.time import Instant, from_seconds
 from statecharts.messages import payloads
 from statecharts.messages.errors import STALE_AFTER, EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
@@ -39,7 +38,6 @@ from statecharts.model.seat import (
     MAX_CHOICES,
     MAX_EXTENSIONS,
     NEVER_STARTED,
-    AwayStatus,
     Extension,
 )
 from statecharts.model.step import Outage, Step, TimerFired
@@ -64,15 +62,13 @@ class Admission(Enum):
     RECONNECTED = "the player opened a new session", Signal.RECONNECT
     RECOVERED = "the player's gateway is running again", Signal.RECOVER
     TIMER_DUE = "the timer expired", Signal.TIMEOUT
-    AWAY_TIMER_DUE = "the player is marked away", Signal.AWAY
 
     SESSION_RECORDED = "the session's status is recorded", None
-    AWAY_STATUS_RECORDED = "a turn is decided immediately while its player is marked away", None
     CARD_CHOSEN = "the latest choice of a card that the player holds applies", None
     CARD_CHOSEN_IN_ADVANCE = "the choice is stored until that hand's discard starts", None
     EXTENSION_BEFORE_START = "the extension is stored until its turn starts", None
     CLOSED_BEFORE_START = "that turn has not started, and will not be opened", None
-    PLAYER_BACK = "that turn is not open, but the action shows that the player is back", None
+    ADVICE_RESET = "that turn is not open, but the action resets the counts for seat advice", None
     DEPARTURE_RECORDED = "the departure ends no turn; earlier sessions are removed", None
     TABLE_CLAIMED = "an engine took over the turns that started before its claim", None
     PAUSE_RECORDED = "the turn's clock does not run while the table is paused", None
@@ -103,9 +99,7 @@ def admit(step: Step) -> Admission:
         handler = _HANDLERS.get(cause.name)
         return handler(step) if handler else Admission.NOT_AFFECTED
     if isinstance(cause, TimerFired):
-        if seat.deadline != step.at:
-            return Admission.NOT_AFFECTED
-        return Admission.TIMER_DUE if step.turn.away_at is None else Admission.AWAY_TIMER_DUE
+        return Admission.TIMER_DUE if seat.deadline == step.at else Admission.NOT_AFFECTED
     return _admit_outage(step, cause)
 
 
@@ -198,22 +192,30 @@ def _is_superseded(step: Step) -> bool:
 
 def _admit_action(step: Step) -> Admission:
     """Admit `turn.acted`. The player's own action also shows that they are present."""
-    acted, seat = step.payload(payloads.TurnActed), step.seat
+    acted = step.payload(payloads.TurnActed)
     admission = _admit_close(step, acted.turn_id, Admission.ACTED)
-    player = seat.player or (seat.statuses[-1].player if seat.statuses else 0)
-    if acted.by != "player" or not player:
+    if acted.by != "player":
         return admission
-    account = accounts.find(step.table.accounts, player)
-    was_absent = account.decisions > 0 or seat.is_marked_away(player)
     if admission is not Admission.ACTED:
-        return Admission.PLAYER_BACK if was_absent and _mark_back(step, player) else admission
+        return (
+            Admission.ADVICE_RESET if step.account.decisions and _reset_advice(step) else admission
+        )
     policy = step.turn.policy
-    # Record the action even if the player is present: an older away event may still arrive.
-    if was_absent or policy.away_status != "not_offered" or policy.advice:
-        _mark_back(step, player)
+    if step.account.decisions or policy.advice:
+        _reset_advice(step)
     if policy.consecutive_grace_seconds:
         step.store(step.account.after_reconnect())
     return admission
+
+
+def _reset_advice(step: Step) -> bool:
+    """Clear the player's missed turns. Return False if the action is a duplicate or outdated."""
+    seat, known = step.seat, step.seat.actions
+    seat.actions = add_if_newer(known, PlayerEvent(seat.player, step.source, step.date))
+    if seat.actions is known:
+        return False
+    step.store(step.account.without_advice())
+    return True
 
 
 def _admit_cancellation(step: Step) -> Admission:
@@ -254,7 +256,7 @@ def _admit_extension(step: Step) -> Admission:
 def _is_within_buffer(step: Step) -> bool:
     """Return whether an event would have arrived in the buffer, had grace not started first."""
     turn, last_tick = step.turn, step.context.last_tick
-    reached = turn.clock.reading(step.at if last_tick is None else last_tick)
+    reached = turn.clock.reading(step.at if last_tick is None else Instant(last_tick))
     return reached <= turn.end + max(turn.policy.buffer, turn.policy.report_wait)
 
 
@@ -277,17 +279,17 @@ def _admit_departure(step: Step) -> Admission:
 
 
 def forget_departed(step: Step, admission: Admission) -> None:
-    """Discard the sessions, status and session budget of a player who has left.
+    """Discard the sessions and session budget of a player who has left.
 
-    This follows the closing of their turn, which may still charge their account. Sessions and
-    statuses with a later event are kept, whatever their source. If the departure's source has
-    already started a later turn here, it affects only that source's earlier sessions.
+    This follows the closing of their turn, which may still charge their account. Sessions with a
+    later event are kept, whatever their source. If the departure's source has already started a
+    later turn here, it affects only that source's earlier sessions.
     """
     seat, source, data = step.seat, step.source, step.event.data
     player = digest64(data.player_id) if isinstance(data, payloads.SeatVacated) else None
     is_outdated = dict(seat.latest_starts).get(source, step.date) > step.date
 
-    def precedes(report: Session | AwayStatus, date: int) -> bool:
+    def precedes(report: Session, date: int) -> bool:
         is_affected = player in (None, report.player) and date <= step.date
         return is_affected and (report.source == source or not is_outdated)
 
@@ -303,10 +305,6 @@ def forget_departed(step: Step, admission: Admission) -> None:
         step.store(accounts.find(step.table.accounts, player).after_departure())
     elif admission is Admission.TABLE_CLOSED:
         step.store(accounts.Account(seat.player))
-    seat.statuses = tuple(
-        replace(status, away=False) if precedes(status, status.date) else status
-        for status in seat.statuses
-    )
     seat.choices_from = max(seat.choices_from, step.date)
 
 
@@ -422,7 +420,7 @@ def _update_sessions(step: Step) -> Sessions:
             known = step.context.resets.get(source, ())
             same = (reset for reset in known if reset.timestamp == event.timestamp)
             reset = next(same, None) or SessionReset.of(event, step.at, step.date, step.date)
-            step.date = reset.end.date
+            step.date = Instant(reset.end.date)
             return tuple(presence.reset(session, reset) for session in sessions)
         case Trigger.GATEWAY_EXPIRED:
             end = SessionEnd(step.date, step.at)
@@ -434,9 +432,8 @@ def _update_sessions(step: Step) -> Sessions:
 
 def _update_session(step: Step, data: payloads.SessionPayload) -> Sessions:
     seat, id_, player = step.seat, digest64(data.session_id), digest64(data.player_id)
-    named = (item for item in seat.sessions if (item.id, item.player) == (id_, player))
-    known = next((item for item in named if ownership.is_own(item, step.event)), None)
-    session = known or Session(id_, player, step.source, user=step.event.user)
+    known = next((item for item in seat.sessions if (item.id, item.player) == (id_, player)), None)
+    session = known or Session(id_, player, step.source)
     if isinstance(data, payloads.PlayerDisconnected):
         reason = data.reason if data.reason in DISCONNECT_REASONS else None
         end = SessionEnd(step.date, step.at, reason)
@@ -453,42 +450,11 @@ def _update_session(step: Step, data: payloads.SessionPayload) -> Sessions:
     return presence.add_session(others, session, seat.player if seat.turn else 0)
 
 
-# -- Away status
-
-
-def is_away(step: Step) -> bool:
-    """Return whether the acting player is marked away, under a policy that acts on it."""
-    seat = step.seat
-    return step.turn.policy.away_status != "not_offered" and seat.is_marked_away(seat.player)
-
-
-def _admit_away_status(step: Step) -> Admission:
-    player = digest64(step.payload(payloads.PlayerPayload).player_id)
-    away = step.event.name is Trigger.PLAYER_AWAY
-    if not step.seat.set_status(AwayStatus(player, step.source, step.date, away)):
-        return Admission.DUPLICATE
-    if step.seat.state in OPEN_STATES:
-        turn = step.turn
-        if not is_away(step):
-            turn.away_at = None
-        elif turn.away_at is None:
-            turn.away_at = min(step.now, turn.deadline or 0)
-    return Admission.AWAY_STATUS_RECORDED
-
-
-def _mark_back(step: Step, player: int) -> bool:
-    """Clear a player's away status and missed turns, unless the event is outdated."""
-    is_newer = step.seat.set_status(AwayStatus(player, step.source, step.date, away=False))
-    if is_newer and (account := accounts.find(step.table.accounts, player)).decisions:
-        step.store(account.without_advice())
-    return is_newer
-
-
 # -- Discards
 
 
 def _admit_choice(step: Step) -> Admission:
-    """Admit `card.chosen`. Only for the turn's engine may the result depend on the cards."""
+    """Admit `card.chosen`. Only for an engine may the result depend on the cards."""
     chosen, seat, turn = step.payload(payloads.CardChosen), step.seat, step.seat.turn
     choice = _as_choice(step, chosen, chosen.card)
     if choice.hand in step.table.ended_hands:
@@ -503,9 +469,9 @@ def _admit_choice(step: Step) -> Admission:
     if is_current:
         if seat.state not in OPEN_STATES:
             return Admission.TURN_CLOSED
-        if step.event.source == step.turn.engine:
+        if step.event.role is payloads.Producer.ENGINE:
             _validate_card(step, chosen.card, step.turn.cards)
-    if any(replace(item, players=choice.players) == choice for item in seat.choices):
+    if choice in seat.choices:
         return Admission.DUPLICATE
     seat.choices = (*seat.choices, choice)[-MAX_CHOICES:]
     if not is_current:
@@ -540,7 +506,6 @@ def _valid_choices(step: Step) -> list[Choice]:
         and choice.hand == digest64(turn.hand_id)
         and choice.turn in (None, digest64(turn.turn_id))
         and choice.card in (None, *turn.cards)
-        and (choice.players is None or step.seat.player in choice.players)
     ]
 
 
@@ -554,8 +519,7 @@ def _as_choice(
     step: Step, data: payloads.CardChosen | payloads.DiscardTurn, card: str | None
 ) -> Choice:
     turn = None if data.turn_id is None else digest64(data.turn_id)
-    players = ownership.represented_players(step.event, step.table, step.seat)
-    return Choice(digest64(data.hand_id), turn, card, step.source, step.date, players)
+    return Choice(digest64(data.hand_id), turn, card, step.source, step.date)
 
 
 def _validate_card(step: Step, card: str | None, held: tuple[str, ...]) -> None:
@@ -570,8 +534,6 @@ _HANDLERS: Mapping[Trigger, Callable[[Step], Admission]] = {
     Trigger.TURN_CANCELLED: _admit_cancellation,
     Trigger.TURN_EXTENDED: _admit_extension,
     Trigger.CARD_CHOSEN: _admit_choice,
-    Trigger.PLAYER_AWAY: _admit_away_status,
-    Trigger.PLAYER_BACK: _admit_away_status,
     Trigger.SEAT_VACATED: _admit_departure,
     Trigger.TABLE_CLOSED: _admit_departure,
     Trigger.HAND_ENDED: _admit_hand_end,

@@ -16,7 +16,7 @@ from transitions.extensions.nesting import HierarchicalMachine, NestedState
 from statecharts.actions import header
 from statecharts.admission import Admission, admit, forget_departed
 from statecharts.base.states import OPEN_STATES, Signal, State, Trigger
-from statecharts.base.time import MILLISECOND, date_event
+from statecharts.base.time import MILLISECOND, Instant, date_event
 from statecharts.chart import CHART, PATHS, TRANSITIONS
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import (
@@ -65,8 +65,8 @@ class Outcome(Struct, frozen=True):
     context: ShardContext
     """The context after the step. Store its `table`, which holds the players' accounts."""
     cause: Cause
-    at: int
-    date: int
+    at: Instant
+    date: Instant
     """When the input happened: an event's timestamp, capped at its arrival time."""
     admission: Admission
     effects: tuple[Change | TurnOutput, ...] = ()
@@ -77,8 +77,6 @@ class Outcome(Struct, frozen=True):
         """The name of the input."""
         if isinstance(self.cause, Event):
             return self.cause.name
-        if self.admission is Admission.AWAY_TIMER_DUE:
-            return Trigger.AWAY_TIMER
         return Trigger.DEADLINE if isinstance(self.cause, TimerFired) else Trigger.OUTAGE
 
     def is_routine(self, effect: Change | TurnOutput) -> bool:
@@ -158,6 +156,7 @@ def step(seat: Seat, cause: Cause, at: int, policy: Policy, context: ShardContex
     Raises:
         EventRefusedError: If the event cannot be applied.
     """
+    at = Instant(at)
     date = date_event(cause.timestamp, at, context.latest_date) if isinstance(cause, Event) else at
     draft = Step(copy(seat), cause, at, date, policy, context, context.table)
     draft.seat.turn = seat.turn and copy(seat.turn)
@@ -188,8 +187,8 @@ def forecast_decision(seat: Seat, context: ShardContext) -> DecisionMade | None:
         context: The current table and shard state.
 
     Returns:
-        The decision, dated at its deadline. None if there is no undecided turn, the table is
-        paused, or the policy leaves the turn to the engine.
+        The decision, dated at its deadline. None if there is no undecided turn or the table is
+        paused.
     """
     while seat.turn and (due := seat.deadline) is not None:
         seat = step(seat, TimerFired(due), due, seat.turn.policy, context).seat
@@ -204,7 +203,7 @@ def forecast_deadline(seat: Seat, context: ShardContext) -> int | None:
         timer, policy = TimerFired(due), seat.turn.policy
         view = Step(seat, timer, due, due, policy, context, context.table)
         taken = next(item for item in _TIMEOUTS[seat.state] if _holds(item.guards, view))
-        if taken.target is State.AUTO_ACTION or seat.turn.away_at is not None:
+        if taken.target is State.AUTO_ACTION:
             return due
         seat = step(seat, timer, due, policy, context).seat
     return None

@@ -13,7 +13,6 @@ from actors.audit.schema import Kind, records
 from actors.shard import (
     audit_messages,
     late_disconnects,
-    operations,
     shadow,
     table_records,
     timeline,
@@ -27,14 +26,10 @@ _KINDS = {
     timeline.TYPE: Kind.TURN,
     late_disconnects.TYPE: Kind.LATE_DISCONNECT,
     shadow.TYPE: Kind.COMPARISON,
-    table_records.TAKEOVER: Kind.TAKEOVER,
     table_records.HAND_END: Kind.HAND_END,
     audit_messages.POLICY_TYPE: Kind.POLICY,
-    operations.REDRIVE_TYPE: Kind.REDRIVE,
-    operations.DROP_TYPE: Kind.DROP,
     "seatwarden.decision.made.v1": Kind.DECISION,
     "seatwarden.seat.changed.v1": Kind.MOVED_DEADLINE,
-    "seatwarden.connection.storm.v1": Kind.STORM,
     "seatwarden.event.refused.v1": Kind.REFUSAL,
     # Where these concern a recorded turn, its timeline has them.
     "seatwarden.seat.advice.v1": None,
@@ -69,10 +64,6 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
     Kind.MOVED_DEADLINE: {**_IDS, "to": str, "until": object},
     Kind.REFUSAL: {"turn_id": str, "code": str, "detail": str},
     Kind.POLICY: {"name": str, "digest": str, "text": str},
-    Kind.STORM: {"policy": dict, "one_of_them": str},
-    Kind.REDRIVE: {"user": str, "reason": str, "dead_letters": list},
-    Kind.DROP: {"user": str, "reason": str, "dead_letters": list},
-    Kind.TAKEOVER: {"table_id": str, "user": str, "previous_user": str, "source": str},
     Kind.HAND_END: {"table_id": str, "hand_id": str},
 }
 _INTEGERS = {column.name for column in records.c if isinstance(column.type, sa.Integer)}
@@ -103,7 +94,7 @@ def to_record(event: Event, now: int = 0) -> Record | None:
             raise TypeError(f"{name} must be of type {expected.__name__}")
     time = now if kind is Kind.POLICY else from_rfc3339(event["time"])
     row: dict[str, Any] = {"id": event["id"], "time": time}
-    if kind in {Kind.TAKEOVER, Kind.HAND_END}:
+    if kind is Kind.HAND_END:
         row |= {name: data.get(name) for name in _IDS}
     elif "turn_id" in _REQUIRED[kind]:
         row |= {name: data.get(name) for name in _IDS} | extract_facts(event)
@@ -121,18 +112,11 @@ def turn_key(data: Event) -> str:
     return digest128(*map(data.get, ("table_id", "seat", "hand_id", "turn_id")))
 
 
-def has_true_text(data: Event) -> bool:
-    """Return whether the text in a policy record's data has the stated name and digest."""
-    return audit_messages.is_policy_text(data["text"], data["name"], data["digest"])
-
-
 def _own_columns(kind: Kind, data: Event) -> dict[str, Any]:
     """Return the columns that only some kinds of record have."""
     row: dict[str, Any] = {}
     if kind is Kind.POLICY:
-        # A false text is kept as evidence, and must not take the id of the true one.
-        is_true = has_true_text(data)
-        row["id"] = data["digest"] if is_true else digest128(data["digest"], data["text"])
+        row["id"] = data["digest"]
     if kind is Kind.DECISION:
         row |= {"time": from_rfc3339(data["deadline"]), "late_ms": data["late_ms"]}
     if kind is Kind.COMPARISON:

@@ -74,7 +74,7 @@ class Queue:
             and auto-deleted. A `stream` keeps its messages after they are read.
         single_active: Deliver to one consumer while the others stand by.
         max_bytes: The size at which a queue nacks publishers or a stream drops old segments.
-        max_days: The age at which a stream drops segments.
+        max_days: The age at which a queue drops messages or a stream drops segments.
         segment_bytes: The size of a stream segment. RabbitMQ's default is 500 MB.
     """
 
@@ -162,6 +162,8 @@ class Delivery(Struct, frozen=True, gc=False):
     """The `user_id` property, if the publisher set it. The broker has validated it."""
     reply_to: str | None = None
     correlation_id: str | None = None
+    dead_lettered: bool = False
+    """Whether the message has an `x-death` header, as after a queue has dead-lettered it."""
 
 
 @dataclass(frozen=True, slots=True)

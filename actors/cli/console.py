@@ -25,6 +25,7 @@ from actors.cli.archive import ArchiveOption
 from actors.cli.common import exit_with_error, stop_on_signal
 from actors.cli.connection import AmqpOption, create_transport, require_policies
 from actors.cli.settings import PREFIX, Settings, checked_by, describe_errors, load_settings
+from actors.cli.watchdog import feed_watchdog
 from actors.console.access import Access, Proxy, is_loopback
 from actors.console.projections.monitor import Monitor
 from actors.worker.telemetry.endpoint import ListenError, can_serve_http, listen, parse_address
@@ -96,21 +97,17 @@ class ConsoleSettings(BaseSettings):
     """The header in which an authenticating proxy names the user."""
     console_viewers: str = ""
     """The comma-separated users who may view the console, or `*` for all."""
-    console_redrivers: str = ""
-    """The comma-separated users who may also redrive, or `*` for all."""
 
     @model_validator(mode="after")
     def _validate_proxy(self) -> Self:
-        has_users = _split(self.console_viewers) or _split(self.console_redrivers)
         if self.console_user_header and self.token is None:
             raise ValueError(
                 f"console_user_header: set {TOKEN_VARIABLES} too. The proxy must send that token,"
                 " or any client could name a user"
             )
-        if bool(self.console_user_header) != bool(has_users):
+        if bool(self.console_user_header) != bool(_split(self.console_viewers)):
             raise ValueError(
-                f"console_user_header: set it together with {PREFIX}CONSOLE_VIEWERS or"
-                f" {PREFIX}CONSOLE_REDRIVERS, or set none of them"
+                f"console_user_header: set it together with {PREFIX}CONSOLE_VIEWERS, or set neither"
             )
         return self
 
@@ -135,8 +132,8 @@ class ConsoleSettings(BaseSettings):
     @property
     def access(self) -> Access:
         """The access rules that these settings describe."""
-        header, users = self.console_user_header, (self.console_viewers, self.console_redrivers)
-        proxy = Proxy(header, *(frozenset(_split(names)) for names in users)) if header else None
+        header = self.console_user_header
+        proxy = Proxy(header, frozenset(_split(self.console_viewers))) if header else None
         host, _ = parse_address(self.console)
         return Access(host, self.token, _split(self.console_origin.lower()), proxy)
 
@@ -212,6 +209,7 @@ async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive 
     for library in ("asyncio", "hypercorn"):
         logging.getLogger(library).addHandler(StructlogHandler(log))
     stopping = stop_on_signal()
+    feed_watchdog(log)
     has_broker = archive is None or "amqp_url" in settings.model_fields_set
     transport = create_transport(settings, "console", check_subscribes) if has_broker else None
     monitor = Monitor(transport, archive, require_policies(settings), SystemClock(), log)

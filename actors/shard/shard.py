@@ -16,23 +16,23 @@ from msgspec import Struct
 from actors.shard import recorder, table_records
 from actors.shard.gateways import MAX_GATEWAYS, GatewayMonitor
 from actors.shard.late_disconnects import LateDisconnect
+from actors.shard.published import user_of
 from actors.shard.queries import describe_allowances, describe_seat
 from actors.shard.seat_actor import SeatActor
 from actors.shard.shadow import Comparison
 from actors.shard.snapshots import SeatKey, ShardSnapshot
 from actors.shard.store import SWEEP_INTERVAL, DeadlineQueue, Seats, SeatStore, Tables
-from actors.shard.storms import DISCONNECT_TRIGGERS, StormDetector
 from actors.shard.table_records import TableRecord
 from actors.shard.timeline import Timeline, empty_timeline
-from statecharts import machine, ownership
+from statecharts import machine
 from statecharts.admission import Admission
 from statecharts.base.states import OPEN_STATES, State, Trigger
-from statecharts.base.time import MILLISECOND, SECOND, date_event
+from statecharts.base.time import MILLISECOND, SECOND, Instant, date_event
 from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import EventRefused, Output, TableState
-from statecharts.messages.payloads import TurnStarted
+from statecharts.messages.payloads import Producer, TurnStarted
 from statecharts.model.clock import Interval, TurnClock
 from statecharts.model.context import MAX_CLOCK_LAG, ShardContext
 from statecharts.model.presence import SessionReset
@@ -122,7 +122,6 @@ class Shard:
         self._all_changes = all_changes
         self._store = SeatStore()
         self.deadlines = DeadlineQueue()
-        self.storms = StormDetector()
         self.gateways = GatewayMonitor()
         self._resets: dict[str, tuple[SessionReset, ...]] = {}
         self.outages: tuple[Interval, ...] = ()
@@ -175,7 +174,7 @@ class Shard:
         try:
             admission = self._apply(event, arrival, outputs)
         except EventRefusedError as refusal:
-            self.record_refusal(refusal, arrival, event)
+            self.record_refusal(refusal, arrival, user_of(event), event)
             outputs.append(build_refusal_notice(refusal, arrival))
             return EventResult(Verdict.REFUSED, outputs, refusal.detail, refusal)
         finally:
@@ -184,13 +183,13 @@ class Shard:
             return EventResult(Verdict.IGNORED, outputs, admission.description)
         return EventResult(Verdict.APPLIED, outputs)
 
-    def query(self, event: Event, at: int, *, with_decisions: bool = True) -> TableState:
+    def query(self, event: Event, at: int) -> TableState:
         """Return the reply to `table.query`. Nothing changes.
 
-        A decision can name a card, so only the table's owner gets it.
+        A decision can name a card, so only an engine gets it.
         """
         table = self._store.table_state(event.table_id)
-        with_decisions = with_decisions and ownership.acts_as_owner(event, table)
+        with_decisions = event.role is Producer.ENGINE
         seats = tuple(
             describe_seat(actor.seat, self._context(event.table_id), with_decision=with_decisions)
             for actor in self._store.affected_actors(event)
@@ -255,11 +254,10 @@ class Shard:
         Returns:
             The messages that announce the new deadlines.
         """
-        old = TurnClock(0, self.outages)
+        old = TurnClock(Instant(0), self.outages)
         if (offset := outage.end - outage.start) < 0:
             new = old.shift(offset)
             self.watermark, self._last_tick = self.watermark + offset, self._last_tick + offset
-            self.storms.shift(offset)
             for table_id, table in self._store.tables.items():
                 if (shifted := table.state.shift(offset)) != table.state:
                     self._store.update_table(table_id, shifted)
@@ -273,14 +271,14 @@ class Shard:
         return outputs
 
     def record_refusal(
-        self, refusal: EventRefusedError, at: int, event: Event | None = None
+        self, refusal: EventRefusedError, at: int, user: str | None, event: Event | None = None
     ) -> None:
         """Add a refused message to the timeline of the seat that it names, if there is one."""
         table_id, number = refusal.identity.table_id, refusal.identity.seat
         if table_id is not None and number is not None:
             actor = self._store.actor((table_id, number))
             if actor and actor.timeline:
-                recorder.record_refusal(actor, refusal, at, event)
+                recorder.record_refusal(actor, refusal, at, user, event)
                 self._store.mark_changed((table_id, number))
 
     # -- Event handling
@@ -296,9 +294,6 @@ class Shard:
                 return Admission.DUPLICATE
             if not was_down:
                 return None
-        named = None if event.seat is None else self._store.actor((event.table_id, event.seat))
-        table = self._store.table_state(event.table_id)
-        ownership.check(event, table, named.seat if named else None)
         policy = self._resolve_policy(event)
         actors = self._store.register_arrival(event, arrival)
         if not self._update_shared_state(event, arrival):
@@ -306,7 +301,10 @@ class Shard:
                 seat = actor.seat
                 context = self._context(seat.table_id)
                 self._record(
-                    actor, Outcome(seat, seat, context, event, arrival, date, Admission.DUPLICATE)
+                    actor,
+                    Outcome(
+                        seat, seat, context, event, Instant(arrival), date, Admission.DUPLICATE
+                    ),
                 )
             return Admission.DUPLICATE
         if isinstance(event.data, TurnStarted):
@@ -323,7 +321,7 @@ class Shard:
     def _finish_table(self, event: Event, arrival: int, admissions: list[Admission | None]) -> None:
         """Record in a table's state, and in the audit stream, what an accepted event implies."""
         before = self._store.table_state(event.table_id)
-        table = ownership.record_owner(event, before.remember(event, arrival))
+        table = before.remember(event, arrival)
         if event.seat is None or admissions == [Admission.TURN_STARTED]:
             table = table_records.follow_hand(table, event, self._date(event, arrival))
         if table is not before:
@@ -332,7 +330,7 @@ class Shard:
                 for record in table_records.find_records(before, table, event, arrival):
                     self.observer(record)
 
-    def _date(self, event: Event, arrival: int) -> int:
+    def _date(self, event: Event, arrival: int) -> Instant:
         return date_event(event.timestamp, arrival, self._latest_date)
 
     def _update_shared_state(self, event: Event, arrival: int) -> bool:
@@ -390,7 +388,6 @@ class Shard:
         idle = sorted(self._store.find_idle(now), key=_key)
         for actor in idle:
             self._abandon(actor, now, "expired", outputs)
-            self.storms.update(_key(actor), actor.player, None)
         self._store.evict(idle, now)
 
     # -- Steps
@@ -403,12 +400,8 @@ class Shard:
         outputs: list[Output],
         policy: Policy | None = None,
     ) -> list[Admission | None]:
-        """Apply an event to seats, then report any disconnect storm that it starts."""
-        admissions = [self._step(actor, event, at, outputs, policy) for actor in actors]
-        is_new = any(admission is not Admission.DUPLICATE for admission in admissions)
-        if is_new and event.name in DISCONNECT_TRIGGERS:
-            outputs += self.storms.detect(event, at)
-        return admissions
+        """Apply an event to seats."""
+        return [self._step(actor, event, at, outputs, policy) for actor in actors]
 
     def _step(
         self,
@@ -429,7 +422,7 @@ class Shard:
         except Exception as error:  # noqa: BLE001 - one seat must not stop the others
             self.observer(error)
             if isinstance(cause, Event):
-                recorder.record_refusal(actor, _failure(cause), at, cause)
+                recorder.record_refusal(actor, _failure(cause), at, user_of(cause), cause)
             self._abandon(actor, at, "failed", outputs)
             return None
         if outcome.context is not context:
@@ -454,7 +447,7 @@ class Shard:
             key = _key(actor)
             self._store.record_step(key, actor.seat, seat)
             self.deadlines.move(key, seat.deadline)
-            actor.seat, actor.player = seat, self.storms.update(key, actor.player, seat)
+            actor.seat = seat
 
     def _record(self, actor: SeatActor, outcome: Outcome) -> None:
         """Pass a step's record to the observer, and derive the turn's timeline from it."""
@@ -474,12 +467,11 @@ class Shard:
             self.observer(record)
 
     def _context(self, table_id: str) -> ShardContext:
-        table, storms = self._store.tables[table_id].state, self.storms.recent
+        table = self._store.tables[table_id].state
         return ShardContext(
             table,
             self._resets,
             self.outages,
-            storms,
             self._last_tick,
             self.max_clock_lag,
             self._latest_date,
@@ -511,15 +503,13 @@ class Shard:
 
     def restore(self, snapshot: ShardSnapshot) -> None:
         """Replace the shard's state with a full snapshot."""
-        self.deadlines, self.storms = DeadlineQueue(), StormDetector()
+        self.deadlines = DeadlineQueue()
         keep_timelines = self._timelines != "none"
         for key, actor in self._store.restore(snapshot, keep_timelines=keep_timelines):
             if keep_timelines and actor.timeline is None:
                 # The previous owner recorded no timeline, or it was unreadable.
                 actor.timeline = empty_timeline(actor.seat)
             self.deadlines.move(key, actor.seat.deadline)
-            actor.player = self.storms.update(key, None, actor.seat)
-        self.storms.recent = snapshot.storms
         self.gateways = GatewayMonitor(snapshot.gateways)
         self._resets = snapshot.resets_by_gateway()
         self.outages = snapshot.outages
@@ -535,7 +525,6 @@ class Shard:
             seq_floor=self._store.seq_floor,
             last_sweep=self._store.last_sweep,
             watermark=self.watermark,
-            storms=self.storms.recent,
             gateways=self.gateways.snapshot(),
             last_tick=self._last_tick,
             latest_date=self._latest_date,
@@ -579,7 +568,6 @@ def build_refusal_notice(
         recipient=identity.source,
         refused_source=identity.source,
         refused_id=identity.id,
-        refused_user=identity.user,
         hand_id=identity.hand_id,
         turn_id=identity.turn_id,
         player_id=identity.player_id,

@@ -170,7 +170,12 @@ class SeatStore:
         for key in seat_entries:
             if (table := self.tables.get(key[0])) and (actor := table.seats.get(key[1])):
                 seat_entries[key] = SnapshotEntry(
-                    actor.seat, actor.last_arrival, actor.timeline, actor.timeouts, actor.shadows
+                    actor.seat,
+                    actor.last_arrival,
+                    actor.timeline,
+                    actor.timeouts,
+                    actor.shadows,
+                    actor.users,
                 )
         table_entries: Tables = dict.fromkeys(tables)
         for table_id in table_entries:
@@ -197,17 +202,15 @@ class SeatStore:
                 actor = SeatActor(seat.value, seat.last_arrival)
                 if keep_timelines:
                     actor.timeline, actor.timeouts = seat.timeline, seat.timeouts
-                    actor.shadows = seat.shadows
+                    actor.shadows, actor.users = seat.shadows, seat.users
                 self.tables[table_id].seats[number] = actor
                 yield (table_id, number), actor
 
 
 def _is_empty(seat: Seat) -> bool:
-    """Return whether a seat has no turn, session or away status that could affect a decision."""
-    return (
-        seat.turn is None
-        and all(session.status is SessionStatus.GONE for session in seat.sessions)
-        and not any(status.away for status in seat.statuses)
+    """Return whether a seat has no turn or session that could affect a decision."""
+    return seat.turn is None and all(
+        session.status is SessionStatus.GONE for session in seat.sessions
     )
 
 

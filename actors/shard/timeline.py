@@ -146,6 +146,10 @@ class JsonEntry(_Entry, frozen=True):
 Entry = EventEntry | TransitionEntry | JsonEntry
 
 
+SessionUsers = tuple[tuple[int, str], ...]
+"""The broker user that reported each of a seat's sessions, by the digest of its id."""
+
+
 class SessionSummary(Stored, frozen=True):
     """One of the player's sessions at one instant. `id` is a digest of the session id."""
 
@@ -184,7 +188,7 @@ class Facts(TypedDict):
     extra_time_ms: int
     """The time used after the turn time through a disconnect or reconnect, unless it is excused."""
     excused: bool
-    """Whether a gateway's failure, an outage or a storm affected the time after the turn."""
+    """Whether a gateway's failure or an outage affected the time after the turn."""
 
 
 class Tally(Stored, frozen=True):

@@ -26,7 +26,7 @@ from urllib.parse import unquote, urlsplit
 DEFINITIONS = Path(__file__).with_name("definitions.json")
 ARCHIVE_SQL = Path(__file__).resolve().parents[1] / "postgresql" / "archive.sql"
 OTHER_SECRETS = ("console_token", "grafana", "postgres")
-ARCHIVE_ROLES = ("archive_writer", "archive_reader")
+ARCHIVE_ROLES = ("archive_owner", "archive_writer", "archive_reader")
 SALT_BYTES = 4
 READ_ONLY = 0o444
 
@@ -55,6 +55,8 @@ def generate(folder: Path, database: str) -> list[str]:
     """
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     folder.chmod(0o700)
+    (folder / "tls").mkdir(exist_ok=True)  # Compose mounts it, for the site's certificates.
+    (folder / "tls").chmod(0o755)
     definitions = json.loads(DEFINITIONS.read_text())
     report = []
     for name in [*(user["name"] for user in definitions["users"]), *OTHER_SECRETS, *ARCHIVE_ROLES]:

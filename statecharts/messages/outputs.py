@@ -29,7 +29,7 @@ Count = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0})]
 _UTC_PATTERN = r"^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\.[0-9]{6}Z$"
 TIMESTAMP_SCHEMA = {"type": "string", "format": "date-time", "pattern": _UTC_PATTERN}
 Timestamp = Annotated[str, WithJsonSchema(TIMESTAMP_SCHEMA)]
-Instant = Annotated[int, PlainSerializer(to_rfc3339, Timestamp)]
+PublishedTime = Annotated[int, PlainSerializer(to_rfc3339, Timestamp)]
 """Microseconds since the Unix epoch, which are published as a timestamp."""
 SeatNumber = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0, "maximum": 10})]
 T = TypeVar("T")
@@ -52,9 +52,9 @@ def routing_token(value: str | int | None) -> str:
     return token
 
 
-def countdown_key(gateway: str) -> str:
-    """Return the extra routing key of `seat.changed` for a gateway with a session at the table."""
-    return f"countdown.{routing_token(gateway)}"
+def gateway_key(gateway: str) -> str:
+    """Return the extra routing key that sends a gateway its tables' countdowns and its refusals."""
+    return f"gateway.{routing_token(gateway)}"
 
 
 def to_cloudevent(
@@ -228,16 +228,16 @@ class SeatChanged(TurnOutput):
     """The new state."""
 
     trigger: Trigger
-    """The cause: an input event, `deadline` (a timer expired), `answer` (the automatic action for a
-    player who is marked away) or `outage` (the service or the broker had failed).
+    """The cause: an input event, `deadline` (a timer expired) or `outage` (the service or the
+    broker had failed).
     """
 
-    until: Instant | None
+    until: PublishedTime | None
     """The new state's deadline. Null if there is none or the table is paused."""
 
-    act_by: Instant | None
+    act_by: PublishedTime | None
     """When the service will decide the turn if no more events arrive, after any time bank, buffer
-    and grace period. Null if `until` is, or if the policy leaves the timeout to the engine.
+    and grace period. Null if `until` is.
     """
 
     connected: bool
@@ -295,46 +295,6 @@ class SeatAdvice(TurnOutput):
     """How long the player may sit out before losing the seat, in seconds. Omitted if the policy
     sets no limit.
     """
-
-
-class ConnectionStorm(Output):
-    """Many players disconnected during their turns at about the same time.
-
-    Such a disconnect storm is detected per shard and policy, both for each gateway and overall.
-    """
-
-    name = "connection.storm"
-    unpublished = Output.unpublished | {"table_id", "seat"}
-
-    policy: PolicyRef
-    """The policy of the affected turns."""
-
-    gateway: str | None
-    """The `source` of the affected gateway, or null if the counts cover all gateways."""
-
-    lost: Count
-    """The number of players with an open turn who disconnected."""
-
-    open_turns: Count
-    """The number of open turns. A decided turn counts until the engine closes it."""
-
-    within_seconds: float
-    """The length of the detection window, in seconds."""
-
-    held_until: Instant | None
-    """The time until which the players' decisions are postponed, or null if the policy does not
-    postpone them.
-    """
-
-    one_of_them: str
-    """The `<table_id>/<seat>` of one disconnected player. It distinguishes the reports of
-    different shards.
-    """
-
-    def id(self) -> str:
-        return digest128(
-            self.name, self.policy.digest, self.gateway or "", self.one_of_them, self.at
-        )
 
 
 class SeatState(_Model):

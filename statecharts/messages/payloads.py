@@ -1,7 +1,7 @@
 """The event types that game engines and gateways publish, and their payloads.
 
 Each type is declared once, with `event_type`. Its decoding, JSON Schema, AsyncAPI entry, routing,
-publisher permissions and audit record are all derived from that declaration.
+permitted roles and audit record are all derived from that declaration.
 
 Unknown fields are ignored, because a publisher may be newer than the service. Values are never
 coerced: `true` is not an amount and `"5"` is not a number. Class and field docstrings become the
@@ -424,28 +424,6 @@ class PlayerDisconnected(SessionPayload):
     reason: Id | None = None
     """The cause: `closed`, `ping-timeout`, `background` (the app moved to the background) or
     `kicked`. Any other value is treated as an ordinary disconnect."""
-
-
-@event_type(
-    Trigger.PLAYER_AWAY,
-    scope=Scope.SEAT,
-    producers={Producer.ENGINE, Producer.GATEWAY},
-    audit_fields=("player_id",),
-    example={"player_id": "p2"},
-)
-class PlayerAway(PlayerPayload):
-    """The player marked themselves as away."""
-
-
-@event_type(
-    Trigger.PLAYER_BACK,
-    scope=Scope.SEAT,
-    producers={Producer.ENGINE, Producer.GATEWAY},
-    audit_fields=("player_id",),
-    example={"player_id": "p2"},
-)
-class PlayerBack(PlayerPayload):
-    """The player cleared their away status."""
 
 
 @event_type(

@@ -5,9 +5,8 @@ clauses and assumptions are listed in `policies/adda52.md`.
 """
 
 from statecharts.base.digests import digest64
-from statecharts.base.time import from_seconds
-from statecharts.model.clock import TurnClock
-from statecharts.model.context import ANY_GATEWAY
+from statecharts.base.time import Instant, Reading, from_seconds
+from statecharts.model.clock import START, TurnClock
 from statecharts.model.presence import GATEWAY_RESET, Presence, last_ended_session
 from statecharts.model.step import Step
 from statecharts.model.turn import Turn
@@ -15,7 +14,7 @@ from statecharts.model.turn import Turn
 # -- Presence
 
 
-def turn_end_date(turn: Turn) -> int:
+def turn_end_date(turn: Turn) -> Instant:
     """Return the end of the turn by the shard's clock or the engine's, whichever is later."""
     return turn.clock.instant(turn.end) + turn.skew
 
@@ -95,7 +94,7 @@ def buffer_length(step: Step) -> int:
     policy = step.turn.policy
     if is_disconnected(step):
         return policy.buffer if is_owed_grace(step) else 0
-    would_benefit = grace_length(step) or has_protection(step) or storm_hold(step)
+    would_benefit = grace_length(step) or has_protection(step)
     return policy.report_wait if would_benefit else policy.buffer_if_connected
 
 
@@ -119,7 +118,7 @@ def forfeits_grace(step: Step) -> bool:
         step.turn.policy.disconnected_before_turn == "no_grace"
         and is_disconnected(step)
         and not step.turn.buffer  # a report that arrives in the buffer takes nothing away
-        and _disconnect_reading(step) <= 0
+        and _disconnect_reading(step) <= START
     )
 
 
@@ -141,7 +140,7 @@ def grace_length(step: Step) -> int:
     return period if limit is None else min(period, limit)
 
 
-def grace_period(step: Step) -> tuple[int, int]:
+def grace_period(step: Step) -> tuple[Reading, Reading]:
     """Return the start and end of the grace period. It may be empty, or over before the turn is."""
     turn = step.turn
     if turn.policy.grace_starts_at == "turn_end":
@@ -149,7 +148,7 @@ def grace_period(step: Step) -> tuple[int, int]:
         return start, start + grace_length(step)
     disconnect = _disconnect_reading(step)
     # What an earlier turn was charged for the same disconnect is not charged again.
-    start = max(disconnect, min(_full_clock(step).reading(step.account.charged_until), 0))
+    start = max(disconnect, min(_full_clock(step).reading(step.account.charged_until), START))
     return start, min(disconnect + _tier_length(turn), start + grace_length(step))
 
 
@@ -180,14 +179,14 @@ def _grace_limit(step: Step) -> int | None:
     return min((limit for limit in limits if limit is not None), default=None)
 
 
-def _disconnect_reading(step: Step) -> int:
+def _disconnect_reading(step: Step) -> Reading:
     """Return when the player disconnected. Without a report, assume the latest possible time."""
     turn = step.turn
     if step.seat.presence() is Presence.CONNECTED:
         return turn.end
     session = last_ended_session(step.seat.sessions, step.seat.player)
     if session is None or session.end is None:  # only the engine reported it
-        return 0
+        return START
     # After a handover or a step of the shard's clock, the gateway's dates may not be comparable.
     date = session.end.counts_from(0 if turn.had_outage else turn.policy.report_wait)
     return min(turn.end, _full_clock(step).reading(date))
@@ -203,33 +202,7 @@ def _full_clock(step: Step) -> TurnClock:
     )
 
 
-# -- Storms and all-in protection
-
-
-def storm_hold(step: Step) -> int:
-    """Return for how much longer a storm on the player's gateway postpones decisions, or 0."""
-    turn, seat = step.turn, step.seat
-    if not turn.policy.storm.hold_seconds or turn.kind != "betting":
-        return 0
-    last = last_ended_session(seat.sessions, seat.player)
-    own = [item for item in seat.sessions if item.player == seat.player]
-    gateways = {ANY_GATEWAY, *(item.source for item in own if item.is_open or item is last)}
-    holds = (
-        storm.held_until - step.at
-        for storm in step.context.storms
-        if storm.policy == turn.policy.digest and storm.gateway in gateways
-    )
-    return max([0, *holds])
-
-
-def is_owed_hold(step: Step) -> bool:
-    """Return whether a storm postpones the decision, which happens at most once per turn."""
-    grace = step.turn.grace
-    if not storm_hold(step) or (grace and grace.is_held):
-        return False
-    if grace is None:
-        return may_have_missed_end(step)
-    return step.seat.presence() is not Presence.CONNECTED or is_in_doubt(step)
+# -- All-in protection
 
 
 def protection_left(step: Step) -> int | None:

@@ -1,0 +1,181 @@
+"""The Node.js client and its guide. Most of the tests are in deploy/clients/node/test."""
+
+import asyncio
+import json
+import os
+import re
+import shutil
+import ssl
+import sys
+from collections.abc import AsyncIterator, Iterable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from actors.broker.node import Installation, free_ports
+from actors.contract import examples
+from tests.support.clients import CLIENTS, FALLBACK_CASES, run
+from tests.support.invalid_events import INVALID_EVENTS
+from tests.support.rabbitmq.certificates import CertificateAuthority
+from tests.support.service import Service
+from tests.support.tools import require_program
+from tests.system.deployment.broker import DeployedBroker, deploy
+
+NPM_OPTIONS = ("--ignore-scripts", "--no-audit", "--prefer-offline")
+# A stall on a busy machine must not count as an outage, which would move deadlines.
+SETTINGS = {"SEATWARDEN_OUTAGE_THRESHOLD_SECONDS": "60", "SEATWARDEN_SHARDS": "5"}
+GUIDE_FILES = ("server.mjs", "player.mjs", "grace.test.mjs")
+PUBLISHED_TYPES = ("turn.started", "turn.extended", "card.chosen", "hand.ended", "seat.vacated")
+
+
+def copy_package(folder: Path) -> Path:
+    """Copy the client, as in a fresh checkout."""
+    require_program("npm", "node")
+    ignore = shutil.ignore_patterns("node_modules")
+    return shutil.copytree(CLIENTS / "node", folder / "package", ignore=ignore)
+
+
+@pytest.fixture(scope="module")
+def package(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Provide the client with its development dependencies."""
+    folder = copy_package(tmp_path_factory.mktemp("node"))
+    run("npm", "ci", *NPM_OPTIONS, cwd=folder)
+    return folder
+
+
+@pytest.fixture(scope="module")
+def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Provide a new project that follows the guide."""
+    source, folder = copy_package(tmp_path_factory.mktemp("source")), tmp_path_factory.mktemp("new")
+    guide = (source / "README.md").read_text()
+    (install,) = re.findall(r"\$ (npm install.*)", guide)
+    scripts = re.findall(r"```js\n(.*?)```", guide, re.DOTALL)
+    for name, text in zip((*GUIDE_FILES, "package.json"), (*scripts, "{}"), strict=True):
+        (folder / name).write_text(text)
+    words = [source if word.startswith("path/") else word for word in install.split()]
+    run(*words, *NPM_OPTIONS, cwd=folder)
+    return folder
+
+
+@pytest.fixture(scope="module")
+def deployed_node(installation: Installation) -> Iterator[DeployedBroker]:
+    with deploy(installation) as deployed:
+        yield deployed
+
+
+@pytest.fixture
+async def deployed(deployed_node: DeployedBroker) -> AsyncIterator[DeployedBroker]:
+    """Provide a broker with the shipped configuration, and a worker."""
+    async with Service(deployed_node.url("seatwarden"), SETTINGS) as service:
+        await service.wait_for("ready")
+        yield deployed_node
+
+
+async def run_node(*arguments: str, cwd: Path, **variables: str) -> None:
+    """Run Node.js with the `seatwarden` command on its PATH. It must succeed."""
+    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+    environment = {**os.environ, "PATH": path, **variables}
+    process = await asyncio.create_subprocess_exec("node", *arguments, cwd=cwd, env=environment)
+    try:
+        assert await asyncio.wait_for(process.wait(), 900) == 0
+    finally:
+        if process.returncode is None:
+            process.kill()
+            await process.wait()
+
+
+async def test_client(package: Path, deployed: DeployedBroker) -> None:
+    await run_node(
+        "test/client.test.mjs",
+        cwd=package,
+        ENGINE_URL=deployed.url("engine"),
+        GATEWAY_URL=deployed.url("gateway"),
+        SERVICE_URL=deployed.url("seatwarden"),
+        VECTORS=str(CLIENTS / "slots.json"),
+    )
+
+
+async def test_guide_needs_only_a_url_and_leaves_no_queue(
+    package: Path, project: Path, deployed: DeployedBroker
+) -> None:
+    def expiries() -> list[str]:
+        queues = 'rabbit_amqqueue:info_all(<<"seatwarden">>, [name, arguments])'
+        listing = "".join(deployed.node.eval(queues).split())
+        return re.findall(r'<<"(?:engine|gateway)\./.*?"x-expires">>,\w+,(\d+)', listing)
+
+    await run_node(
+        "test/server.test.mjs",
+        cwd=package,
+        BACKEND_URL=deployed.url("backend"),
+        PROJECT=str(project),
+        PORTS=",".join(map(str, free_ports(5))),
+    )
+    assert len(expiries()) >= 10
+    assert set(expiries()) == {"300000"}
+    # The shorter of a policy's and a queue's own expiry applies, which saves five minutes here.
+    vhost, name = '<<"seatwarden">>', '<<"soon">>'
+    policy = '<<"^(engine|gateway)">>, [{<<"expires">>, 1000}], 9, <<"queues">>'
+    deployed.node.eval(f'rabbit_policy:set({vhost}, {name}, {policy}, <<"test">>)')
+    try:
+        async with asyncio.timeout(120):
+            while await asyncio.to_thread(expiries):  # noqa: ASYNC110 - there is no event
+                await asyncio.sleep(2)
+    finally:
+        deployed.node.eval(f'rabbit_policy:delete({vhost}, {name}, <<"test">>)')
+
+
+@pytest.mark.usefixtures("installation")
+async def test_testing_helper(package: Path, project: Path) -> None:
+    await run_node("--test", cwd=project)
+    await run_node("test/testing.test.mjs", cwd=package)
+
+
+def test_types(package: Path, project: Path) -> None:
+    options = ("--noEmit", "--strict", "--checkJs", "--module", "nodenext", "--lib", "es2022")
+    files = ("test/types.mts", project / "grace.test.mjs")
+    run("node_modules/.bin/tsc", *options, *files, cwd=package)
+
+
+async def test_timeouts_and_countdowns(package: Path) -> None:
+    await run_node("test/turns.test.mjs", cwd=package, CASES=json.dumps(FALLBACK_CASES))
+
+
+async def test_events_that_the_service_refuses_fail_at_the_call(package: Path) -> None:
+    def as_calls(events: Iterable[dict[str, Any]]) -> Iterator[tuple[str, dict[str, Any]]]:
+        for event in events:
+            name = str(event.get("type")).removeprefix("seatwarden.").removesuffix(".v1")
+            if name in PUBLISHED_TYPES and isinstance(event.get("data"), dict):
+                table_id, *seat = str(event.get("subject")).split("/")
+                subject = {"table_id": table_id} | ({"seat": 1} if seat else {})
+                yield name, subject | event["data"]
+
+    valid = [*as_calls(e for name in PUBLISHED_TYPES for e in examples.input_examples(name))]
+    # The client writes the envelope, so only a case with an invalid payload is the caller's.
+    payloads = [event["data"] for event in examples.input_examples("turn.started")[:1]]
+    payloads += [examples.input_examples("hand.ended")[0]["data"]]
+    invalid = [*as_calls(e for _, e in INVALID_EVENTS if e.get("data") not in payloads)]
+    assert valid
+    assert len(invalid) > 100
+    events = json.dumps({"valid": valid, "invalid": invalid})
+    await run_node("test/events.test.mjs", cwd=package, EVENTS=events)
+
+
+async def test_certificates_are_always_verified(package: Path, tmp_path: Path) -> None:
+    authority = CertificateAuthority(tmp_path / "ca")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(*authority.sign("broker", host="DNS:localhost"))
+    async with await asyncio.start_server(
+        lambda _, writer: writer.close(), "127.0.0.1", ssl=context
+    ) as server:
+        script = f"""
+            import assert from 'node:assert/strict';
+            import {{ Connection }} from './src/connection.js';
+            const url = new URL('amqps://localhost:{server.sockets[0].getsockname()[1]}');
+            const socketOptions = {{ rejectUnauthorized: false }};
+            const link = new Connection(url, {{ timeoutMs: 6e4, socketOptions }});
+            await link.open();
+            assert.equal((await link.ended).code, 'UNABLE_TO_VERIFY_LEAF_SIGNATURE');
+        """
+        arguments = ("--no-warnings", "--input-type=module", "--eval", script)
+        await run_node(*arguments, cwd=package, NODE_TLS_REJECT_UNAUTHORIZED="0")
