@@ -76,11 +76,16 @@ async function startProxy(target) {
   const url = new URL(target);
   const { port, hostname } = url;
   const sockets = [];
-  const hold = (isHeld) => sockets.forEach((socket) => (isHeld ? socket.cork() : socket.uncork()));
+  let isHeld = false;
+  const hold = (value) => {
+    isHeld = value;
+    for (const socket of sockets) socket[isHeld ? 'cork' : 'uncork']();
+  };
   const server = net.createServer((client) => {
     if (proxy.isDown) return client.destroy();
     const broker = net.connect(port, hostname);
     const edit = (data) => Buffer.from(data.toString('latin1').replace(...proxy.edit), 'latin1');
+    if (isHeld) broker.cork();
     // A broker that is slow to open the virtual host sends a heartbeat first.
     if (proxy.isSlow) client.on('data', (data) => data.includes(OPEN) && client.write(HEARTBEAT));
     for (const socket of [client, broker]) sockets.push(socket.on('error', () => {}));

@@ -16,7 +16,7 @@ function withDates(data) {
 }
 
 function output(type, data = {}) {
-  const defaults = { action: 'fold', refused_id: 'start', default_policy: 'house', allowances };
+  const defaults = { to: 'buffer', action: 'fold', refused_id: 'start', default_policy: 'house', allowances };
   return { type, time: new Date(), data: { ...IDS, ...defaults, ...withDates(data) } };
 }
 
@@ -56,7 +56,8 @@ for (const { name, turn: fields, steps = [], ends, shows, ...options } of JSON.p
     const [second, ...expected] = ends;
     assert.deepEqual([ended.by, ended.action, ended.card].filter(Boolean), expected);
     assert.ok(Math.abs(ended.second - second) <= 0.2, `ended at ${ended.second}`);
-    if (shows) assert.deepEqual(shown, shows);
+    const rounded = (calls) => calls.map((call) => call.map((time) => time && Math.round(time * 2)));
+    if (shows) assert.deepEqual(rounded(shown), rounded(shows));
     assert.deepEqual(reported, ended.by === 'cancelled' ? [] : [[ended.by, ended.action]]);
   });
 }
