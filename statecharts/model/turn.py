@@ -41,6 +41,8 @@ class Choice(Stored, frozen=True):
     card: str | None
     source: str
     date: int
+    is_initial: bool = False
+    """Whether it came with `turn.started`."""
 
 
 class Grace(Stored, frozen=True):
@@ -65,8 +67,7 @@ class Turn(Struct, array_like=True, gc=False):
     kind: str
     policy: Policy
     engine: str
-    """The source that receives the messages about this turn."""
-    source: str
+    """The source of `turn.started`, which receives the messages about this turn."""
     date: Instant
     """The timestamp of `turn.started`, capped at its arrival time."""
     skew: int

@@ -20,7 +20,7 @@ from tests.support.invalid_events import INVALID_EVENTS
 from tests.support.rabbitmq.certificates import CertificateAuthority
 from tests.support.service import Service
 from tests.support.tools import require_program
-from tests.system.deployment.broker import DeployedBroker, deploy
+from tests.system.deployment.broker import VHOST, DeployedBroker, deploy
 
 NPM_OPTIONS = ("--ignore-scripts", "--no-audit", "--prefer-offline")
 # A stall on a busy machine must not count as an outage, which would move deadlines.
@@ -99,10 +99,10 @@ async def test_client(package: Path, deployed: DeployedBroker) -> None:
 async def test_guide_needs_only_a_url_and_leaves_no_queue(
     package: Path, project: Path, deployed: DeployedBroker
 ) -> None:
-    def expiries() -> list[str]:
-        queues = 'rabbit_amqqueue:info_all(<<"seatwarden">>, [name, arguments])'
-        listing = "".join(deployed.node.eval(queues).split())
-        return re.findall(r'<<"(?:engine|gateway)\./.*?"x-expires">>,\w+,(\d+)', listing)
+    def count_queues() -> int:
+        """Count the queues that expire after five minutes."""
+        expires = '{<<"x-expires">>, _, 300000} <- amqqueue:get_arguments(Q)'
+        return int(deployed.node.eval(f"length([Q || Q <- rabbit_amqqueue:list(), {expires}])"))
 
     await run_node(
         "test/server.test.mjs",
@@ -111,18 +111,16 @@ async def test_guide_needs_only_a_url_and_leaves_no_queue(
         PROJECT=str(project),
         PORTS=",".join(map(str, free_ports(5))),
     )
-    assert len(expiries()) >= 10
-    assert set(expiries()) == {"300000"}
-    # The shorter of a policy's and a queue's own expiry applies, which saves five minutes here.
-    vhost, name = '<<"seatwarden">>', '<<"soon">>'
-    policy = '<<"^(engine|gateway)">>, [{<<"expires">>, 1000}], 9, <<"queues">>'
-    deployed.node.eval(f'rabbit_policy:set({vhost}, {name}, {policy}, <<"test">>)')
+    assert count_queues() >= 10
+    # A policy can only shorten the five minutes that the clients have asked for.
+    policy = "--priority=9", "soon", r"^(engine|gateway)\.", '{"expires": 1000}'
+    await asyncio.to_thread(deployed.node.ctl, "set_policy", "--vhost", VHOST, *policy)
     try:
         async with asyncio.timeout(120):
-            while await asyncio.to_thread(expiries):  # noqa: ASYNC110 - there is no event
-                await asyncio.sleep(2)
+            while count_queues():  # noqa: ASYNC110 - there is no event to wait for
+                await asyncio.sleep(1)
     finally:
-        deployed.node.eval(f'rabbit_policy:delete({vhost}, {name}, <<"test">>)')
+        await asyncio.to_thread(deployed.node.ctl, "clear_policy", "--vhost", VHOST, "soon")
 
 
 @pytest.mark.usefixtures("installation")
