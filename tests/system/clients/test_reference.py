@@ -13,7 +13,6 @@ from typing import Any
 import pytest
 
 from actors.broker.node import Installation
-from tests.support.cli import invoke
 from tests.support.clients import CLIENTS
 from tests.support.profiles import LONG
 from tests.support.service import Service
@@ -37,10 +36,6 @@ def project(tmp_path: Path) -> Path:
 async def deployment(installation: Installation) -> AsyncIterator[list[str]]:
     """Run a worker with the bundled broker users, and provide the options to connect to it."""
     with deploy(installation) as broker:
-        for command in (["apply"],):
-            arguments = ("topology", *command, "--amqp", broker.url("seatwarden"))
-            result = await asyncio.to_thread(invoke, *arguments, SEATWARDEN_SHARDS="2")
-            assert result.exit_code == 0, result.output
         async with Service(broker.url("seatwarden"), SETTINGS) as worker:
             await worker.wait_for("ready")
             yield ["--amqp", broker.url("engine"), "--gateway-amqp", broker.url("gateway")]
@@ -77,7 +72,13 @@ async def test_failures_cause_no_violations(project: Path, deployment: list[str]
 async def test_gateway_without_heartbeats_denies_a_grace_period(project: Path) -> None:
     """This also covers the default command, which starts `seatwarden dev`."""
     gateway = project / "gateway.js"
-    gateway.write_text("Gateway.prototype._publishOnce = async () => {};\n" + gateway.read_text())
+    sabotage = """
+        const { _publishOnce } = Gateway.prototype;
+        Gateway.prototype._publishOnce = function (type, ...rest) {
+          return type === 'gateway.heartbeat' || _publishOnce.call(this, type, ...rest);
+        };
+    """
+    gateway.write_text(sabotage + gateway.read_text())
     verdict = await play(project)
     assert {violation["code"] for violation in verdict["violations"]} == {"denied_grace"}
 
