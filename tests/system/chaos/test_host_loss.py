@@ -262,7 +262,9 @@ async def test_decisions_resume(
         return ",".join(network.urls(user, first))
 
     async def command(*arguments: str) -> None:
-        result = await asyncio.to_thread(invoke, *arguments, "--amqp", network.urls("seatwarden")[0])
+        result = await asyncio.to_thread(
+            invoke, *arguments, "--amqp", network.urls("seatwarden")[0]
+        )
         assert result.exit_code == 0, result.output
 
     async def start(name: str, service: Service) -> Service:
