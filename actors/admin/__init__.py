@@ -1,1 +1,1 @@
-"""Operator tools: topology, shard ownership, resharding, dead letters and diagnostics."""
+"""Operator tools: topology, shard ownership, dead letters and diagnostics."""

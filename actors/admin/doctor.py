@@ -12,7 +12,7 @@ from actors.admin.findings import CheckContext, Finding, Level
 from actors.admin.integration import check_integration
 from actors.admin.owners import Ownership, ShardStatus
 from actors.broker.failover import check_confirms
-from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, LAYOUT, PROBE_TYPE, Layout
+from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, PROBE_TYPE
 from actors.broker.transport import (
     AuthenticationError,
     ConnectError,
@@ -229,20 +229,14 @@ async def _temporary_queue(connection: Connection) -> str:
 
 
 async def check_shards(connection: Connection, context: CheckContext) -> list[Finding]:
-    """Check that each shard's queue and journal confirm a probe.
-
-    The shards are found by their queues, since the layout is in a stream that may not respond.
-    """
-    existing = await layout.find_existing_queues(connection)
-    newest = Layout(int(existing[-1].split(".")[2]) if existing else 1, 1)
-    count = 0
-    while await connection.queue_stats(newest.queue(count)):
-        count += 1
+    """Check that each shard's queue and journal confirm a probe."""
+    if (active := await layout.find(connection)) is None:
+        return []
 
     async def responds(shard: int) -> bool:
         probes = (
-            Message("", newest.queue(shard), b"", kind=PROBE_TYPE, expires=1),
-            Message("", newest.journal(shard), b"", kind=PROBE_TYPE),
+            Message("", active.queue(shard), b"", kind=PROBE_TYPE, expires=1),
+            Message("", active.journal(shard), b"", kind=PROBE_TYPE),
         )
         with suppress(TimeoutError):
             async with asyncio.timeout(SHARD_SHARE * context.timeout):
@@ -250,21 +244,21 @@ async def check_shards(connection: Connection, context: CheckContext) -> list[Fi
                 return PublishResult.NACKED not in results
         return False
 
-    responses = await asyncio.gather(*map(responds, range(count)))
+    responses = await asyncio.gather(*map(responds, range(active.shards)))
     if stalled := [
         str(shard) for shard, has_responded in enumerate(responses) if not has_responded
     ]:
         message = f"stalled, because the queue or journal confirms nothing: {', '.join(stalled)}"
         remedy = f"{_FIND_LOST_NODE}\nWorkers resume once a majority has elected new leaders."
         return [Finding("shards", Level.ERROR, message, remedy)]
-    return [Finding("shards", Level.OK, "queues and journals respond")] if count else []
+    return [Finding("shards", Level.OK, "queues and journals respond")]
 
 
 async def check_topology(connection: Connection, context: CheckContext) -> list[Finding]:
     """Check for missing or misconfigured exchanges, queues and bindings."""
     active = await layout.find(connection)
     if active is None:
-        return [await _diagnose_missing_layout(connection)]
+        return [_NOT_CREATED]
     findings = [
         Finding("topology", Level.ERROR, line, _topology_remedy(line))
         for line in await topology.differences(connection, active, context.options.audit)
@@ -275,23 +269,11 @@ async def check_topology(connection: Connection, context: CheckContext) -> list[
             f" but SEATWARDEN_SHARDS is {context.shards}"
         )
         remedy = (
-            f"Set SEATWARDEN_SHARDS={active.shards} or run `seatwarden reshard {context.shards}`."
+            f"Set SEATWARDEN_SHARDS={active.shards},"
+            f" or run `seatwarden topology recreate --shards {context.shards}`."
         )
         findings.append(Finding("topology", Level.WARNING, message, remedy))
-    return findings or [Finding("topology", Level.OK, topology.describe_layout(active))]
-
-
-async def _diagnose_missing_layout(connection: Connection) -> Finding:
-    """Distinguish a new broker from one whose layout stream was deleted."""
-    orphan = await topology.find_orphaned_queue(connection)
-    if orphan is None:
-        return _NOT_CREATED
-    message = f"the stream {LAYOUT} was deleted or is empty, but {orphan} still exists"
-    remedy = (
-        "Running workers continue, but new ones cannot start. Stop all workers, then run\n"
-        "`seatwarden topology apply --recreate-journals`. This abandons all open turns."
-    )
-    return Finding("topology", Level.ERROR, message, remedy)
+    return findings or [Finding("topology", Level.OK, pluralize(active.shards, "shard"))]
 
 
 async def check_journals(connection: Connection, context: CheckContext) -> list[Finding]:
@@ -302,7 +284,7 @@ async def check_journals(connection: Connection, context: CheckContext) -> list[
     errors = (await topology.journal_errors(connection, active, context.policies)).values()
     remedy = (
         "No worker can run this shard. If the journal cannot be recovered, run\n"
-        "`seatwarden topology apply --recreate-journals`. This abandons the shard's open turns."
+        "`seatwarden topology recreate --force`. This abandons all open turns."
     )
     return [Finding("journals", Level.ERROR, error, remedy) for error in errors] or [
         Finding("journals", Level.OK, f"{active.shards} readable")
@@ -378,8 +360,6 @@ async def check_dead_letters(connection: Connection, _: CheckContext) -> list[Fi
 
 def _topology_remedy(line: str) -> str:
     if "missing" in line:
-        if "seatwarden.journal." in line:
-            return "See the journals check below."
         return "Run `seatwarden topology apply`."
     if AUDIT in line:
         return (
@@ -388,7 +368,7 @@ def _topology_remedy(line: str) -> str:
         )
     return (
         "RabbitMQ cannot change these properties in place.\n"
-        "For a shard queue or journal, `seatwarden reshard N` creates new ones.\n"
+        "For a shard queue or journal, `seatwarden topology recreate` creates new ones.\n"
         "Otherwise save any messages you need, stop the workers, delete it and run"
         " `seatwarden topology apply`."
     )

@@ -69,7 +69,7 @@ async def _read_status(connection: Connection, layout: Layout, shard: int) -> Sh
         end = await find_end_offset(connection, journal)
         last = await reader.find_last_record(connection, journal, end)
         if last is None:
-            return status._replace(error="journal empty")
+            return status
         record = records.parse(last.body)
         owner = records.load_owner(record["owner"])
         return status._replace(owner=owner, last_tick=record["last_tick"])

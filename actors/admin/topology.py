@@ -1,18 +1,20 @@
-"""Describe, create and inspect the broker topology, and recreate lost journals."""
+"""Describe, create, inspect and recreate the broker topology."""
 
 import asyncio
 import re
 from collections.abc import AsyncIterator, Collection, Iterator
 from hashlib import sha256
-from typing import Any, NamedTuple
+from typing import Any
 
 from actors.admin.formatting import format_slots
+from actors.admin.owners import count_workers
 from actors.broker.slots import SLOTS
-from actors.broker.streams import StreamMissingError, find_end_offset, read_range
+from actors.broker.streams import find_end_offset, read_range
 from actors.broker.topology import (
     AUDIT,
     DECISIONS,
     EVENTS,
+    LAYOUT,
     PROBE_TYPE,
     Layout,
     Retention,
@@ -30,48 +32,28 @@ from actors.broker.transport import (
 from actors.shard import audit_messages
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker import layout
-from actors.worker.journal import JournalError, Record, initialize_journal, reader
-from actors.worker.layout import LayoutError, declare_missing
+from actors.worker.journal import JournalError, Record, reader
 from actors.worker.options import Options
-from statecharts.base.formatting import escape_unprintable, format_time_of_day, pluralize
-from statecharts.base.states import State
-from statecharts.base.time import SECOND, to_datetime
-from statecharts.messages.outputs import SeatChanged, countdown_key, routing_token
-from statecharts.messages.payloads import Producer, full_type
+from statecharts.base.formatting import pluralize
+from statecharts.base.states import OPEN_STATES
+from statecharts.base.time import to_datetime
+from statecharts.messages.outputs import countdown_key, routing_token
+from statecharts.messages.payloads import Producer
 from statecharts.policies.policy import Policies
 
 Event = dict[str, Any]
-LOOKBACK = 3600 * SECOND
-"""How far back to search the audit stream for open turns. Engines time out older ones."""
-MAX_TURNS_SHOWN = 20
-_CHANGE_FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id", "to", "until"}
-_CLOSED_STATES = {State.IDLE, State.AUTO_ACTION}
-
-
-class DataLoss(NamedTuple):
-    """The consequences of recreating lost journals."""
-
-    slots: str
-    """The affected slot ranges, such as `0-31, 64-95`."""
-    lines: list[str]
-    """What to show before the operator confirms: the errors and the open turns."""
-
-
-def describe_layout(active: Layout) -> str:
-    """Return a summary such as `8 shards (generation 1)`."""
-    return f"{pluralize(active.shards, 'shard')} (generation {active.generation})"
 
 
 def describe(active: Layout, audit: Retention) -> Iterator[str]:
     """Yield one line per required exchange, queue and slot range."""
     required = _required_topology(active, audit)
-    yield describe_layout(active)
+    yield pluralize(active.shards, "shard")
     for exchange in required.exchanges:
         yield f"exchange {exchange.name} (topic)"
     for queue in required.queues:
         limits = [
             *(["single active consumer"] if queue.single_active else []),
-            *([f"at most {queue.max_bytes >> 20} MiB"] if queue.max_bytes else []),
+            *([f"at most {mib} MiB"] if (mib := (queue.max_bytes or 0) >> 20) else []),
             *([f"kept for {queue.max_days} days"] if queue.max_days else []),
         ]
         kind = "stream" if queue.kind == "stream" else "quorum queue"
@@ -80,43 +62,63 @@ def describe(active: Layout, audit: Retention) -> Iterator[str]:
         yield f"slots {format_slots(active, shard)} route to {active.queue(shard)}"
 
 
-async def apply(
-    connection: Connection,
-    options: Options,
-    policies: Policies,
-    now: int,
-    *,
-    recreate_journals: bool,
-) -> tuple[list[str], list[str]]:
-    """Create whatever is missing.
-
-    Recreating a lost journal abandons its open turns, so it requires `recreate_journals`.
-
-    Returns:
-        The changes made, and the problems that remain.
+async def apply(connection: Connection, options: Options) -> list[str]:
+    """Create whatever is missing, and return a line for each change.
 
     Raises:
-        LayoutError: If the stored layout is unusable.
         TransportError: If a declaration conflicts or the connection closes.
     """
-    active = await layout.find(connection)
-    if active is None:
-        return await _create(connection, options, now, recreate_journals=recreate_journals)
-    created = await declare_missing(connection, shared_topology(options.audit))
-    changes = [
-        f"created {name}" for name in created + await declare_missing(connection, active.queues())
-    ]
-    if [line async for line in _find_missing_bindings(connection, active)]:
-        await connection.declare(active.bindings())
-        changes.append(f"bound the shard queues to {EVENTS}")
-    problems = []
-    for shard, error in (await journal_errors(connection, active, policies)).items():
-        if recreate_journals:
-            await _recreate_journal(connection, active, shard, now)
-            changes.append(f"recreated {active.journal(shard)}")
+    is_new = await layout.find(connection) is None
+    active = await layout.agree(connection, options.shards)
+    is_unbound = not is_new and any(
+        "binding" in line or EVENTS in line
+        for line in await differences(connection, active, options.audit)
+    )
+    created = await layout.create(connection, active, options.audit)
+    if is_new:
+        return [f"created {pluralize(active.shards, 'shard')}"]
+    bound = [f"bound the shard queues to {EVENTS}"] if is_unbound else []
+    return [*(f"created {name}" for name in created), *bound]
+
+
+async def find_obstacles(connection: Connection, policies: Policies) -> list[str]:
+    """Return the reasons not to recreate the shards: running workers and open turns.
+
+    The turns of an unreadable journal may be open, so that is a reason too.
+    """
+    obstacles, turns = [], 0
+    if workers := await count_workers(connection):
+        obstacles.append(f"{pluralize(workers, 'worker')} running")
+    active = await layout.find(connection) or Layout(0)
+    for shard in range(active.shards):
+        try:
+            record = await read_journal(connection, active.journal(shard), policies)
+        except JournalError:
+            obstacles.append(f"{active.journal(shard)} is unreadable and may have open turns")
         else:
-            problems.append(f"{error}; --recreate-journals replaces it, abandoning open turns")
-    return changes, problems
+            seats = record.changes.seats.values()
+            turns += sum(entry.value.state in OPEN_STATES for entry in seats if entry)
+    return [*obstacles, f"{pluralize(turns, 'turn')} open"] if turns else obstacles
+
+
+async def recreate(connection: Connection, new: Layout, audit: Retention) -> None:
+    """Replace all shard queues and journals with empty ones. The audit stream is kept.
+
+    Raises:
+        TransportError: If a declaration conflicts or the connection closes.
+    """
+    await _delete_shards(connection)
+    await connection.delete(LAYOUT)
+    await connection.declare(new.claim())
+    await _delete_shards(connection)  # A running worker restores the old ones until this claim.
+    await layout.create(connection, new, audit)
+
+
+async def _delete_shards(connection: Connection) -> None:
+    names = Layout(SLOTS)  # An interrupted run may have left any of them.
+    for shard in range(names.shards):
+        await connection.delete(names.queue(shard))
+        await connection.delete(names.journal(shard))
 
 
 def backend_queue(role: Producer, source: str) -> str:
@@ -136,12 +138,6 @@ def backend_topology(role: Producer, source: str) -> Topology:
     }
     bindings = tuple(Binding(queue, DECISIONS, key) for key in keys[role])
     return Topology((Exchange(DECISIONS),), (Queue(queue),), bindings)
-
-
-async def find_orphaned_queue(connection: Connection) -> str | None:
-    """Return a leftover queue if the layout stream was deleted, and otherwise None."""
-    queues = await layout.find_existing_queues(connection)
-    return queues[-1] if queues and not await layout.read_history(connection) else None
 
 
 async def differences(connection: Connection, active: Layout, audit: Retention) -> list[str]:
@@ -165,54 +161,17 @@ async def journal_errors(
     return errors
 
 
-async def _create(
-    connection: Connection, options: Options, now: int, *, recreate_journals: bool
-) -> tuple[list[str], list[str]]:
-    new = Layout(1, options.shards)
-    try:
-        new = await layout.prepare(connection, new)
-    except LayoutError as error:
-        if not recreate_journals:
-            return [], [str(error)]
-        for queue in await layout.find_existing_queues(connection):
-            old = Layout(int(queue.split(".")[2]), 1)
-            await _unbind(connection, old)
-            new = new._replace(generation=old.generation + 1)
-    await layout.create(connection, new, options.audit, now)
-    return [f"created {describe_layout(new)}"], []
-
-
-async def _unbind(connection: Connection, old: Layout) -> None:
-    """Unbind the queues of a generation whose shard count is unknown."""
-    keys = [binding.key for binding in reversed(old.bindings().bindings)]
-    for shard in range(SLOTS):
-        queue = old.queue(shard)
-        if await connection.queue_stats(queue) is None:
-            return
-        await connection.unbind(Binding(queue, EVENTS, key) for key in keys)
-
-
-async def _recreate_journal(connection: Connection, active: Layout, shard: int, now: int) -> None:
-    journals = active.journals()
-    await declare_missing(connection, journals.only(active.journal(shard)))
-    empty = Record(ShardSnapshot({}, {}), last_tick=now)
-    await initialize_journal(connection, active.journal(shard), empty, overwrite=True)
-
-
 async def read_journal(connection: Connection, journal: str, policies: Policies) -> Record:
-    """Return a shard's committed state, without taking ownership.
+    """Return the state that a shard's next owner would restore, without taking ownership.
 
     Raises:
-        JournalError: If the journal is missing, empty or unreadable.
+        JournalError: If the journal is unreadable.
     """
-    if await connection.queue_stats(journal) is None:
-        raise JournalError(f"the journal {journal} is missing")
-    last = await reader.find_last_record(
-        connection, journal, await find_end_offset(connection, journal)
-    )
-    if last is None:
-        raise JournalError(f"the journal {journal} is empty")
-    return (await reader.restore(connection, journal, last, policies)).record
+    if await connection.queue_stats(journal) is not None:
+        end = await find_end_offset(connection, journal)
+        if last := await reader.find_last_record(connection, journal, end):
+            return (await reader.restore(connection, journal, last, policies)).record
+    return Record(ShardSnapshot({}, {}))
 
 
 async def _find_missing_bindings(connection: Connection, active: Layout) -> AsyncIterator[str]:
@@ -233,50 +192,8 @@ async def _find_missing_bindings(connection: Connection, active: Layout) -> Asyn
 
 def _required_topology(active: Layout, audit: Retention) -> Topology:
     shared = shared_topology(audit)
-    queues = (*shared.queues, *active.queues().queues, *active.journals().queues)
-    return Topology(shared.exchanges, queues)
-
-
-async def preview_loss(connection: Connection, policies: Policies, now: int) -> DataLoss | None:
-    """Return what recreating lost journals would abandon, or None if none is lost.
-
-    Open turns are looked up in the audit stream. Turns still in their first state appear there only
-    if workers publish all state changes.
-    """
-    active = await layout.find(connection)
-    if active is None:
-        queue = await find_orphaned_queue(connection)
-        if queue is None:
-            return None
-        errors = {0: layout.ORPHANED_QUEUE.format(queue=queue)}
-        active = Layout(1, 1)  # a single shard covers all slots
-    else:
-        errors = await journal_errors(connection, active, policies)
-    if not errors:
-        return None
-    slots = ", ".join(format_slots(active, shard) for shard in errors)
-    lines = [*errors.values(), f"recreating abandons all open turns at tables in slots {slots}"]
-    try:
-        turns = await _find_open_turns(connection, now)
-        lines += _describe_turns([t for t in turns if active.shard_of(t["table_id"]) in errors])
-    except StreamMissingError as error:
-        lines.append(f"  cannot list these turns: {error}")
-    return DataLoss(slots, [*map(escape_unprintable, lines)])
-
-
-def _describe_turns(turns: list[Event]) -> Iterator[str]:
-    for turn in turns[:MAX_TURNS_SHOWN]:
-        until = f" until {format_time_of_day(turn['until'])} UTC" if turn["until"] else ""
-        yield (
-            f"  {turn['table_id']}/{turn['seat']}  turn {turn['turn_id']} of hand"
-            f" {turn['hand_id']}, player {turn['player_id']}: {turn['to'].replace('_', ' ')}{until}"
-        )
-    if len(turns) > MAX_TURNS_SHOWN:
-        yield f"  and {len(turns) - MAX_TURNS_SHOWN} more"
-    yield (
-        f"  found {pluralize(len(turns), 'open turn')} in the last hour of the audit stream;"
-        " turns still in `acting` or `discarding` may not be listed"
-    )
+    parts = shared, active.claim(), active.queues(), active.journals()
+    return Topology(shared.exchanges, tuple(queue for part in parts for queue in part.queues))
 
 
 async def read_audit(
@@ -300,12 +217,3 @@ async def read_audit(
                         yield record
             if delivery.tag == limit:
                 return
-
-
-async def _find_open_turns(connection: Connection, now: int) -> list[Event]:
-    """Return the payload of the latest state change of every seat with an open turn."""
-    seats: dict[tuple[str, int], Event] = {}
-    async for change in read_audit(connection, now - LOOKBACK, {full_type(SeatChanged.name)}):
-        if (data := change["data"]).keys() >= _CHANGE_FIELDS:
-            seats[data["table_id"], data["seat"]] = data
-    return [seats[key] for key in sorted(seats) if seats[key]["to"] not in _CLOSED_STATES]

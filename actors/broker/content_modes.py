@@ -1,7 +1,7 @@
 """Convert AMQP 1.0 bodies and binary-mode CloudEvents to structured mode.
 
 Transports convert each message on receipt. The body alone then holds the whole event, which
-deduplication, rerouting, resharding and dead letters rely on. Validation is left to the decoder.
+deduplication, rerouting and dead letters rely on. Validation is left to the decoder.
 """
 
 import json

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from functools import partial
@@ -278,26 +278,22 @@ class MemoryBroker:
                 differences.append(f"queue '{queue.name}': {reason}")
         return differences
 
-    def unbind(self, bindings: Iterable[Binding]) -> None:
-        for binding in bindings:
-            self._bindings.pop(binding, None)
-
     def queue_stats(self, connection: MemoryConnection, name: str) -> QueueStats | None:
         store = self._find(connection, name)
         return store.stats() if store else None
 
-    def delete_if_unused(self, connection: MemoryConnection, name: str) -> bool:
-        """Implement `Connection.delete`."""
-        store = self._find(connection, name)
-        if store and (isinstance(store, Stream) or store.stats() != QueueStats(0, 0)):
-            return False
+    def delete(self, name: str) -> None:
+        """Delete a queue if it exists, which drops its consumers' connections."""
+        store = self.stores.get(name)
         self.remove(name)
-        return True
+        for connection, channels in tuple(self.channels.items()):
+            if any(channel.store is store for channel in channels):
+                self.cut(connection, f"the broker cancelled the consumer of queue '{name}'")
 
     def remove(self, name: str) -> None:
         """Delete a queue and its bindings, if it exists."""
         self.stores.pop(name, None)
-        self.unbind([binding for binding in self._bindings if binding.queue == name])
+        self._bindings = {key: value for key, value in self._bindings.items() if key.queue != name}
 
     def publish(
         self,
@@ -472,14 +468,15 @@ class MemoryConnection:
     async def differences(self, topology: Topology) -> list[str]:
         return await self.request(lambda: self.broker.differences(self, topology))
 
-    async def unbind(self, bindings: Iterable[Binding]) -> None:
-        await self.request(partial(self.broker.unbind, tuple(bindings)))
-
     async def queue_stats(self, queue: str) -> QueueStats | None:
         return await self.request(lambda: self.broker.queue_stats(self, queue))
 
-    async def delete(self, queue: str) -> bool:
-        return await self.request(lambda: self.broker.delete_if_unused(self, queue))
+    async def delete(self, queue: str) -> None:
+        def delete_unless_locked() -> None:
+            if self.broker.queue_stats(self, queue):
+                self.broker.delete(queue)
+
+        await self.request(delete_unless_locked)
 
     async def consume(
         self,

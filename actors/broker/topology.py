@@ -12,7 +12,7 @@ DEAD_LETTERS = "seatwarden.dead-letters"
 AUDIT = "seatwarden.audit"
 """The stream of timelines and published outputs, which `actors.audit` reads."""
 LAYOUT = "seatwarden.layout"
-"""The stream that records the active `Layout`."""
+"""An empty queue whose size limit is the number of shards. See `Layout.claim`."""
 WORKERS = "seatwarden.workers"
 """A queue that only receives probes. Every worker consumes from it, so that they can be counted."""
 HEARTBEATS = "seatwarden.heartbeats"
@@ -34,7 +34,7 @@ def is_probe(delivery: Delivery) -> bool:
 
 def is_stream(queue: str) -> bool:
     """Return whether a name is that of one of the service's streams."""
-    return queue in {AUDIT, HEARTBEATS, LAYOUT} or queue.startswith("seatwarden.journal.")
+    return queue in {AUDIT, HEARTBEATS} or queue.startswith("seatwarden.journal.")
 
 
 class Retention(NamedTuple):
@@ -48,22 +48,17 @@ DEFAULT_RETENTION = Retention()
 
 
 class Layout(NamedTuple):
-    """The number of shards and the generation of their queues.
+    """The number of shards, which determines their queues, journals and slots."""
 
-    Queue arguments cannot be changed in place, so resharding creates a new set of queues and
-    journals under the next generation number.
-    """
-
-    generation: int
     shards: int
 
     def queue(self, shard: int) -> str:
         """Return the name of a shard's queue."""
-        return f"seatwarden.shard.{self.generation}.{shard}"
+        return f"seatwarden.shard.{shard}"
 
     def journal(self, shard: int) -> str:
         """Return the name of a shard's journal."""
-        return f"seatwarden.journal.{self.generation}.{shard}"
+        return f"seatwarden.journal.{shard}"
 
     def slots(self, shard: int) -> range:
         """Return a shard's slots."""
@@ -73,6 +68,10 @@ class Layout(NamedTuple):
         """Return the shard of a table."""
         slot = slot_of(table_id)
         return next(shard for shard in range(self.shards) if slot in self.slots(shard))
+
+    def claim(self) -> Topology:
+        """Return a queue that the broker lets only one number of shards declare."""
+        return Topology(queues=(Queue(LAYOUT, max_bytes=self.shards),))
 
     def queues(self) -> Topology:
         """Return the shards' queues."""
@@ -85,8 +84,8 @@ class Layout(NamedTuple):
     def bindings(self) -> Topology:
         """Return the bindings that route slot groups, slots and broadcasts to the shards.
 
-        Declare them in order and remove them in reverse. A partly bound group would lose events,
-        so publishers use a group's key only after a slot's key has proved routable.
+        Declare them in order. A partly bound group would lose events, so publishers use
+        a group's key only after a slot's key has proved routable.
         """
         shards = {self.queue(shard): self.slots(shard) for shard in range(self.shards)}
         groups = (
@@ -103,13 +102,14 @@ class Layout(NamedTuple):
         return Topology(bindings=(*groups, *others))
 
     def journals(self) -> Topology:
-        """Return the journal streams. They have no age limit, so idle state never expires."""
-        return Topology(
-            queues=tuple(
-                Queue(self.journal(shard), "stream", max_bytes=GIB, segment_bytes=SEGMENT_BYTES)
-                for shard in range(self.shards)
-            )
-        )
+        """Return the shards' journals."""
+        names = map(self.journal, range(self.shards))
+        return Topology(queues=tuple(map(journal_stream, names)))
+
+
+def journal_stream(name: str) -> Queue:
+    """Return a journal's stream. It has no age limit, so idle state never expires."""
+    return Queue(name, "stream", max_bytes=GIB, segment_bytes=SEGMENT_BYTES)
 
 
 def shared_topology(audit: Retention = DEFAULT_RETENTION) -> Topology:
@@ -125,7 +125,6 @@ def shared_topology(audit: Retention = DEFAULT_RETENTION) -> Topology:
             Queue(DEAD_LETTERS, max_bytes=GIB, max_days=DEAD_LETTER_DAYS),
             Queue(WORKERS),
             Queue(HEARTBEATS, "stream", max_bytes=SEGMENT_BYTES, segment_bytes=SEGMENT_BYTES // 8),
-            Queue(LAYOUT, "stream", max_bytes=GIB, segment_bytes=SEGMENT_BYTES),
             Queue(
                 AUDIT,
                 "stream",

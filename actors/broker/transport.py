@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -232,9 +232,6 @@ class Connection(Protocol):
         AMQP 0-9-1 cannot inspect bindings.
         """
 
-    async def unbind(self, bindings: Iterable[Binding]) -> None:
-        """Remove these bindings if they exist."""
-
     async def queue_stats(self, queue: str) -> QueueStats | None:
         """Return a queue's counts, or None if it does not exist.
 
@@ -242,10 +239,8 @@ class Connection(Protocol):
             TransportError: If the queue is unavailable or exclusive to another connection.
         """
 
-    async def delete(self, queue: str) -> bool:
-        """Delete a queue if it has no messages or consumers, and return whether it is gone.
-
-        The service's streams are never deleted: RabbitMQ's counts for a stream are unreliable.
+    async def delete(self, queue: str) -> None:
+        """Delete a queue or stream with its messages, if it exists. Its consumers are cancelled.
 
         Raises:
             TransportError: As for `queue_stats`.

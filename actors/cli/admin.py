@@ -1,4 +1,4 @@
-"""The `topology`, `shards`, `reshard` and `doctor` commands."""
+"""The `topology`, `shards` and `doctor` commands."""
 
 import asyncio
 import json
@@ -15,16 +15,15 @@ from actors import policy as policies
 from actors.admin import owners, topology
 from actors.admin.doctor import check_journals, check_topology, run_checks
 from actors.admin.findings import TIMEOUT_SECONDS, CheckContext, Finding, Level
-from actors.admin.resharding import Resharder
 from actors.broker.clock import SystemClock
+from actors.broker.slots import SLOTS
 from actors.broker.topology import Layout
 from actors.broker.transport import Connection
-from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, YesOption, confirm_or_exit, exit_with_error
+from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, exit_with_error
 from actors.cli.connection import (
     AmqpOption,
     JsonOption,
     create_node_transports,
-    create_transport,
     require_policies,
     run_on_broker,
 )
@@ -32,7 +31,6 @@ from actors.cli.settings import Settings, SettingsError, describe_unknown_variab
 from actors.policy import PolicyError
 from actors.worker import layout
 from actors.worker.permissions import PERMISSIONS
-from actors.worker.telemetry.logs import create_logger
 from statecharts.base.formatting import escape_unprintable, pluralize
 from statecharts.base.time import to_rfc3339
 from statecharts.messages.payloads import MAX_STRING_LENGTH, Producer
@@ -43,7 +41,7 @@ Sources = Annotated[
 ]
 
 topology_app = typer.Typer(
-    help="Show, create or check exchanges, queues and streams.", no_args_is_help=True
+    help="Show, create, recreate or check exchanges, queues and streams.", no_args_is_help=True
 )
 
 
@@ -53,52 +51,52 @@ def show(amqp_url: AmqpOption = None) -> None:
     settings = load_settings(amqp_url)
     active = run_on_broker(settings, layout.find)
     if active is None:
-        if orphan := run_on_broker(settings, topology.find_orphaned_queue):
-            exit_with_error(layout.ORPHANED_QUEUE.format(queue=orphan), EXIT_FAILURE)
         typer.echo("not created yet; `seatwarden topology apply` or the first worker will create:")
-    lines = topology.describe(active or Layout(1, settings.shards), settings.options.audit)
+    lines = topology.describe(active or Layout(settings.shards), settings.options.audit)
     typer.echo("\n".join(lines))
 
 
 @topology_app.command()
-def apply(
-    amqp_url: AmqpOption = None,
-    *,
-    recreate_journals: Annotated[
-        bool,
-        typer.Option(
-            "--recreate-journals",
-            help="Recreate missing or unreadable journals, abandoning their open turns."
-            " Lists the turns and asks for confirmation first.",
-        ),
-    ] = False,
-    yes: YesOption = False,
-) -> None:
+def apply(amqp_url: AmqpOption = None) -> None:
     """Create whatever is missing. Safe to run repeatedly."""
     settings = load_settings(amqp_url)
-    loaded, now = require_policies(settings), SystemClock().now()
-    loss = recreate_journals and run_on_broker(settings, topology.preview_loss, loaded, now)
-    if loss:
-        typer.echo("\n".join(loss.lines), err=True)
-        if not yes:
-            confirm_or_exit("Abandon these turns and recreate the journals?")
-    changes, problems = run_on_broker(
-        settings, topology.apply, settings.options, loaded, now, recreate_journals=recreate_journals
-    )
-    for line in changes or (["nothing to create"] if not problems else []):
-        typer.echo(line)
-    for line in problems:
-        typer.echo(f"seatwarden: {line}", err=True)
-    if loss and not problems:
-        typer.echo(
-            f"next steps for tables in slots {loss.slots}:\n"
-            "  1. Gateways: republish player.connected for every live session.\n"
-            "  2. Engines: republish turn.started, with `connected` set, for every open turn"
-            " that has no decision yet.",
-            err=True,
+    changes = run_on_broker(settings, topology.apply, settings.options)
+    typer.echo("\n".join(changes) or "nothing to create")
+
+
+@topology_app.command()
+def recreate(
+    amqp_url: AmqpOption = None,
+    shards: Annotated[
+        int | None,
+        typer.Option(min=1, max=SLOTS, metavar="N", help="The shard count. Default: unchanged."),
+    ] = None,
+    *,
+    force: Annotated[
+        bool, typer.Option("--force", help="Proceed even if turns are open or workers run.")
+    ] = False,
+) -> None:
+    """Replace the shard queues and journals with empty ones, keeping the audit stream.
+
+    Queued events, sessions, pauses and the players' budgets are lost. Stop the engines, gateways
+    and workers first.
+    """
+    settings = load_settings(amqp_url)
+    if not force and (
+        obstacles := run_on_broker(settings, topology.find_obstacles, require_policies(settings))
+    ):
+        exit_with_error(
+            f"nothing was changed: {'; '.join(obstacles)}. Let the turns end and stop the workers,"
+            " or pass --force to leave open turns to the engines' fallbacks",
+            EXIT_FAILURE,
         )
-    if problems:
-        raise typer.Exit(EXIT_FAILURE)
+    old = run_on_broker(settings, layout.find) or Layout(settings.shards)
+    new = Layout(shards or old.shards)
+    run_on_broker(settings, topology.recreate, new, settings.options.audit)
+    typer.echo(
+        f"created {pluralize(new.shards, 'shard')}; set SEATWARDEN_SHARDS={new.shards},"
+        " start the workers and restart the gateways"
+    )
 
 
 @topology_app.command()
@@ -192,26 +190,6 @@ def shards(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
         cells = (row["shard"], row["slots"], owner, since, row["backlog"], row["lag_seconds"])
         table.add_row(*("-" if cell is None else escape_unprintable(cell) for cell in cells))
     Console(highlight=False, markup=False).print(table)
-
-
-def reshard(
-    shards: Annotated[int, typer.Argument(metavar="N", min=1, max=256, help="The shard count.")],
-    amqp_url: AmqpOption = None,
-) -> None:
-    """Change the number of shards.
-
-    Stop all workers, engines and gateways first. Open turns and queued events are preserved.
-    """
-    settings = load_settings(amqp_url)
-    loaded_policies = require_policies(settings)
-    log = create_logger(settings.log_format, settings.log_level)
-    transport = create_transport(settings)
-    resharder = Resharder(transport, loaded_policies, SystemClock(), settings.options, log)
-    new = asyncio.run(resharder.run(shards))
-    typer.echo(
-        f"resharded to {topology.describe_layout(new)};"
-        f" set SEATWARDEN_SHARDS={new.shards} and start the workers"
-    )
 
 
 def doctor(

@@ -31,7 +31,6 @@ HELP_SECTIONS = {
         "config": "actors.cli.run:config",
         "doctor": "actors.cli.admin:doctor",
         "shards": "actors.cli.admin:shards",
-        "reshard": "actors.cli.admin:reshard",
         "topology": "actors.cli.admin:topology_app",
         "dead-letters": "actors.cli.dead_letters:app",
         "archive": "actors.cli.archive:archive_app",

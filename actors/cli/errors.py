@@ -2,7 +2,6 @@
 
 from actors.admin.connection import BROKER_ERRORS
 from actors.admin.dead_letters import QueueUnavailableError
-from actors.admin.resharding import ReshardError
 from actors.audit.database import ArchiveError
 from actors.broker.node import NodeError
 from actors.cli.settings import SettingsError
@@ -17,5 +16,4 @@ FAILURES = (
     ListenError,
     NodeError,
     QueueUnavailableError,
-    ReshardError,
 )

@@ -98,7 +98,6 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
     Raises:
         TransportError: If the broker rejects the worker.
         WorkerAbortedError: If the broker stays unreachable.
-        LayoutError: If the shard layout on the broker is unusable.
         ListenError: If the health endpoint cannot listen.
     """
     stopping = stop_on_signal()

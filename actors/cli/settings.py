@@ -117,7 +117,7 @@ class Settings(BaseSettings):
     lease_seconds: float = Field(5.0, ge=1, le=60)
     """A shard without a commit for this long is released, unless it is waiting for a confirm."""
     shards: int = Field(8, ge=1, le=SLOTS)
-    """Number of shards to create on a new broker. `seatwarden reshard` changes it later."""
+    """Number of shards on a new broker. `seatwarden topology recreate` changes it later."""
     audit_days: int = Field(DEFAULT_RETENTION.days, ge=1, le=36_500)
     """Maximum age of records in the audit stream. Does not change an existing stream."""
     audit_gib: int = Field(DEFAULT_RETENTION.gib, ge=1, le=1_000_000)

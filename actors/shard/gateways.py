@@ -166,16 +166,3 @@ class GatewayMonitor:
             detail = f"source: {MAX_GATEWAYS} gateways are already live; use one source per gateway"
             raise EventRefusedError(RefusalCode.INVALID, detail, event.identity)
         del self._gateways[min(down)[1]]
-
-
-def merge_gateways(gateways: Iterable[Gateway]) -> tuple[Gateway, ...]:
-    """Merge several shards' gateways, keeping any expiry or recovery that one still needs."""
-    merged: dict[str, Gateway] = {}
-    for gateway in sorted(gateways, key=lambda gateway: gateway.seen_at):
-        older = merged.get(gateway.source, gateway)
-        merged[gateway.source] = replace(
-            gateway,
-            status=max(gateway.status, older.status),
-            expires_at=gateway.expires_at or older.expires_at,
-        )
-    return tuple(merged.values())

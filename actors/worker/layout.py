@@ -1,11 +1,10 @@
-"""Reading and creating the shard layout, and restoring deleted parts of the topology.
+"""Finding and creating the shards' queues and journals, and restoring deleted topology.
 
-Layouts are published to a dedicated stream, so that all workers agree on the number of shards. A
-layout is published as prepared before its queues are created, and as active afterwards. The last
-active layout applies.
+The number of shards is kept only in the broker's definitions. A message in a stream would not do,
+because a power cut can lose it.
 """
 
-import json
+from contextlib import suppress
 from dataclasses import replace
 from functools import lru_cache
 
@@ -21,72 +20,63 @@ from actors.broker.topology import (
     Retention,
     shared_topology,
 )
-from actors.broker.transport import Binding, Connection, Message, PublishResult, Topology
-from actors.shard.snapshots import ShardSnapshot
-from actors.worker.journal import Record, initialize_journal
-
-KIND = "seatwarden.layout"
-ACTIVE = "active"
-PREPARED = "prepared"
-ORPHANED_QUEUE = (
-    f"queue {{queue}} exists, but there is no layout in the stream {LAYOUT}, which may have been"
-    " deleted; run `seatwarden topology apply --recreate-journals` to create new queues and"
-    " abandon any open turns"
+from actors.broker.transport import (
+    Binding,
+    Connection,
+    Message,
+    PublishResult,
+    Topology,
+    TopologyConflictError,
 )
-NO_LAYOUT = "there is no layout on this broker: run `seatwarden topology apply` first"
+
 REBIND_ROUNDS = 16
 """AMQP cannot list bindings, so each is declared again once in this many checks."""
-MAX_GENERATION_GAP = 8
-"""Stop searching for queues after this many consecutive missing generations."""
 
 
 class LayoutError(Exception):
-    """The layout is missing or cannot be written."""
+    """The layout is missing or cannot be changed."""
 
 
 async def find(connection: Connection) -> Layout | None:
-    """Return the active layout, or None if there is none."""
-    history = await read_history(connection)
-    return next((layout for layout, state in reversed(history) if state == ACTIVE), None)
+    """Count the shards that have a queue or a journal. Return None on a new broker."""
+    names, shards = Layout(SLOTS), 0
+    while await connection.queue_stats(names.queue(shards)) or await streams.exists(
+        connection, names.journal(shards)
+    ):
+        shards += 1
+    return Layout(shards) if shards else None
 
 
 async def require(connection: Connection) -> Layout:
-    """Return the active layout.
+    """Return the layout.
 
     Raises:
         LayoutError: If there is none.
     """
-    layout = await find(connection)
-    if layout is None:
-        existing = await find_existing_queues(connection)
-        raise LayoutError(ORPHANED_QUEUE.format(queue=existing[-1]) if existing else NO_LAYOUT)
+    if (layout := await find(connection)) is None:
+        raise LayoutError(
+            "the broker has no shard layout yet: start a worker or run `seatwarden topology apply`"
+        )
     return layout
 
 
-async def read_history(connection: Connection) -> list[tuple[Layout, str]]:
-    """Return every published layout with its state, oldest first."""
-    if await connection.queue_stats(LAYOUT) is None:
-        return []
-    until = await streams.find_end_offset(connection, LAYOUT)
-    history = []
-    async with streams.read_range(connection, LAYOUT, "first", until) as deliveries:
-        async for delivery in deliveries:
-            if delivery.kind == KIND:
-                body = json.loads(delivery.body)
-                history.append((Layout(body["generation"], body["shards"]), body["state"]))
-    return history
+async def agree(connection: Connection, shards: int) -> Layout:
+    """Return the layout that was claimed first, claiming one with `shards` on a new broker.
 
-
-async def publish(connection: Connection, layout: Layout, state: str) -> None:
-    """Append a layout to the stream with the state `PREPARED` or `ACTIVE`.
+    Counting is not enough for a writer. Workers with different settings may start together, and
+    each would bind the slots to different queues.
 
     Raises:
-        LayoutError: If the broker rejects the write.
+        TopologyConflictError: If another program has declared the queue that holds the claim.
     """
-    body = json.dumps({**layout._asdict(), "state": state}).encode()
-    message = Message("", LAYOUT, body, "application/json", KIND)
-    if await connection.publish(message) is not PublishResult.CONFIRMED:
-        raise LayoutError(f"the broker rejected a write to the stream {LAYOUT}")
+    likeliest = await find(connection) or Layout(shards)
+    for layout in (likeliest, *map(Layout, range(1, SLOTS + 1))):
+        with suppress(TopologyConflictError):
+            await connection.declare(layout.claim())
+            return layout
+    raise TopologyConflictError(
+        f"the queue {LAYOUT} was not declared by seatwarden; delete it and try again"
+    )
 
 
 async def declare_missing(connection: Connection, topology: Topology) -> list[str]:
@@ -101,26 +91,27 @@ async def declare_missing(connection: Connection, topology: Topology) -> list[st
     return [queue.name for queue in missing]
 
 
-async def find_or_create(connection: Connection, shards: int, audit: Retention, now: int) -> Layout:
-    """Return the active layout, creating one on a new broker, and declare any missing queues.
+async def find_or_create(connection: Connection, shards: int, audit: Retention) -> Layout:
+    """Return the layout, after declaring whatever is missing.
 
     Args:
         connection: The broker connection.
-        shards: The number of shards in a new layout.
+        shards: The number of shards on a new broker.
         audit: The retention of a new audit stream.
-        now: The current time in microseconds since the epoch.
-
-    Raises:
-        LayoutError: If shard queues exist without a layout, or the broker rejects a write.
     """
-    layout = await find(connection)
-    if layout is None:
-        layout = await prepare(connection, Layout(1, shards))
-        await create(connection, layout, audit, now)
-    await declare_missing(connection, shared_topology(audit))
-    await declare_missing(connection, layout.queues())
-    await connection.declare(layout.bindings())
+    layout = await agree(connection, shards)
+    await create(connection, layout, audit)
     return layout
+
+
+async def create(connection: Connection, layout: Layout, audit: Retention) -> list[str]:
+    """Declare and bind the missing queues and streams, and return their names."""
+    # Shard 0 gets its journal last, so that `find` sees either no shards or all of them.
+    journals = Topology(queues=layout.journals().queues[::-1])
+    created = []
+    for topology in (shared_topology(audit), journals, layout.queues(), layout.bindings()):
+        created += await declare_missing(connection, topology)
+    return created
 
 
 async def restore_routing(connection: Connection, layout: Layout, check: int) -> list[str]:
@@ -148,64 +139,12 @@ async def restore_queues(
     """
     shared = shared_topology(audit)
     bindings = _shard_bindings(layout)[check % REBIND_ROUNDS :: REBIND_ROUNDS]
-    created = await declare_missing(connection, shared.only(LAYOUT))
-    if created:
-        await publish(connection, layout, ACTIVE)
     queues = tuple(queue for queue in shared.queues if queue.name in {AUDIT, DEAD_LETTERS})
-    created += await declare_missing(connection, Topology((), queues, shared.bindings + bindings))
+    queues += layout.claim().queues
+    created = await declare_missing(connection, Topology((), queues, shared.bindings + bindings))
     return [f"queue '{name}': missing" for name in created]
 
 
 @lru_cache(maxsize=1)
 def _shard_bindings(layout: Layout) -> tuple[Binding, ...]:
     return layout.bindings().bindings
-
-
-async def prepare(connection: Connection, proposal: Layout) -> Layout:
-    """Propose an initial layout and return the earliest proposal.
-
-    Workers that start together, or after a crash during setup, therefore create the same layout.
-
-    Raises:
-        LayoutError: If shard queues exist without a layout, or the broker rejects the write.
-    """
-    # Look for queues first: a concurrent worker publishes its layout before it creates them.
-    existing = await find_existing_queues(connection)
-    history = await read_history(connection)
-    if not history and existing:
-        raise LayoutError(ORPHANED_QUEUE.format(queue=existing[-1]))
-    if not history:
-        await declare_missing(connection, shared_topology().only(LAYOUT))
-        await publish(connection, proposal, PREPARED)
-        history = await read_history(connection)
-    return history[0][0]
-
-
-async def find_existing_queues(connection: Connection) -> list[str]:
-    """Return the name of one queue or journal from each existing generation, oldest first.
-
-    Each reshard creates a generation. There may be gaps, because operators can delete old journals.
-    """
-    names: list[str] = []
-    generation = last = 0
-    while generation < last + MAX_GENERATION_GAP:
-        generation += 1
-        layout = Layout(generation, 1)
-        for queue in (layout.queue(0), layout.journal(0)):
-            if await connection.queue_stats(queue) is not None:
-                names.append(queue)
-                last = generation
-                break
-    return names
-
-
-async def create(connection: Connection, layout: Layout, audit: Retention, now: int) -> None:
-    """Declare a layout's queues, initialize its journals and activate it."""
-    await declare_missing(connection, shared_topology(audit))
-    await declare_missing(connection, layout.journals())
-    for shard in range(layout.shards):
-        first = Record(ShardSnapshot({}, {}), last_tick=now)
-        await initialize_journal(connection, layout.journal(shard), first)
-    await declare_missing(connection, layout.queues())
-    await connection.declare(layout.bindings())
-    await publish(connection, layout, ACTIVE)

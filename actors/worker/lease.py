@@ -9,7 +9,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from structlog.typing import FilteringBoundLogger
 
@@ -157,7 +157,7 @@ class Lease:
             options,
             context.log,
             context.metrics,
-            restored,
+            replace(restored, last_tick=restored.last_tick or clock.now()),
             slots,
         )
         self._outbox = Outbox(context.log, context.metrics, clock)
@@ -167,12 +167,11 @@ class Lease:
             options.lease_seconds,
             lambda: journal.is_waiting or self._is_sending_tick,
         )
-        is_new = restored.owner is None and not restored.changes.seats
         self._ticker = Ticker(
             f"{context.name}-{journal.epoch}-{clock.now()}",
             clock,
             from_seconds(options.outage_threshold_seconds),
-            None if is_new else restored.last_tick,
+            restored.last_tick,
             restored.changes.watermark,
         )
         self._heartbeats = HeartbeatQueue(self._ticker)

@@ -32,7 +32,7 @@ from actors.worker.journal import (
 from actors.worker.journal.reader import garbage_collector
 from actors.worker.lease import Lease, WorkerContext
 from actors.worker.mailbox import Mailbox
-from actors.worker.roster import EXPIRY_HEARTBEATS, Roster
+from actors.worker.roster import EXPIRY_REPORTS, Roster
 from actors.worker.tasks import sleep_unless_stopped
 from actors.worker.ticks import probe_message
 
@@ -46,8 +46,8 @@ ERROR_RETRY_SECONDS = 5.0
 HANDOVER_SECONDS = 2.5
 """Rebalancing waits while subscribing takes longer, as it can for as long as a node is down."""
 REBALANCE_SECONDS = 1.0
-REBALANCE_CHECKS = EXPIRY_HEARTBEATS + 2
-"""Consecutive checks before releasing. They outlast the last heartbeat of a worker that is gone."""
+REBALANCE_CHECKS = EXPIRY_REPORTS + 2
+"""Consecutive checks before releasing. They outlast the last report of a worker that is gone."""
 
 
 class OwnershipState(StrEnum):

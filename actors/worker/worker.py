@@ -24,7 +24,6 @@ from actors.broker.transport import (
 )
 from actors.worker import layout
 from actors.worker.heartbeats import DecodedHeartbeat, HeartbeatDecoder
-from actors.worker.layout import LayoutError
 from actors.worker.lease import ActivePolicies, Lease, WorkerContext
 from actors.worker.messages import sanitize
 from actors.worker.options import Options
@@ -117,7 +116,6 @@ class Worker:
 
         Raises:
             WorkerAbortedError: If the worker is not ready for too long, or shutdown fails.
-            LayoutError: If the shard layout cannot be read or created.
             TopologyConflictError: If a queue or exchange exists with different properties.
         """
         self._unready_since = asyncio.get_running_loop().time()
@@ -132,9 +130,7 @@ class Worker:
                 for task in background:
                     task.cancel()
         except BaseExceptionGroup as errors:
-            raise unwrap_group(
-                errors, (WorkerAbortedError, LayoutError, TopologyConflictError)
-            ) from None
+            raise unwrap_group(errors, (WorkerAbortedError, TopologyConflictError)) from None
         self._log.info("stopped", **self.counts)
 
     async def _serve(self, stop: asyncio.Event) -> None:
@@ -168,7 +164,7 @@ class Worker:
 
     async def _set_up(self, connection: Connection) -> Layout:
         shards, audit = self._options.shards, self._options.audit
-        self._layout = await layout.find_or_create(connection, shards, audit, self._clock.now())
+        self._layout = await layout.find_or_create(connection, shards, audit)
         return self._layout
 
     async def _resume(self, connection: Connection) -> tuple[Layout, bool]:
@@ -193,7 +189,7 @@ class Worker:
                 "shards_setting_ignored",
                 shards=active_layout.shards,
                 setting=options.shards,
-                hint="run `seatwarden reshard` to change the number of shards",
+                hint="run `seatwarden topology recreate` to change the number of shards",
             )
         context = WorkerContext(
             connection,
@@ -235,7 +231,7 @@ class Worker:
                 for task in background:
                     task.cancel()
         except BaseExceptionGroup as errors:
-            raise unwrap_group(errors, (TransportError, StreamMissingError, LayoutError)) from None
+            raise unwrap_group(errors, (TransportError, StreamMissingError)) from None
 
     async def _maintain_topology(
         self, connection: Connection, active: Layout, is_assumed: bool
@@ -260,7 +256,7 @@ class Worker:
                 raise
             except UnavailableError as error:
                 self._log.warning("topology_check_failed", reason=str(error))
-            except (TransportError, LayoutError) as error:
+            except TransportError as error:
                 if self._is_topology_intact:
                     self._log.error("topology_restore_failed", reason=str(error))
                 self._is_topology_intact = False
@@ -284,10 +280,6 @@ class Worker:
     def set_policies(self, policies: Policies) -> None:
         """Apply these policies to new turns. Open turns keep their policy."""
         self._active.policies = policies
-
-    def owns(self, shards: int) -> bool:
-        """Return whether exactly this many shards are live on this worker."""
-        return len(live_shards(self.supervisors)) == shards
 
     @property
     def leases(self) -> list[Lease]:
@@ -348,7 +340,7 @@ class Worker:
         while True:
             await asyncio.sleep(1)
             self._update_blocked()
-            self._update_readiness()  # Heartbeats expire.
+            self._update_readiness()  # The roster's reports expire.
             since = loop.time() if self._unready_since is None else self._unready_since
             if loop.time() - since > timeout:
                 errors = [supervisor.error for supervisor in self.supervisors if supervisor.error]

@@ -26,7 +26,7 @@ from tests.bench.backend import ENGINE, EXPIRING
 from tests.bench.baselines import ACK_EVERY, PREFETCH, persistent
 from tests.bench.harness import DEFAULT_SHARDS
 
-LAYOUT = Layout(generation=1, shards=DEFAULT_SHARDS)
+LAYOUT = Layout(shards=DEFAULT_SHARDS)
 
 
 class ShardRelay:

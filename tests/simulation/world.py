@@ -96,7 +96,7 @@ class World:
         self.recording = recording
         self._verbose = verbose
         self.rng = random.Random(f"world {plan.seed}")
-        self.layout = Layout(1, plan.options.shards)
+        self.layout = Layout(plan.options.shards)
         self._clock = LoopClock(loop, START)
         self.broker = SimBroker(self._clock, lag=self._random(plan.lag))
         self.processes: dict[int, Process] = {}

@@ -148,14 +148,6 @@ class FaultyBroker(MemoryBroker):
         for connection in self.connections:
             connection.set_blocked(blocked=False)
 
-    def delete(self, queue: str) -> None:
-        """Delete a queue as an operator would, which drops its consumers' connections."""
-        store = self.stores[queue]
-        self.remove(queue)
-        for connection, channels in tuple(self.channels.items()):
-            if any(channel.store is store for channel in channels):
-                self.cut(connection, f"the broker cancelled the consumer of queue '{queue}'")
-
     def force_failover(self, queue: str) -> None:
         """Activate a single-active queue's next consumer, as a network partition can.
 

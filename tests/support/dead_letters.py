@@ -53,6 +53,6 @@ def make_dead_letter(
 
 async def populate_broker(connection: Connection, letters: Iterable[Message]) -> None:
     """Create a two-shard topology and publish the dead letters."""
-    await layout.find_or_create(connection, 2, DEFAULT_RETENTION, NOW)
+    await layout.find_or_create(connection, 2, DEFAULT_RETENTION)
     for message in letters:
         await connection.publish(message)

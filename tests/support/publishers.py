@@ -33,7 +33,7 @@ def bundled_options(extra: str = "") -> Options:
 
 def foreign_slot(table_id: str, shards: int) -> int:
     """Return a slot of a shard that does not own a table."""
-    layout = Layout(1, shards)
+    layout = Layout(shards)
     return layout.slots((layout.shard_of(table_id) + 1) % shards)[0]
 
 

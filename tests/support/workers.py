@@ -28,6 +28,7 @@ from actors.broker.transport import (
     Queue,
     Topology,
 )
+from actors.worker.journal.records import MARKER, RECORD
 from actors.worker.options import Options
 from actors.worker.ticks import TICK_TYPE
 from actors.worker.worker import Worker
@@ -43,7 +44,7 @@ if TYPE_CHECKING:
 START = from_rfc3339("2026-03-01T12:00:00Z")
 STEP = 50_000
 MAX_SETTLE_ROUNDS = 120
-LAYOUT = Layout(1, 1)
+LAYOUT = Layout(1)
 QUEUE, JOURNAL = LAYOUT.queue(0), LAYOUT.journal(0)
 TURN = {
     "hand_id": "h1", "player_id": "p1", "turn_seconds": 20, "format": "cash",
@@ -200,6 +201,15 @@ class WorkerHarness:
         assert self._backend is not None
         await self._backend.publish(Message("", QUEUE, body, kind=TICK_TYPE))
         await settle()
+
+    async def write_as_a_newer_version(self) -> None:
+        """Take the journal over, and commit a record that this version cannot read."""
+        assert self._backend is not None
+        headers = {"epoch": self.broker.depth(JOURNAL), "number": 1, "part": 0, "more": 0}
+        await asyncio.gather(
+            self._backend.publish(Message("", JOURNAL, b"", kind=MARKER)),
+            self._backend.publish(Message("", JOURNAL, b"[99]", kind=RECORD, headers=headers)),
+        )
 
     async def start_turn(
         self, turn_id: str = "u1", subject: str = "t1/1", trace: str | None = None, **changes: Any

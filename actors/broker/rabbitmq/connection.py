@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
@@ -137,13 +137,6 @@ class RabbitConnection:
             if (difference := await self._compare(entity))
         ]
 
-    async def unbind(self, bindings: Iterable[Binding]) -> None:
-        async def unbind_all(channel: AbstractChannel) -> None:
-            for binding in bindings:
-                await channel.queue_unbind(binding.queue, binding.exchange, binding.key)
-
-        await self._request(unbind_all)
-
     async def queue_stats(self, queue: str) -> QueueStats | None:
         try:
             reply = await self._request(lambda channel: channel.queue_declare(queue, passive=True))
@@ -151,16 +144,8 @@ class RabbitConnection:
             return None
         return QueueStats(messages=reply.message_count or 0, consumers=reply.consumer_count or 0)
 
-    async def delete(self, queue: str) -> bool:
-        # Quorum queues and streams do not support if-empty or if-unused, so a message that arrives
-        # between the check and the deletion is lost.
-        stats = await self.queue_stats(queue)
-        if stats is None:
-            return True
-        if stats.messages or stats.consumers or is_stream(queue):
-            return False
+    async def delete(self, queue: str) -> None:
         await self._request(lambda channel: channel.queue_delete(queue))
-        return True
 
     async def consume(
         self,

@@ -179,7 +179,7 @@ class JournalFollower:
                 while (delivery := await reader.next(IDLE_SECONDS)) is not None:
                     if committed := fence.feed(delivery):
                         await self._tail(connection, reader, fence, committed)
-        raise JournalError(f"the journal {self._stream} has no first record")
+        raise JournalError(f"the journal {self._stream} is empty: no worker has run this shard yet")
 
     async def _tail(
         self,

@@ -1,7 +1,6 @@
 """Keeps all projections up to date for as long as the console has viewers."""
 
 import asyncio
-import json
 import math
 from collections.abc import Iterator
 from contextlib import suppress
@@ -12,13 +11,12 @@ from structlog.typing import FilteringBoundLogger
 
 from actors.audit.database import Archive
 from actors.broker.clock import Clock
-from actors.broker.topology import DEAD_LETTERS, LAYOUT, WORKERS, Layout
+from actors.broker.topology import DEAD_LETTERS, WORKERS
 from actors.broker.transport import Connection, ConnectionLostError, Transport, TransportError
 from actors.console.archive import Statistics, query, read_statistics
 from actors.console.errors import ApiError
 from actors.console.projections.journal import JournalFollower, ShardState
-from actors.console.projections.reader import StreamReader, read_stream
-from actors.worker.layout import ACTIVE, KIND, LayoutError
+from actors.worker.layout import LayoutError, require
 from actors.worker.tasks import unwrap_group
 from statecharts.base.states import State
 from statecharts.base.time import to_rfc3339
@@ -30,7 +28,6 @@ KEEP_ALIVE_SECONDS = 60.0
 WAIT_SECONDS = 5.0
 """The longest that a request waits for the projections."""
 POLL_SECONDS = 3.0
-LAYOUT_IDLE_SECONDS = 0.2
 MIN_RETRY_SECONDS = 0.5
 MAX_RETRY_SECONDS = 2.0
 
@@ -166,7 +163,7 @@ class Monitor:
         self.log.info("console_readers_started")
         try:
             async with asyncio.TaskGroup() as group:
-                followers = (self._follow_layouts(connection), self._poll_queues(connection))
+                followers = (self._follow_journals(connection), self._poll_queues(connection))
                 tasks = [group.create_task(task) for task in (*followers, self._poll_archive())]
                 await self._wait_until_idle(connection)
                 for task in tasks:
@@ -183,27 +180,19 @@ class Monitor:
             if connection.lost.done():
                 raise ConnectionLostError(connection.lost.result())
 
-    async def _follow_layouts(self, connection: Connection) -> None:
-        """Follow the journals of the active layout, and switch over after resharding."""
-        if await connection.queue_stats(LAYOUT) is None:
-            raise LayoutError("the broker has no shard layout, because no worker has run yet")
-        async with read_stream(connection, LAYOUT, "first") as reader:
-            layout = await _next_layout(reader, None)
-            self._error = self._disconnected_at = None
-            while True:
-                # After a reconnect the old followers keep their state until they have reloaded.
-                if not self.journals or self.journals[0].layout != layout:
-                    self.journals = [
-                        JournalFollower(layout, shard, self.policies, self.clock)
-                        for shard in range(layout.shards)
-                    ]
-                async with asyncio.TaskGroup() as group:
-                    tasks = [
-                        group.create_task(journal.run(connection)) for journal in self.journals
-                    ]
-                    layout = await _next_layout(reader, layout)
-                    for task in tasks:
-                        task.cancel()
+    async def _follow_journals(self, connection: Connection) -> None:
+        """Follow every journal. Recreating them closes the connection, so the layout is fixed."""
+        layout = await require(connection)
+        self._error = self._disconnected_at = None
+        # After a reconnect the old followers keep their state until they have reloaded.
+        if not self.journals or self.journals[0].layout != layout:
+            self.journals = [
+                JournalFollower(layout, shard, self.policies, self.clock)
+                for shard in range(layout.shards)
+            ]
+        async with asyncio.TaskGroup() as group:
+            for journal in self.journals:
+                group.create_task(journal.run(connection))
 
     async def _poll_archive(self) -> None:
         while True:
@@ -229,17 +218,3 @@ class Monitor:
             except TransportError as error:  # For example, a cluster node is down.
                 self.log.info("console_queue_unavailable", reason=str(error))
             await asyncio.sleep(POLL_SECONDS if self.journals else 0.1)
-
-
-async def _next_layout(reader: StreamReader, current: Layout | None) -> Layout:
-    """Wait until the last active layout in the stream differs from `current`, and return it."""
-    latest = current
-    while True:
-        is_unchanged = current is not None and latest == current
-        delivery = await reader.next(math.inf if is_unchanged else LAYOUT_IDLE_SECONDS)
-        if delivery is None:
-            if latest is None:
-                raise LayoutError("the shard layout is still being prepared")
-            return latest
-        if delivery.kind == KIND and (body := json.loads(delivery.body))["state"] == ACTIVE:
-            latest = Layout(body["generation"], body["shards"])

@@ -6,7 +6,6 @@ from actors.worker.journal.writer import (
     Journal,
     LeaseLossReason,
     LeaseLostError,
-    initialize_journal,
     is_readable,
 )
 
@@ -18,6 +17,5 @@ __all__ = [
     "OutboxEntry",
     "Owner",
     "Record",
-    "initialize_journal",
     "is_readable",
 ]  # fmt: skip

@@ -24,13 +24,12 @@ FIRST_WINDOW = 64
 YIELD_EVERY = 200
 """The number of seats to restore before yielding to the event loop."""
 RECOVERY_HINT = (
-    "; use the version that wrote it,"
-    " or discard it with `seatwarden topology apply --recreate-journals`"
+    "; use the version that wrote it, or discard it with `seatwarden topology recreate --force`"
 )
 
 
 class JournalError(Exception):
-    """A journal is missing, truncated or unreadable."""
+    """A journal is truncated or unreadable."""
 
 
 class CommittedRecord(NamedTuple):
@@ -236,7 +235,7 @@ async def _restore(
             raise JournalError(
                 f"the journal {stream} needs records from offset {since}, but starts at {oldest}:"
                 " its retention is too small. Its open turns cannot be recovered; discard them"
-                " with `seatwarden topology apply --recreate-journals`"
+                " with `seatwarden topology recreate --force`"
             )
     builder.merge(last.first, newest)
     policies = records.load_policies(builder.policies, loaded)

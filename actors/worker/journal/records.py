@@ -25,7 +25,7 @@ from actors.shard.snapshots import SeatKey, ShardSnapshot
 from statecharts.model.seat import SnapshotError, dump_model
 from statecharts.policies.policy import Policies, Policy
 
-VERSION = 10
+VERSION = 11
 """The format of a record. Other versions are rejected, so adding a field must not change it."""
 
 MAX_PART_BYTES = MAX_MESSAGE_BYTES
@@ -83,7 +83,7 @@ class Record:
     dedup_window: int = 0
     """The number of keys to retain, which is the number of possible redeliveries."""
     last_tick: int | None = None
-    """The send time of the last tick or, before the first, when the journal was created."""
+    """The send time of the last tick or, before the first, when the shard was first owned."""
     attempts: Mapping[str, int] = field(default_factory=dict)
     """Attempt counts of suspected poison messages, by deduplication key."""
     owner: Owner | None = None

@@ -6,9 +6,7 @@ confirm is not enough, because the broker also confirms fenced writes. Writes ar
 """
 
 import asyncio
-import itertools
 import json
-import random
 import sys
 from collections import deque
 from collections.abc import Callable, Coroutine
@@ -16,9 +14,9 @@ from contextlib import suppress
 from dataclasses import replace
 from enum import StrEnum
 from typing import Any, NamedTuple, TypeVar
-from uuid import uuid4
 
 from actors.broker import streams
+from actors.broker.topology import journal_stream
 from actors.broker.transport import (
     Connection,
     ConnectionLostError,
@@ -26,11 +24,11 @@ from actors.broker.transport import (
     Delivery,
     Message,
     PublishResult,
+    Topology,
     close_consumer,
 )
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker.journal import reader, records
-from actors.worker.journal.reader import JournalError
 from actors.worker.journal.records import MARKER, Checkpoint, Entry, Record
 from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies, Policy
@@ -45,9 +43,6 @@ not help, since no worker can write meanwhile, and the shard would then have to 
 READ_AHEAD = 1000
 """The prefetch count of the consumer that reads records back."""
 MAX_TAIL_BYTES = 32 << 20
-INITIALIZE_RETRY_SECONDS = 0.5
-"""The initial backoff. Without one, concurrent initializers could fence each other forever."""
-MAX_BACKOFF_DOUBLINGS = 5
 ACK_INTERVAL = 25
 """Acknowledge after this many messages, to stay within the broker's `consumer_timeout`.
 
@@ -68,7 +63,7 @@ class LeaseLossReason(StrEnum):
     """Nothing was committed for `lease_seconds`."""
     CONNECTION = "connection"
     JOURNAL = "journal"
-    """The journal is missing or unreadable."""
+    """The journal is unreadable."""
     BROKER = "broker"
     """Any other broker error."""
     INTERNAL_ERROR = "internal-error"
@@ -147,6 +142,8 @@ class Journal:
     async def open(self, policies: Policies, *, check_writable: bool = False) -> Record:
         """Fence the previous owner and return the shard's complete state as one record.
 
+        A journal that is missing or has no record gives an empty shard.
+
         Args:
             policies: The loaded policies. An open turn's policy is read from the journal if it is
                 not among them.
@@ -154,7 +151,7 @@ class Journal:
                 unreliable connection does not fence a healthy owner.
 
         Raises:
-            JournalError: If the journal is missing or unreadable.
+            JournalError: If the journal is unreadable.
             LeaseLostError: If this epoch is fenced, or a request is rejected or times out.
             ConnectionLostError: If the connection closes.
         """
@@ -164,7 +161,7 @@ class Journal:
         expected = self.restore_offset
         reading = asyncio.create_task(self._read_tail())
         try:
-            until = await self.start_epoch()
+            until = await self._start_epoch()
             tail = await reading if expected is not None and expected < until else []
             restored = await self._restore(until, policies, tail)
         except streams.StreamTimeoutError as error:
@@ -179,7 +176,7 @@ class Journal:
             self._policies[digest] = policy, until
         return restored.record
 
-    async def start_epoch(self) -> int:
+    async def _start_epoch(self) -> int:
         """Write the marker, and return its offset when it has been read back."""
         await self._wait_for(self._spawn(self._subscribe()), ELECTION_SECONDS)
         marker = Message(
@@ -190,9 +187,7 @@ class Journal:
 
     async def _subscribe(self) -> None:
         if not await streams.exists(self._connection, self._stream):
-            raise JournalError(
-                f"the journal {self._stream} is missing; run `seatwarden topology check`"
-            )
+            await self._connection.declare(Topology(queues=(journal_stream(self._stream),)))
         self._send_test()  # The first write can be as slow as subscribing, so let them overlap.
         self._consumer = await self._connection.consume(
             self._stream, self._on_delivery, since="next", prefetch=READ_AHEAD
@@ -220,10 +215,7 @@ class Journal:
     ) -> reader.RestoredState:
         last = await reader.find_last_record(self._connection, self._stream, until, tail)
         if last is None:
-            raise JournalError(
-                f"the journal {self._stream} has no first record: it was deleted or never"
-                " initialized; run `seatwarden topology check`"
-            )
+            return reader.RestoredState(Record(ShardSnapshot({}, {})), Checkpoint(), {})
         return await reader.restore(self._connection, self._stream, last, policies, tail)
 
     # -- Writing
@@ -251,7 +243,7 @@ class Journal:
         else:
             new = {digest: in_use[digest] for digest in in_use if digest not in self._policies}
             body = records.encode(record, since, new, self._previous)
-        assert self.epoch is not None  # noqa: S101 - set by start_epoch
+        assert self.epoch is not None  # noqa: S101 - set by _start_epoch
         parts = [*records.to_messages(self._stream, body, self.epoch, self._number + 1)]
         self._number += len(parts)
         read_back: asyncio.Future[int] = asyncio.get_running_loop().create_future()
@@ -386,55 +378,15 @@ def _entries(snapshot: ShardSnapshot) -> dict[Entry, object]:
     return {**snapshot.seats, **snapshot.tables}  # type: ignore[dict-item] # keys are invariant
 
 
-async def initialize_journal(
-    connection: Connection, stream: str, first: Record, *, overwrite: bool = False
-) -> None:
-    """Write a journal's first record, unless it already has one.
-
-    Args:
-        connection: The broker connection.
-        stream: The name of the journal stream.
-        first: The initial state.
-        overwrite: Write the record even if there are others, discarding their state.
-
-    Raises:
-        JournalError: If the stream is missing.
-        ConnectionLostError: If the connection closes.
-    """
-    for attempt in itertools.count():
-        if not overwrite and await _last_record(connection, stream) is not None:
-            return
-        journal = Journal(connection, stream, uuid4().hex)
-        try:
-            until = await journal.start_epoch()
-            if overwrite or await reader.find_last_record(connection, stream, until) is None:
-                await journal.commit(first)
-        except LeaseLostError:  # Retry, because the competing writer may not finish.
-            delay = INITIALIZE_RETRY_SECONDS * 2 ** min(attempt, MAX_BACKOFF_DOUBLINGS)
-            await asyncio.sleep(delay * random.uniform(0.5, 1))  # noqa: S311 - jitter
-        else:
-            return
-        finally:
-            await journal.close()
-
-
 async def is_readable(connection: Connection, stream: str) -> bool:
-    """Return whether the journal has a committed record in the supported format version.
+    """Return whether a journal has no last record or one of this version. No owner is fenced.
 
     Raises:
         ConnectionLostError: If the connection closes.
     """
-    try:
-        last = await _last_record(connection, stream)
-        return last is not None and bool(records.parse(last.body))
-    except (JournalError, SnapshotError, streams.StreamTimeoutError):
-        return False
-
-
-async def _last_record(connection: Connection, stream: str) -> reader.CommittedRecord | None:
-    """Return the last committed record without fencing the owner."""
     try:
         until = await streams.find_end_offset(connection, stream)
-    except streams.StreamMissingError as error:
-        raise JournalError(str(error)) from None
-    return await reader.find_last_record(connection, stream, until)
+        last = await reader.find_last_record(connection, stream, until)
+        return last is None or bool(records.parse(last.body))
+    except (SnapshotError, streams.StreamMissingError, streams.StreamTimeoutError):
+        return False

@@ -1,11 +1,10 @@
-"""The `topology`, `shards` and `reshard` commands against RabbitMQ."""
+"""The `topology` and `shards` commands against RabbitMQ."""
 
 from __future__ import annotations
 
 import asyncio
 import json
 
-import aio_pika
 import pytest
 from typer.testing import CliRunner, Result
 
@@ -13,12 +12,12 @@ from tests.conftest import Broker
 from tests.support.cli import app, invoke
 from tests.support.service import Service
 
+RECREATE = "topology", "recreate", "--shards=2"
+
 
 @pytest.fixture(autouse=True)
 def _wide_terminal_and_short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "200")
-    monkeypatch.setattr("actors.admin.resharding.WATCH_SECONDS", 0.2)
-    monkeypatch.setattr("actors.admin.resharding.POLL_SECONDS", 0.2)
     monkeypatch.setattr("actors.admin.connection.BLOCKED_SECONDS", 0.5)
 
 
@@ -29,10 +28,10 @@ def run_command(broker: Broker, *arguments: str, shards: int = 4) -> Result:
 
 def test_topology_show_apply_and_check(broker: Broker) -> None:
     shown = run_command(broker, "topology", "show")
-    assert (shown.exit_code, shown.stdout.count("seatwarden.journal.1.")) == (0, 4)
+    assert (shown.exit_code, shown.stdout.count("seatwarden.journal.")) == (0, 4)
     assert "not created yet" in shown.stdout
     assert run_command(broker, "topology", "check").exit_code == 1
-    assert run_command(broker, "topology", "apply").stdout == "created 4 shards (generation 1)\n"
+    assert run_command(broker, "topology", "apply").stdout == "created 4 shards\n"
     assert run_command(broker, "topology", "apply").stdout == "nothing to create\n"
     checked = run_command(broker, "topology", "check")
     assert (checked.exit_code, checked.stdout) == (0, "topology ok\n")
@@ -51,7 +50,7 @@ def test_commands_fail_instead_of_hanging_during_a_resource_alarm(broker: Broker
     assert all("memory or disk" in result.stderr for result in results)
 
 
-async def test_shards_and_reshard(
+async def test_shards_and_recreate(
     broker: Broker,
 ) -> None:
     async with Service(broker.url, {"SEATWARDEN_SHARDS": "4"}) as service:
@@ -69,13 +68,13 @@ async def test_shards_and_reshard(
         assert len({shard["owner"] for shard in report["shards"]}) == 1
         assert all(shard["lag_seconds"] is not None for shard in report["shards"])
         assert "owner" in (await asyncio.to_thread(run_command, broker, "shards")).stdout
-        refused = await asyncio.to_thread(run_command, broker, "reshard", "2")
+        refused = await asyncio.to_thread(run_command, broker, *RECREATE)
         assert refused.exit_code == 1
         assert "1 worker running" in refused.stderr
         assert await service.stop() == 0
-    result = await asyncio.to_thread(run_command, broker, "reshard", "2")
+    result = await asyncio.to_thread(run_command, broker, *RECREATE)
     assert result.exit_code == 0
-    assert "2 shards (generation 2)" in result.stdout
+    assert "2 shards" in result.stdout
     checked = await asyncio.to_thread(run_command, broker, "topology", "check", shards=2)
     assert checked.stdout == "topology ok\n"
 
@@ -86,7 +85,7 @@ async def test_shards_and_reshard(
         ("topology", "show"),
         ("topology", "check"),
         ("shards",),
-        ("reshard", "2"),
+        RECREATE,
         ("dead-letters", "list"),
     ],
 )
@@ -98,60 +97,18 @@ def test_unreachable_broker_is_a_one_line_error(arguments: tuple[str, ...]) -> N
 
 
 def test_missing_topology_suggests_apply(broker: Broker) -> None:
-    for arguments in (("shards",), ("reshard", "2")):
-        result = run_command(broker, *arguments)
-        assert result.exit_code == 1
-        assert "seatwarden topology apply" in result.stderr
+    result = run_command(broker, "shards")
+    assert result.exit_code == 1
+    assert "seatwarden topology apply" in result.stderr
 
 
-def recreate_journals(broker: Broker, *flags: str, answer: str | None = None) -> Result:
-    environment = {"SEATWARDEN_SHARDS": "4"}
-    arguments = ["topology", "apply", "--recreate-journals", *flags, "--amqp", broker.url]
-    return CliRunner().invoke(app, arguments, env=environment, input=answer)
-
-
-def test_recreate_journals_requires_confirmation(
-    broker: Broker,
-) -> None:
-    run_command(broker, "topology", "apply")
-    assert recreate_journals(broker).stdout == "nothing to create\n", (
-        "no prompt if no journal is lost"
-    )
-    asyncio.run(delete_queue(broker, "seatwarden.journal.1.3"))
-    assert "(journal missing)" in run_command(broker, "shards").stdout
-    for answer, expected in (
-        (None, "--yes"),
-        ("n\n", "nothing was changed"),
-    ):
-        declined = recreate_journals(broker, answer=answer)
-        assert declined.exit_code == 1
-        assert "the journal seatwarden.journal.1.3 is missing" in declined.stderr
-        assert "slots 192-255" in declined.stderr
-        assert expected in declined.stderr
-        assert "recreated" not in declined.stdout
-        assert run_command(broker, "topology", "check").exit_code == 1
-    confirmed = recreate_journals(broker, answer="y\n")
-    assert confirmed.exit_code == 0
-    assert "recreated seatwarden.journal.1.3" in confirmed.stdout
-    assert "republish turn.started" in confirmed.stderr
-    assert "next steps for tables in slots 192-255" in confirmed.stderr
-    asyncio.run(delete_queue(broker, "seatwarden.journal.1.0"))
-    forced = recreate_journals(broker, "--yes")
-    assert forced.exit_code == 0
-    assert "slots 0-63" in forced.stderr
-    assert run_command(broker, "topology", "check").exit_code == 0
-
-
-def test_deleted_layout_is_not_reported_as_a_new_broker(broker: Broker) -> None:
-    run_command(broker, "topology", "apply", shards=1)
-    asyncio.run(delete_queue(broker, "seatwarden.layout"))
-    for command in ("show", "check"):
-        result = run_command(broker, "topology", command)
-        assert result.exit_code == 1
-        assert "--recreate-journals" in result.output
-
-
-async def delete_queue(broker: Broker, queue: str) -> None:
-    async with await aio_pika.connect(broker.url) as connection:
-        channel = await connection.channel()
-        await channel.queue_delete(queue)
+async def test_forced_recreate_with_a_running_worker(broker: Broker) -> None:
+    async with Service(broker.url, {"SEATWARDEN_SHARDS": "4"}) as service:
+        await service.wait_for("ready")
+        mark = len(service.log_lines())
+        result = await asyncio.to_thread(run_command, broker, *RECREATE, "--force")
+        assert result.exit_code == 0, result.output
+        await service.wait_for("shards_setting_ignored", after=mark)
+        await service.wait_for("ready", after=mark)
+        checked = await asyncio.to_thread(run_command, broker, "topology", "check", shards=2)
+        assert checked.stdout == "topology ok\n"

@@ -83,7 +83,7 @@ async def check(name: str, *arguments: Any, **keywords: Any) -> list[Finding]:
 
 async def create_topology(broker: Broker) -> None:
     connection = await RabbitTransport(broker.url).connect()
-    await layout.find_or_create(connection, 2, OPTIONS.audit, SystemClock().now())
+    await layout.find_or_create(connection, 2, OPTIONS.audit)
     await connection.close()
 
 
@@ -185,7 +185,7 @@ async def test_documented_permissions_are_sufficient(broker: Broker) -> None:
 async def test_altered_topology(broker: Broker) -> None:
     await create_topology(broker)
     assert levels(await run_all_checks(broker), "topology", "journals") == {Level.OK}
-    await delete_queue(broker, Layout(1, 2).queue(1))
+    await delete_queue(broker, Layout(2).queue(1))
     await delete_queue(broker, WORKERS)
     connection = await RabbitTransport(broker.url).connect()
     await connection.declare(Topology(queues=(Queue(WORKERS, max_bytes=5),)))
@@ -193,9 +193,7 @@ async def test_altered_topology(broker: Broker) -> None:
     findings = [
         finding for finding in await check("topology", broker) if finding.level is Level.ERROR
     ]
-    missing = [
-        finding for finding in findings if "seatwarden.shard.1.1': missing" in finding.message
-    ]
+    missing = [finding for finding in findings if "seatwarden.shard.1': missing" in finding.message]
     assert ["topology apply" in finding.remedy for finding in missing] == [True]
     assert any(
         "x-max-length" in finding.message and "delete it" in finding.remedy for finding in findings
@@ -226,32 +224,15 @@ async def test_deleted_layout(
     [error] = await check("topology", broker)
     assert error.level is Level.ERROR
     assert LAYOUT in error.message
-    assert "Stop all workers" in error.remedy
+    assert "topology apply" in error.remedy
 
 
-async def test_empty_or_missing_journal(broker: Broker) -> None:
+async def test_missing_journal(broker: Broker) -> None:
     await create_topology(broker)
-    journal = Layout(1, 2).journal(1)
-    await delete_queue(broker, journal)
-    connection = await RabbitTransport(broker.url).connect()
-    await connection.declare(Layout(1, 2).journals().only(journal))
-    await connection.close()
-    findings = await run_all_checks(broker)
-    assert levels(findings, "topology") == {Level.OK}
-    [error] = findings["journals"]
-    assert (error.level, error.message) == (
-        Level.ERROR,
-        f"the journal {journal} is empty",
-    )
-    assert "--recreate-journals" in error.remedy
-    await delete_queue(broker, journal)
-    async with Service(broker.url) as service:
-        await service.wait_for("shard_acquired")
-        [unavailable] = await check("workers", broker, Options(shards=2))
-        assert (unavailable.level, unavailable.message) == (
-            Level.ERROR,
-            "shards unavailable: 1 (journal missing)",
-        )
+    await delete_queue(broker, journal := Layout(2).journal(1))
+    [error] = await check("topology", broker)
+    assert (error.level, error.message) == (Level.ERROR, f"queue '{journal}': missing")
+    assert "topology apply" in error.remedy
 
 
 async def test_broker_version(broker: Broker) -> None:

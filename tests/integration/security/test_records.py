@@ -49,7 +49,7 @@ async def test_the_console_cannot_publish(deployed: DeployedBroker) -> None:
         ),
         ("queue_bind", {"queue": AUDIT, "exchange": EVENTS, "routing_key": "#"}),
         ("queue_delete", {"queue": AUDIT}),
-        ("queue_purge", {"queue": Layout(1, 1).queue(0)}),
+        ("queue_purge", {"queue": Layout(1).queue(0)}),
     ]
     async with await aio_pika.connect(deployed.url("console")) as connection:
         for operation, arguments in attempts:

@@ -252,7 +252,7 @@ COMMANDS: dict[str, tuple[str, ...]] = {
     "topology show": ("topology", "show"),
     "topology check": ("topology", "check"),
     "dead-letters": ("dead-letters", "list"),
-    "reshard": ("reshard", "2"),
+    "topology recreate": ("topology", "recreate"),
     "run": ("run",),
 }
 ADDRESSES = {

@@ -128,7 +128,6 @@ async def test_management_calls_fail_after_loss(harness: Harness) -> None:
     for call in (
         connection.queue_stats("shard"),
         connection.delete("shard"),
-        connection.unbind([]),
         connection.differences(SHARD),
         connection.consume("journal", Inbox(harness), since="first", prefetch=1),
     ):

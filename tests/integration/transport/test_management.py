@@ -2,7 +2,6 @@
 
 import pytest
 
-from actors.broker.topology import AUDIT
 from actors.broker.transport import (
     Binding,
     Connection,
@@ -88,68 +87,31 @@ async def test_private_queue_is_locked_to_other_connections(harness: Harness) ->
     assert await other.queue_stats("missing") is None
 
 
-async def test_unbind_stops_routing(harness: Harness) -> None:
-    connection = await harness.connect()
-    await connection.declare(SHARD)
-    await connection.unbind([Binding("shard", "events", "4.#")])
-    assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.RETURNED
-    assert await connection.publish(Message("events", "5.t", b"")) is PublishResult.CONFIRMED
-    await connection.declare(SHARD)
-    assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.CONFIRMED
-
-
-async def test_unbind_ignores_missing_bindings(harness: Harness) -> None:
-    connection = await harness.connect()
-    await connection.declare(SHARD)
-    missing = [("missing", "events"), ("shard", "missing"), ("shard", "all"), ("journal", "events")]
-    await connection.unbind([Binding(queue, exchange, "4.#") for queue, exchange in missing])
-    assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.CONFIRMED
-
-
 async def test_delete_removes_an_unused_queue(harness: Harness) -> None:
     connection = await harness.connect()
     await connection.declare(SHARD)
-    assert await connection.delete("shard")
+    await connection.delete("shard")
     assert await connection.queue_stats("shard") is None
     assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.RETURNED
-    assert await connection.delete("shard")
+    await connection.delete("shard")
 
 
 async def test_owner_can_delete_a_private_queue(harness: Harness) -> None:
     connection = await harness.connect()
     await connection.declare(Topology(queues=(Queue("exclusive", kind="private"),)))
-    assert await connection.delete("exclusive")
+    await connection.delete("exclusive")
     assert await connection.queue_stats("exclusive") is None
 
 
-async def test_delete_keeps_a_queue_with_messages(harness: Harness) -> None:
-    connection = await harness.connect()
+@pytest.mark.parametrize("name", ["shard", "journal"])
+async def test_delete_discards_messages_and_consumers(harness: Harness, name: str) -> None:
+    connection, reader = await harness.connect(), await harness.connect()
     await connection.declare(SHARD)
-    await connection.publish(Message("", "shard", b"kept"))
-    await _wait_for_stats(connection, "shard", 1, 0)
-    assert not await connection.delete("shard")
-    inbox = Inbox(harness)
-    await connection.consume("shard", inbox, prefetch=1)
-    assert await inbox.bodies(1) == [b"kept"]
-
-
-async def test_delete_keeps_a_queue_with_a_consumer(harness: Harness) -> None:
-    connection = await harness.connect()
-    await connection.declare(SHARD)
-    await connection.consume("shard", Inbox(harness), prefetch=1)
-    await _wait_for_stats(connection, "shard", 0, 1)
-    assert not await connection.delete("shard")
-    assert not connection.lost.done()
-
-
-async def test_delete_keeps_a_stream(harness: Harness) -> None:
-    connection = await harness.connect()
-    await connection.declare(Topology(queues=(Queue(AUDIT, "stream"),)))
-    await connection.publish(Message("", AUDIT, b"kept"))
-    assert not await connection.delete(AUDIT)
-    inbox = Inbox(harness)
-    await connection.consume(AUDIT, inbox, since="first", prefetch=1)
-    assert await inbox.bodies(1) == [b"kept"]
+    await connection.publish(Message("", name, b"lost"))
+    await reader.consume(name, Inbox(harness), prefetch=1)
+    await connection.delete(name)
+    await asyncio.wait_for(reader.lost, 30)
+    assert await connection.queue_stats(name) is None
 
 
 async def test_no_differences_after_declare(harness: Harness) -> None:

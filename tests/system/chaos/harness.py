@@ -16,7 +16,7 @@ from tests.system.chaos import journals, oracle
 from tests.system.chaos.backend import Backend
 from tests.system.chaos.plans import POLICY, grace_period_turns
 
-FIRST_SHARD_QUEUE = "seatwarden.shard.1.0"
+FIRST_SHARD_QUEUE = "seatwarden.shard.0"
 TIMEOUT_SECONDS = 120
 
 

@@ -31,7 +31,7 @@ from tests.support.tools import require_program
 from tests.system.chaos.hosts import Network, can_create_namespaces, deploy_cluster
 from tests.system.chaos.plans import POLICY
 
-LAYOUT = Layout(1, 8)
+LAYOUT = Layout(8)
 TABLES = [f"table-{number}" for number in range(96)]
 ENGINE, GATEWAY = "/engines/1", "/gateways/1"
 TURN_SECONDS, BUFFER_SECONDS, GRACE_SECONDS = 3, 1, 1.5

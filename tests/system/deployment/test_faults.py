@@ -21,7 +21,7 @@ from tests.support.service import Service
 from tests.support.workers import TURN, encode_event
 from tests.system.deployment.broker import RABBITMQ, VHOST, DeployedBroker
 
-LAYOUT = Layout(1, 2)
+LAYOUT = Layout(2)
 KEY = "55.engine"
 
 

@@ -24,8 +24,8 @@ from actors.broker.topology import (
 from tests.system.deployment.broker import VHOST, DeployedBroker
 
 SERVICE_QUEUES = (
-    *(Layout(1, 2).journal(shard) for shard in range(2)),
-    *(Layout(1, 2).queue(shard) for shard in range(2)),
+    *(Layout(2).journal(shard) for shard in range(2)),
+    *(Layout(2).queue(shard) for shard in range(2)),
     AUDIT,
     LAYOUT,
     WORKERS,
@@ -153,7 +153,7 @@ async def test_backends_cannot_touch_service_queues(connection: AbstractConnecti
 
 @pytest.mark.parametrize("user", BACKEND_USERS)
 async def test_backends_cannot_declare_or_bind(connection: AbstractConnection, user: str) -> None:
-    for name in (f"{user}.x", f"{user}.decisions", "seatwarden.shard.1.9", DECISIONS, "x"):
+    for name in (f"{user}.x", f"{user}.decisions", "seatwarden.shard.9", DECISIONS, "x"):
         async with refused(connection) as channel:
             await channel.queue_declare(name, durable=True)
         async with refused(connection) as channel:
@@ -173,7 +173,7 @@ async def test_backends_cannot_declare_or_bind(connection: AbstractConnection, u
         ("gateway", ("gateway./gateway/1",)),
         ("reader", ("reader.decisions",)),
         ("archiver", (AUDIT,)),
-        ("console", (AUDIT, LAYOUT, DEAD_LETTERS, *SERVICE_QUEUES[:2])),
+        ("console", (AUDIT, DEAD_LETTERS, *SERVICE_QUEUES[:2])),
         ("seatwarden", SERVICE_QUEUES),
         ("operator", SERVICE_QUEUES),
     ],

@@ -15,7 +15,7 @@ from actors.broker.slots import slot_of
 from tests.system.deployment.broker import DeployedBroker
 
 RUNBOOKS = (Path(__file__).parents[3] / "deploy" / "runbooks.md").read_text()
-QUEUE = "seatwarden.shard.1.0"
+QUEUE = "seatwarden.shard.0"
 
 
 def commands(section: str) -> list[list[str]]:

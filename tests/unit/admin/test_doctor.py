@@ -13,7 +13,7 @@ from actors.admin.doctor import (
 from actors.admin.findings import CheckContext, Finding, Level
 from actors.admin.integration import check_integration
 from actors.broker.memory import MemoryConnection, MemoryTransport
-from actors.broker.topology import AUDIT, LAYOUT, Layout
+from actors.broker.topology import AUDIT, Layout
 from actors.broker.transport import Connection, Message, PublishResult
 from actors.shard.shard import Shard
 from actors.worker import layout
@@ -43,7 +43,7 @@ def context(seconds: float = 120, policy_set: Policies | None = None) -> CheckCo
 
 
 async def check_policies(connection: Connection, context: CheckContext) -> list[Finding]:
-    await layout.find_or_create(connection, 1, context.options.audit, START)
+    await layout.find_or_create(connection, 1, context.options.audit)
     findings = await check_integration(connection, context)
     return [finding for finding in findings if finding.check == "policy usage"]
 
@@ -59,7 +59,7 @@ async def test_stalled_shards_are_named_when_streams_do_not_respond(
     publish = MemoryConnection.publish
 
     async def without_leader(connection: MemoryConnection, message: Message) -> PublishResult:
-        if message.routing_key in {LAYOUT, Layout(1, 3).journal(1)}:
+        if message.routing_key == Layout(3).journal(1):
             await asyncio.Event().wait()
         return await publish(connection, message)
 

@@ -19,7 +19,7 @@ from statecharts.base.time import SECOND
 from statecharts.messages.payloads import Producer
 from statecharts.policies.policy import Policies
 from tests.support.telemetry import samples, scrape
-from tests.support.workers import JOURNAL, START, TURN, WorkerHarness, running_worker
+from tests.support.workers import START, TURN, WorkerHarness, running_worker
 
 GATEWAY = {"source": "/gateway"}
 SESSION = {"player_id": "p1", "session_id": "s1"}
@@ -245,7 +245,7 @@ async def test_clocks_are_checked_without_any_recorded_turn(
 
 async def test_unreadable_data_is_not_ok(harness: WorkerHarness) -> None:
     await harness.stop()
-    harness.broker.delete(JOURNAL)
+    await harness.write_as_a_newer_version()
     connection = await MemoryTransport(harness.broker).connect()
     for message in audit_messages.encode([{"type": timeline.TYPE, "data": {"entries": 1}}], {}):
         await connection.publish(message)

@@ -21,7 +21,7 @@ from tests.support.workers import JOURNAL, WorkerHarness, settle
 async def load(harness: WorkerHarness, offset: int) -> JournalFollower:
     """Read the journal from an offset. The in-memory broker cannot seek by time."""
     connection = await MemoryTransport(harness.broker).connect()
-    follower = JournalFollower(Layout(1, 1), 0, harness.policies, harness.clock)
+    follower = JournalFollower(Layout(1), 0, harness.policies, harness.clock)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(journal, "to_datetime", lambda _: offset)
         async with asyncio.timeout(30), asyncio.TaskGroup() as tasks:

@@ -1,4 +1,4 @@
-"""Following the service through failovers, resharding and broker failures."""
+"""Following the service through failovers, new shards and broker failures."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ from typing import Any
 
 import pytest
 
-from actors.admin import resharding
-from actors.admin.resharding import Resharder
+from actors.admin import topology
 from actors.broker.memory import MemoryTransport
 from actors.broker.topology import Layout, is_stream
 from actors.broker.transport import Connection, Consumer, Message
@@ -110,24 +109,21 @@ async def test_fenced_records_are_ignored(harness: WorkerHarness, console: Clien
     await connection.close()
 
 
-async def test_follows_resharding(
-    harness: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(resharding, "WATCH_SECONDS", 0.1)
+async def test_follows_recreated_shards(harness: WorkerHarness, console: Client) -> None:
     await harness.start_turn()
-    await harness.start_turn("u2", "t2/5")
     await harness.advance(1)
-    await console.wait_for(in_state("acting", 2))
+    await console.wait_for(in_state("acting"))
     await harness.stop()
-    transport = MemoryTransport(harness.broker)
-    change = Resharder(transport, harness.policies, harness.clock, harness.options, harness.log)
-    assert await change.run(5) == Layout(2, 5)
+    connection = await MemoryTransport(harness.broker).connect()
+    await topology.recreate(connection, Layout(5), harness.options.audit)
     harness.restart()
     await harness.worker.ready.wait()
+    await harness.start_turn("u2", "t2/5")
     await harness.advance(2)
     data = await console.wait_for(
-        lambda view: is_loaded(view) and len(view["shards"]) == 5 and view["states"]["acting"] == 2
+        lambda view: is_loaded(view) and len(view["shards"]) == 5 and view["states"]["acting"]
     )
+    assert [item["table_id"] for item in data["seats"]] == ["t2"]
     assert {item["owner"] for item in data["shards"]} == {"worker"}
 
 
@@ -136,7 +132,7 @@ async def test_unreadable_journal_affects_only_its_shard() -> None:
     await harness.connect_backend()
     harness.start()
     await harness.worker.ready.wait()
-    stream = Layout(1, 2).journal(0)
+    stream = Layout(2).journal(0)
     async with running_console(harness) as console:
         await harness.start_turn("u1", "t1/1")
         await harness.start_turn("u2", "t2/1")

@@ -1,4 +1,4 @@
-"""Gateway heartbeats: cost, ordering, limits and resharding. See also `heartbeats.yaml`."""
+"""Gateway heartbeats: cost, ordering and limits. See also `heartbeats.yaml`."""
 
 from __future__ import annotations
 
@@ -7,12 +7,9 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from actors.admin.resharding import repartition
-from actors.broker.topology import Layout
 from actors.policy import load_bundled
 from actors.policy.scenarios import START, encode_event
 from actors.shard.shard import EventResult, Shard, Verdict
-from actors.worker.journal import Record
 from statecharts.base.time import SECOND
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade
@@ -101,16 +98,3 @@ def test_one_user_cannot_crowd_out_another(shard: Shard, monkeypatch: pytest.Mon
         body = encode_event("e", START, "gateway.heartbeat", {"ttl_seconds": 9, "source": source})
         verdicts.append(shard.apply(replace(decode(body), user=user), START).verdict)
     assert verdicts == [Verdict.APPLIED, Verdict.REFUSED, Verdict.APPLIED]
-
-
-@pytest.mark.parametrize("recovers", [False, True])
-def test_resharding_merges_shards_that_disagree(shard: Shard, recovers: bool) -> None:
-    other = Shard(shard.policies)
-    heartbeat(shard, 16)
-    heartbeat(other, 16)
-    (shard if recovers else other).fire(START + 19 * SECOND)
-    [merged] = repartition([Record(shard.snapshot()), Record(other.snapshot())], Layout(2, 1))
-    shard.restore(merged.changes)
-    if recovers:
-        apply(shard, 19, "gateway.heartbeat", ttl_seconds=60)
-    assert decided_as_connected(shard) == [recovers]

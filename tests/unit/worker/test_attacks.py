@@ -70,7 +70,7 @@ async def test_shard_never_applies_another_shards_event_even_without_permissions
     headers: dict[str, int],
 ) -> None:
     async with running_worker(Options(), shards=SHARDS) as harness:
-        engine, layout = Backend(harness, "engine"), Layout(1, SHARDS)
+        engine, layout = Backend(harness, "engine"), Layout(SHARDS)
         await Backend(harness, "gateway").connect()
         await engine.start_turn()
         # Like a CC header, this binding delivers a correctly addressed event to the other shard.

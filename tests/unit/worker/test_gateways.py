@@ -140,7 +140,7 @@ class Stream:
 async def test_delayed_heartbeats_do_not_hide_a_crash(monkeypatch: pytest.MonkeyPatch) -> None:
     stream = Stream(monkeypatch)
     stream.is_stalled = True
-    monkeypatch.setattr("actors.worker.roster.HEARTBEAT_SECONDS", 0.01)
+    monkeypatch.setattr("actors.worker.roster.REPORT_SECONDS", 0.01)
     monkeypatch.setattr("actors.worker.roster.MAX_UNREAD", 10**6)
     async with running_worker() as harness:
         await start_gateway_and_turn(harness)
@@ -161,7 +161,7 @@ async def test_short_stall_of_the_stream_costs_no_grace_period(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     stream = Stream(monkeypatch)
-    monkeypatch.setattr("actors.worker.roster.HEARTBEAT_SECONDS", 3600)
+    monkeypatch.setattr("actors.worker.roster.REPORT_SECONDS", 3600)
     async with running_worker() as harness:
         await start_gateway_and_turn(harness)
         await harness.advance(0.9)
@@ -178,7 +178,7 @@ async def test_short_stall_of_the_stream_costs_no_grace_period(
 async def test_gateway_with_a_wrong_clock_does_not_expire(
     offsets: list[int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("actors.worker.roster.HEARTBEAT_SECONDS", 0.01)
+    monkeypatch.setattr("actors.worker.roster.REPORT_SECONDS", 0.01)
     async with running_worker() as harness:
         for ahead in offsets:
             await wait_for_worker_heartbeat(harness)

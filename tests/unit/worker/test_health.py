@@ -44,14 +44,14 @@ async def test_disconnected_worker_is_live_but_not_ready() -> None:
 
 async def test_failing_shard_is_reported() -> None:
     async with running_worker() as harness, health_server(harness.worker) as port:
-        harness.broker.delete(JOURNAL)
+        await harness.write_as_a_newer_version()
         harness.drop_worker_connection("gone")
         await harness.advance(1)
         response = await http_request(port, "/ready")
         assert response.status == 503
         [shard] = response.json["shards"]
         assert (shard["shard"], shard["state"]) == (0, "failing")
-        assert f"the journal {JOURNAL} is missing" in shard["error"]
+        assert f"the journal {JOURNAL} cannot be read" in shard["error"]
         assert shard["since"] >= response.json["since"]
         assert shard["error"] in response.json["reason"]
         metrics = await http_request(port, "/metrics")

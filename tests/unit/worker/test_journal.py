@@ -29,7 +29,6 @@ from actors.worker.journal import (
     LeaseLostError,
     OutboxEntry,
     Record,
-    initialize_journal,
     reader,
     records,
 )
@@ -41,7 +40,7 @@ from tests.support.broker import FaultyBroker
 
 STREAM = "journal"
 POLICIES = policies.load_bundled()
-EMPTY = Record(ShardSnapshot({}, {}), last_tick=7)
+EMPTY = Record(ShardSnapshot({}, {}))
 
 
 async def connect(broker: FaultyBroker | None = None) -> tuple[FaultyBroker, Connection]:
@@ -89,9 +88,8 @@ class FakeShard:
 
 async def test_next_owner_restores_committed_state() -> None:
     _, connection = await connect()
-    await initialize_journal(connection, STREAM, EMPTY)
     first = Journal(connection, STREAM, "first")
-    assert (await first.open(POLICIES)).last_tick == 7
+    await first.open(POLICIES)
     outgoing = OutboxEntry(1, Message("x", "k", b"\xff\x00{", headers={"n": 1, "s": "t"}, id="i"))
     record = Record(
         replace(snapshot([("t", 1, 5)]), outages=((1, 2),), watermark=9),
@@ -111,7 +109,6 @@ async def test_next_owner_restores_committed_state() -> None:
 
 async def test_only_changed_gateways_are_written() -> None:
     _, connection = await connect()
-    await initialize_journal(connection, STREAM, EMPTY)
     gateways = tuple(Gateway(f"/g{number}", f"{number**9}", 1, 1, 2, 3) for number in range(100))
     journal = Journal(connection, STREAM, "first")
     await journal.open(POLICIES)
@@ -127,7 +124,6 @@ async def test_only_changed_gateways_are_written() -> None:
 
 async def test_newer_marker_fences_previous_owner() -> None:
     broker, connection = await connect()
-    await initialize_journal(connection, STREAM, EMPTY)
     first, second = Journal(connection, STREAM, "first"), Journal(connection, STREAM, "second")
     await first.open(POLICIES)
     await first.commit(Record(snapshot([("t", 1, 1)])))
@@ -150,7 +146,6 @@ async def test_newer_marker_fences_previous_owner() -> None:
 
 async def test_confirm_is_not_a_commit() -> None:
     broker, connection = await connect()
-    await initialize_journal(connection, STREAM, EMPTY)
     journal = Journal(connection, STREAM, "one")
     await journal.open(POLICIES)
     other = await MemoryTransport(broker).connect()
@@ -165,7 +160,6 @@ async def test_confirm_is_not_a_commit() -> None:
 async def test_record_of_any_size_is_restored(size: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(records, "MAX_EXPANDED_BYTES", 3 * records.MAX_PART_BYTES)
     _, connection = await connect()
-    await initialize_journal(connection, STREAM, EMPTY)
     journal = Journal(connection, STREAM, "one")
     await journal.open(POLICIES)
     outgoing = OutboxEntry(1, Message("x", "k", random.Random(1).randbytes(size)))
@@ -176,14 +170,10 @@ async def test_record_of_any_size_is_restored(size: int, monkeypatch: pytest.Mon
     assert list(restored.changes.seats) == [("t", 1)]
 
 
-async def test_missing_or_uninitialized_journal_is_an_error() -> None:
-    broker = FaultyBroker()
-    connection = await MemoryTransport(broker).connect()
-    with pytest.raises(JournalError, match="journal is missing"):
-        await Journal(connection, STREAM, "one").open(POLICIES)
-    await connect(broker)
-    with pytest.raises(JournalError, match="no first record"):
-        await Journal(connection, STREAM, "one").open(POLICIES)
+async def test_missing_or_empty_journal_gives_an_empty_shard() -> None:
+    connection = await MemoryTransport(FaultyBroker()).connect()
+    for owner in ("one", "two"):
+        assert await Journal(connection, STREAM, owner).open(POLICIES) == EMPTY
 
 
 @pytest.mark.parametrize(
@@ -201,7 +191,6 @@ async def test_missing_or_uninitialized_journal_is_an_error() -> None:
 )
 async def test_unreadable_record_is_an_error(body: bytes, message: str) -> None:
     _, connection = await connect()
-    await initialize_journal(connection, STREAM, EMPTY)
     journal = Journal(connection, STREAM, "one")
     await journal.open(POLICIES)
     assert journal.epoch is not None
@@ -216,7 +205,6 @@ async def test_truncated_journal_is_an_error() -> None:
     connection = await MemoryTransport(broker).connect()
     small = Queue(STREAM, "stream", max_bytes=2000)
     await connection.declare(Topology(queues=(small,)))
-    await initialize_journal(connection, STREAM, EMPTY)
     journal = Journal(connection, STREAM, "one")
     await journal.open(POLICIES)
     await journal.commit(Record(snapshot([(f"t{n}", 1, 1) for n in range(50)])))
@@ -242,7 +230,6 @@ def test_restore_is_complete_and_bounded(
 async def check_restore(batches: list[list[tuple[str, int, bool]]], rng: random.Random) -> None:
     """Commit batches with random changes of owner, then verify the restored state."""
     _, connection = await connect()
-    await initialize_journal(connection, STREAM, EMPTY)
     shard, keys, last_number, sent = FakeShard(), [""], 0, 0
     journal = Journal(connection, STREAM, "0")
     await journal.open(POLICIES)

@@ -9,12 +9,11 @@ import pytest
 import structlog
 
 from actors import policy as policies
-from actors.broker.memory import MemoryConnection, MemoryConsumer, MemoryTransport
+from actors.broker.memory import MemoryConsumer, MemoryTransport
 from actors.broker.topology import EVENTS, Layout
 from actors.broker.transport import Delivery, Message, QueueStats, StreamPosition
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker import processor
-from actors.worker.journal import initialize_journal
 from actors.worker.journal.records import RECORD, Record
 from actors.worker.lease import MAX_ATTEMPTS
 from actors.worker.options import Options
@@ -26,7 +25,7 @@ from statecharts.messages.events import decode
 from tests.support.broker import FaultyConnection
 from tests.support.clients import until
 from tests.support.telemetry import counts
-from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, running_worker, settle
+from tests.support.workers import JOURNAL, LAYOUT, QUEUE, WorkerHarness, running_worker, settle
 
 
 class Cluster:
@@ -65,7 +64,7 @@ async def test_shards_are_rebalanced_as_workers_join_and_leave(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("actors.worker.supervisor.REBALANCE_SECONDS", 0.05)
-    monkeypatch.setattr("actors.worker.roster.HEARTBEAT_SECONDS", 0.05)
+    monkeypatch.setattr("actors.worker.roster.REPORT_SECONDS", 0.05)
     harness = WorkerHarness(Options(), shards=8)
     await harness.connect_backend()
     cluster = Cluster(harness)
@@ -87,9 +86,7 @@ async def test_unreadable_journal_aborts_worker() -> None:
     async with running_worker(Options(reconnect_timeout_seconds=2)) as harness:
         await harness.advance(1)
         await harness.stop()
-        connection = await MemoryTransport(harness.broker).connect()
-        await _write_as_a_newer_version(harness, connection)
-        await connection.close()
+        await harness.write_as_a_newer_version()
         harness.restart()
         assert harness.running is not None
         with pytest.raises(WorkerAbortedError, match="a record of version 99"):
@@ -109,30 +106,18 @@ async def test_standby_recovers_when_journal_is_recreated(
         await harness.advance(1)
         await harness.stop()
         connection = await MemoryTransport(harness.broker).connect()
-        await _write_as_a_newer_version(harness, connection)
+        await harness.write_as_a_newer_version()
         harness.restart()
         async with asyncio.timeout(30):
             while "version 99" not in harness.worker.readiness.reason:  # noqa: ASYNC110
                 await asyncio.sleep(0.01)
             active_consumer = await connection.consume(QUEUE, lambda _: None, prefetch=0)
-            await initialize_journal(
-                connection, JOURNAL, Record(ShardSnapshot({}, {})), overwrite=True
-            )
+            harness.broker.delete(JOURNAL)
+            await connection.declare(LAYOUT.journals())
             [supervisor] = harness.worker.supervisors
             await until(lambda: supervisor.state is OwnershipState.STANDBY)
         await active_consumer.close()
         await connection.close()
-
-
-async def _write_as_a_newer_version(harness: WorkerHarness, connection: MemoryConnection) -> None:
-    await connection.publish(Message("", JOURNAL, b"", kind="seatwarden.marker"))
-    headers = {
-        "epoch": len(harness.broker.messages(JOURNAL)) - 1,
-        "number": 1,
-        "part": 0,
-        "more": 0,
-    }
-    await connection.publish(Message("", JOURNAL, b"[99]", kind=RECORD, headers=headers))
 
 
 class HangingConnection(FaultyConnection):
@@ -250,8 +235,8 @@ def test_identical_deliveries_count_as_one_attempt() -> None:
 
 
 def test_layout_maps_table_to_shard() -> None:
-    assert [Layout(1, 4).shard_of(table) for table in ("table-7", "t1")] == [0, 0]
-    assert Layout(1, 256).shard_of("t1") == 55
+    assert [Layout(4).shard_of(table) for table in ("table-7", "t1")] == [0, 0]
+    assert Layout(256).shard_of("t1") == 55
 
 
 async def test_blocked_worker_is_unready_and_shutdown_times_out(

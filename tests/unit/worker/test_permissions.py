@@ -1,18 +1,15 @@
-"""Publisher permissions, including for rerouted and resharded events."""
+"""Publisher permissions, including for rerouted events."""
 
 from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any
 
 import pytest
 import structlog
 from msgspec import structs
 
 from actors import policy as policies
-from actors.admin import resharding
-from actors.admin.resharding import Resharder
 from actors.broker.memory import MemoryTransport
 from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import EVENTS
@@ -176,33 +173,6 @@ async def test_forged_relay_header_is_ignored(user: str) -> None:
         await settle()
         assert [publisher for *_, publisher in dead_letters(harness)] == [user, user]
         assert await decided_turns(harness) == set()
-
-
-async def test_resharding_keeps_publisher(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(resharding, "WATCH_SECONDS", 0.1)
-    forbidden = turn_started("u3", "t3/1")
-    drain = Resharder._drain  # noqa: SLF001 - publish right after this step
-
-    async def drain_then_publish(self: Resharder, *arguments: Any) -> None:
-        await drain(self, *arguments)
-        await publish_as(harness, "engine", turn_started("u2", "t2/5"), routing_key("t2"))
-        await publish_as(harness, "gateway", forbidden, routing_key("t3"))
-
-    monkeypatch.setattr(Resharder, "_drain", drain_then_publish)
-    async with running_worker(OPTIONS) as harness:
-        await publish_as(harness, "engine", turn_started())
-        await harness.advance(1)
-        await harness.stop()
-        resharder = Resharder(
-            MemoryTransport(harness.broker, user="operator"), policies.load_bundled(),
-            harness.clock, harness.options, harness.log,
-        )  # fmt: skip
-        await resharder.run(3)
-        harness.restart()
-        await harness.worker.ready.wait()
-        await settle()
-        assert dead_letters(harness) == [(forbidden, "forbidden-publisher", "gateway")]
-        assert await decided_turns(harness) == {"u1", "u2"}
 
 
 def create_processor(options: Options = OPTIONS) -> DeliveryProcessor:

@@ -1,4 +1,4 @@
-"""Open turns keep their policy across reloads, failovers and resharding.
+"""Open turns keep their policy across reloads and failovers.
 
 The buffer is a short wait for delayed events before the grace period.
 """
@@ -10,9 +10,6 @@ from typing import Any
 import pytest
 
 from actors import policy as policies
-from actors.admin import resharding
-from actors.admin.resharding import Resharder
-from actors.broker.memory import MemoryTransport
 from actors.broker.topology import Layout
 from statecharts.policies.policy import Policies, Policy
 from tests.support.workers import WorkerHarness, running_worker, settle
@@ -140,7 +137,7 @@ async def test_reload_applies_to_all_shards() -> None:
     harness.start()
     await harness.worker.ready.wait()
     harness.worker.set_policies(AFTER)
-    tables = {Layout(1, 4).shard_of(f"t{number}"): f"t{number}" for number in range(99)}
+    tables = {Layout(4).shard_of(f"t{number}"): f"t{number}" for number in range(99)}
     assert tables.keys() == {0, 1, 2, 3}
     for table in tables.values():
         await start_disconnected_turn(harness, f"u-{table}", f"{table}/1")
@@ -176,19 +173,3 @@ async def test_duplicate_start_with_removed_policy_is_ignored(is_open: bool) -> 
         assert harness.worker.counts["ignored"] == 1
         await harness.start_turn("u2", subject="t1/2", policy="custom")
         assert [payload["turn_id"] for payload in harness.payloads("event.refused")] == ["u2"]
-
-
-async def test_resharding_keeps_removed_policy(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(resharding, "WATCH_SECONDS", 0.1)
-    async with running_worker(policy_set=BEFORE) as harness:
-        await start_disconnected_turn(harness, "u1", "t1/1", **BY_NAME)
-        await harness.stop()
-        harness.policies = REMOVED
-        transport = MemoryTransport(harness.broker)
-        await Resharder(transport, REMOVED, harness.clock, harness.options, harness.log).run(2)
-        harness.restart()
-        await harness.worker.ready.wait()
-        await harness.advance(8.1)
-        assert decided(harness) == {"u1": BY_SHORT}

@@ -18,7 +18,7 @@ from actors.broker.transport import (
     UnavailableError,
 )
 from actors.worker.options import Options
-from actors.worker.roster import WorkerHeartbeat
+from actors.worker.roster import WorkerReport
 from actors.worker.supervisor import REBALANCE_CHECKS, OwnershipState
 from tests.support.broker import FaultyConnection
 from tests.support.clients import until
@@ -72,7 +72,7 @@ def faults(monkeypatch: pytest.MonkeyPatch) -> Faults:
             await super().declare(topology)
 
     monkeypatch.setattr("tests.support.broker.FaultyConnection", SlowConnection)
-    monkeypatch.setattr("actors.worker.roster.HEARTBEAT_SECONDS", INTERVAL)
+    monkeypatch.setattr("actors.worker.roster.REPORT_SECONDS", INTERVAL)
     monkeypatch.setattr("actors.worker.supervisor.REBALANCE_SECONDS", INTERVAL)
     monkeypatch.setattr("actors.worker.worker.TOPOLOGY_CHECK_SECONDS", INTERVAL)
     return faults
@@ -82,7 +82,7 @@ def faults(monkeypatch: pytest.MonkeyPatch) -> Faults:
 async def other_worker(harness: WorkerHarness, *live: int) -> AsyncIterator[None]:
     """Send the heartbeats of a worker that never subscribes to a shard."""
     connection = await MemoryTransport(harness.broker).connect()
-    body = msgspec.json.encode(WorkerHeartbeat("other", dict.fromkeys(live, 0)))
+    body = msgspec.json.encode(WorkerReport("other", dict.fromkeys(live, 0)))
 
     async def beat() -> None:
         while True:

@@ -19,7 +19,6 @@ from actors.broker.memory import MemoryTransport
 from actors.broker.slots import BROADCAST_KEY
 from actors.broker.transport import Message
 from actors.shard import snapshots
-from actors.worker import layout
 from actors.worker.journal import records
 from actors.worker.options import Options
 from statecharts.policies.policy import Policies
@@ -92,7 +91,6 @@ async def take_over(lines: list[Line]) -> WorkerHarness:
     harness = WorkerHarness()
     await harness.connect_backend()
     connection = await MemoryTransport(harness.broker).connect()
-    await layout.prepare(connection, LAYOUT)
     await connection.declare(LAYOUT.journals())
     for line in lines:
         body = json.dumps(line["record"]).encode()

@@ -230,7 +230,7 @@ async def test_startup_gap_is_an_outage_unless_shard_is_unused(before: str, outa
     harness = WorkerHarness()
     await harness.connect_backend()
     connection = await MemoryTransport(harness.broker).connect()
-    await layout.find_or_create(connection, 1, harness.options.audit, harness.clock.now())
+    await layout.find_or_create(connection, 1, harness.options.audit)
     await connection.close()
     if before == "event":
         await harness.start_turn()
