@@ -28,7 +28,6 @@ class Kind(StrEnum):
     UNREADABLE = "unreadable"
     PRUNE = "prune"
     ERASURE = "erasure"
-    TOMBSTONE = "tombstone"
 
 
 class EscapedText(sa.TypeDecorator[str]):
@@ -87,7 +86,7 @@ records = sa.Table(
     ),
     sa.Index("records_by_kind", "kind", "time"),
 )
-"""The hash chain. `seq` counts from 1 without gaps. Only pruning changes or deletes rows."""
+"""The hash chain. `seq` has no gaps. Rows never change, and only pruning deletes the first ones."""
 
 players = sa.Table(
     "players",

@@ -9,6 +9,7 @@ from typing import Any
 import sqlalchemy as sa
 
 from actors.audit.database import Archive
+from actors.audit.retention import Attribution
 from actors.audit.schema import records
 from actors.policy import load_bundled, simulate
 from actors.shard import audit_messages
@@ -17,6 +18,8 @@ from actors.shard.timeline import Timeline
 from actors.worker.messages import output_message
 from tests.support.service import TIMEOUT_SECONDS, Service
 from tests.support.workload import TimedEvent
+
+BY = Attribution(user="ann", reason="ticket 7")
 
 
 @contextmanager

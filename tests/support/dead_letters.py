@@ -6,7 +6,6 @@ import json
 from collections.abc import Iterable
 from typing import Any
 
-from actors.audit.retention import Attribution
 from actors.broker.slots import routing_key
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DEFAULT_RETENTION, EVENTS
 from actors.broker.transport import Connection, Delivery, Message
@@ -16,7 +15,6 @@ from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 
 NOW = from_rfc3339("2026-03-01T20:15:00Z")
-BY = Attribution(user="ann", reason="ticket 7")
 
 
 def make_event(
