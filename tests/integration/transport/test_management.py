@@ -1,5 +1,7 @@
 """Inspecting, unbinding and deleting queues."""
 
+import asyncio
+
 import pytest
 
 from actors.broker.transport import (
