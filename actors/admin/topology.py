@@ -37,7 +37,7 @@ from actors.worker.options import Options
 from statecharts.base.formatting import pluralize
 from statecharts.base.states import OPEN_STATES
 from statecharts.base.time import to_datetime
-from statecharts.messages.outputs import countdown_key, routing_token
+from statecharts.messages.outputs import gateway_key, routing_token
 from statecharts.messages.payloads import Producer
 from statecharts.policies.policy import Policies
 
@@ -134,7 +134,7 @@ def backend_topology(role: Producer, source: str) -> Topology:
     queue, token = backend_queue(role, source), routing_token(source)
     keys = {
         Producer.ENGINE: [f"*.*.*.*.{token}"],
-        Producer.GATEWAY: [countdown_key(source), f"event.refused.*.*.{token}"],
+        Producer.GATEWAY: [gateway_key(source)],
     }
     bindings = tuple(Binding(queue, DECISIONS, key) for key in keys[role])
     return Topology((Exchange(DECISIONS),), (Queue(queue),), bindings)

@@ -4,7 +4,7 @@ from msgspec import Struct
 
 from actors.shard.late_disconnects import Timeout
 from actors.shard.shadow import Shadow
-from actors.shard.timeline import Timeline
+from actors.shard.timeline import SessionUsers, Timeline
 from statecharts.model.seat import Seat
 
 
@@ -20,3 +20,4 @@ class SeatActor(Struct, gc=False):
     """Recent timeouts for which a disconnect may still be reported."""
     shadows: tuple[Shadow, ...] = ()
     """Recent turns that the engine timed out, and that would still be open under the policy."""
+    users: SessionUsers = ()

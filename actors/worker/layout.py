@@ -25,6 +25,7 @@ from actors.broker.transport import (
     Connection,
     Message,
     PublishResult,
+    Queue,
     Topology,
     TopologyConflictError,
 )
@@ -84,11 +85,15 @@ async def declare_missing(connection: Connection, topology: Topology) -> list[st
 
     The properties of existing queues are not verified; `seatwarden topology check` does that.
     """
-    missing = [
-        queue for queue in topology.queues if await connection.queue_stats(queue.name) is None
-    ]
+    missing = [queue for queue in topology.queues if not await _exists(connection, queue)]
     await connection.declare(replace(topology, queues=tuple(missing)))
     return [queue.name for queue in missing]
+
+
+async def _exists(connection: Connection, queue: Queue) -> bool:
+    if queue.kind == "stream":
+        return await streams.exists(connection, queue.name)
+    return await connection.queue_stats(queue.name) is not None
 
 
 async def find_or_create(connection: Connection, shards: int, audit: Retention) -> Layout:

@@ -11,13 +11,13 @@ and times are microseconds since the Unix epoch.
 """
 
 import math
-from collections import Counter
 from collections.abc import Iterable, Mapping
 from enum import IntEnum, StrEnum
 from typing import Self
 
 from msgspec.structs import replace
 
+from statecharts.base.time import Instant
 from statecharts.messages.events import Event
 from statecharts.model.stored import Stored
 
@@ -55,12 +55,12 @@ class SessionEnd(Stored, frozen=True):
     reason: str | None = None
     """The gateway's reason if it is a recognized one, or `GATEWAY_RESET`."""
 
-    def counts_from(self, max_delay: int) -> int:
+    def counts_from(self, max_delay: int) -> Instant:
         """Return the date, but at most `max_delay` before the report.
 
         Use this wherever an earlier date costs the player time: the gateway's clock may be slow.
         """
-        return max(self.date, self.arrival - max_delay)
+        return Instant(max(self.date, self.arrival - max_delay))
 
 
 class SessionReset(Stored, frozen=True):
@@ -95,8 +95,6 @@ class Session(Stored, frozen=True):
     end: SessionEnd | None = None
     disconnects: tuple[SessionEnd, ...] = ()
     """The most recent disconnects, kept so that a duplicate cannot end a reopened session."""
-    user: str | None = None
-    """The broker user that reported the session, if known. See `statecharts.ownership`."""
 
     @property
     def since(self) -> int:
@@ -236,15 +234,10 @@ def resume(session: Session, source: str) -> Session:
 
 
 def add_session(others: Iterable[Session], session: Session, acting_player: int) -> Sessions:
-    """Append a session. If there are too many, evict one of the user that has the most.
-
-    The acting player's sessions are evicted last.
-    """
+    """Append a session. If there are too many, evict one, and the acting player's last."""
     kept = [*others]
     if len(kept) >= MAX_SESSIONS:
-        user = Counter(other.user for other in kept).most_common(1)[0][0]
-        own = (other for other in kept if other.user == user)
-        kept.remove(max(own, key=lambda other: (other.player != acting_player, other.status)))
+        kept.remove(max(kept, key=lambda other: (other.player != acting_player, other.status)))
     return (*kept, session)
 
 

@@ -19,16 +19,17 @@ from actors.broker.memory import Stream
 from actors.broker.slots import BROADCAST_KEY, GROUPS, is_routed_correctly, slot_of
 from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DEAD_LETTERS, DECISIONS, PROBE_TYPE
 from actors.broker.transport import Delivery, Message
+from actors.shard.published import PublishedEvent
 from actors.worker import messages
 from actors.worker.journal import records
 from actors.worker.journal.reader import FencingFilter
 from actors.worker.processor import dedup_key
 from actors.worker.ticks import TICK_TYPE
 from statecharts.base.states import Trigger
-from statecharts.base.time import from_seconds
+from statecharts.base.time import Instant, from_seconds
 from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event, decode
-from statecharts.messages.payloads import TurnStarted
+from statecharts.messages.payloads import Producer, TurnStarted
 from statecharts.model.clock import Interval, TurnClock
 from statecharts.model.context import MAX_CLOCK_LAG, TICK_INTERVAL
 from tests.simulation.plan import START
@@ -253,7 +254,7 @@ class Oracle:
 
         It must not run faster than real time, during a handover or during a gap between confirms.
         """
-        clock, has_ticked = TurnClock(0), False
+        clock, has_ticked = TurnClock(Instant(0)), False
         since, gaps = 0, list[Interval]()
         for operation in history.operations:
             if isinstance(operation, LeaseBegan):
@@ -263,11 +264,11 @@ class Oracle:
                 clock = clock.shift(end - start) if end < start else clock.stop([(start, end)])
             elif isinstance(operation, DeadlinesFired):
                 known = tuple(gap for gap in gaps if gap[1] <= operation.real)
-                allowed = TurnClock(since, known).reading(operation.real)
-                if has_ticked and (ran := clock.reading(operation.before)) > allowed:
+                allowed = TurnClock(Instant(since), known).reading(Instant(operation.real))
+                if has_ticked and (ran := clock.reading(Instant(operation.before))) > allowed:
                     period = f"{_elapsed(since)} to {_elapsed(operation.real)}"
                     self._report(f"{queue}: the clock ran for {ran} us, not {allowed}, {period}")
-                clock, has_ticked = TurnClock(operation.before, clock.stops), True
+                clock, has_ticked = TurnClock(Instant(operation.before), clock.stops), True
                 since = operation.real
 
     def _check_outages(self, queue: str, history: JournalHistory) -> None:
@@ -358,8 +359,7 @@ def _elements(body: bytes) -> list[bytes]:
     """
     if not body.startswith(b"[") or body == b"[]":
         return [body]
-    # Latin-1 and a same-length substitute for the invalid element preserve byte offsets.
-    text = body.decode("latin-1").replace("{\xff}", "[1]")
+    text = body.decode("latin-1")  # This preserves byte offsets.
     elements, position = [], 1
     while True:
         position += len(text[position:]) - len(text[position:].lstrip())
@@ -376,6 +376,8 @@ def _decode_arrival(message: Message, at: int) -> Arrival:
         event = decode(message.body)
     except EventRefusedError:
         return Arrival(message, at, None)
+    role = Producer.ENGINE if message.routing_key.endswith(".engine") else Producer.GATEWAY
+    event = PublishedEvent.of(event, role, None)
     is_correct = is_routed_correctly(message.routing_key, event.table_id)
     is_rerouted = not is_correct and messages.REROUTED not in message.headers
     return Arrival(message, at, None if is_rerouted else event, is_rerouted)

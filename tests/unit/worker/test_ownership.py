@@ -127,7 +127,7 @@ class HangingConnection(FaultyConnection):
     """The request to drop: "stats", "read" (new messages) or "restore" (existing messages)."""
 
     async def queue_stats(self, queue: str) -> QueueStats | None:
-        if queue == JOURNAL:
+        if queue == JOURNAL and self.broker.channels[self]:  # The worker has subscribed.
             await self._hang_once("stats")
         return await super().queue_stats(queue)
 
@@ -207,7 +207,7 @@ async def test_only_poison_messages_are_dead_lettered(
         await harness.start_turn("u1", subject="t1/1")
         crashes = 0
         for body in (b"1 poison", b"2 poison"):
-            await harness.publish_raw(body, "55.t1")
+            await harness.publish_raw(body, "55.engine")
         await harness.start_turn("u2", subject="t2/2")
         while harness.running is not None and harness.running.done():
             assert isinstance(harness.running.exception(), BaseExceptionGroup)
@@ -229,7 +229,7 @@ def test_identical_deliveries_count_as_one_attempt() -> None:
     log = structlog.wrap_logger(structlog.ReturnLogger())
     empty = Record(ShardSnapshot({}, {}))
     owner = DeliveryProcessor(policies.load_bundled(), Options(), log, Metrics(), empty)
-    copies = [Delivery(tag, EVENTS, "55.t1", b"the same") for tag in (1, 2)]
+    copies = [Delivery(tag, EVENTS, "55.engine", b"the same") for tag in (1, 2)]
     owner.record_attempts(copies)
     assert owner.attempt_count(copies[0]) == owner.attempt_count(copies[1]) == 1
 
@@ -275,7 +275,7 @@ async def test_shutdown_during_startup_is_graceful(
 ) -> None:
     monkeypatch.setattr("actors.worker.worker.STOP_SECONDS", 0.2)
     harness = WorkerHarness()
-    harness.broker.hold_confirms()  # Startup waits for the layout to be confirmed.
+    harness.broker.block()  # Startup waits for its declarations.
     stop = asyncio.Event()
     running = asyncio.create_task(harness.worker.run(stop))
     await asyncio.sleep(0.1)
