@@ -95,7 +95,8 @@ async def exists(connection: Connection, stream: str) -> bool:
         TransportError: As for `Connection.queue_stats`.
     """
     try:
-        return await asyncio.wait_for(connection.queue_stats(stream), LOOKUP_SECONDS) is not None
+        async with asyncio.timeout(LOOKUP_SECONDS):  # `wait_for` can swallow a cancellation.
+            return await connection.queue_stats(stream) is not None
     except TimeoutError:
         return True  # The node reports a missing stream without asking another.
 

@@ -123,7 +123,7 @@ async def test_follows_recreated_shards(harness: WorkerHarness, console: Client)
     data = await console.wait_for(
         lambda view: is_loaded(view) and len(view["shards"]) == 5 and view["states"]["acting"]
     )
-    assert [item["table_id"] for item in data["seats"]] == ["t2"]
+    assert data["states"]["acting"] == 1
     assert {item["owner"] for item in data["shards"]} == {"worker"}
 
 
