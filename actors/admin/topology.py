@@ -1,9 +1,7 @@
 """Describe, create, inspect and recreate the broker topology."""
 
 import asyncio
-import re
 from collections.abc import AsyncIterator, Collection, Iterator
-from hashlib import sha256
 from typing import Any
 
 from actors.admin.formatting import format_slots
@@ -12,7 +10,6 @@ from actors.broker.slots import SLOTS
 from actors.broker.streams import find_end_offset, read_range
 from actors.broker.topology import (
     AUDIT,
-    DECISIONS,
     EVENTS,
     LAYOUT,
     PROBE_TYPE,
@@ -21,12 +18,9 @@ from actors.broker.topology import (
     shared_topology,
 )
 from actors.broker.transport import (
-    Binding,
     Connection,
-    Exchange,
     Message,
     PublishResult,
-    Queue,
     Topology,
 )
 from actors.shard import audit_messages
@@ -37,8 +31,6 @@ from actors.worker.options import Options
 from statecharts.base.formatting import pluralize
 from statecharts.base.states import OPEN_STATES
 from statecharts.base.time import to_datetime
-from statecharts.messages.outputs import gateway_key, routing_token
-from statecharts.messages.payloads import Producer
 from statecharts.policies.policy import Policies
 
 Event = dict[str, Any]
@@ -119,25 +111,6 @@ async def _delete_shards(connection: Connection) -> None:
     for shard in range(names.shards):
         await connection.delete(names.queue(shard))
         await connection.delete(names.journal(shard))
-
-
-def backend_queue(role: Producer, source: str) -> str:
-    """Return the name of the queue of the engine or gateway with this `source`."""
-    # AMQP clients accept only a few characters in a queue name, and `%` is not one of them.
-    if re.fullmatch(r"[A-Za-z0-9_.:/@-]{1,96}", source):
-        return f"{role.value}.{source}"
-    return f"{role.value}.#{sha256(source.encode()).hexdigest()[:32]}"
-
-
-def backend_topology(role: Producer, source: str) -> Topology:
-    """Return the queue and bindings of the engine or gateway with this `source`."""
-    queue, token = backend_queue(role, source), routing_token(source)
-    keys = {
-        Producer.ENGINE: [f"*.*.*.*.{token}"],
-        Producer.GATEWAY: [gateway_key(source)],
-    }
-    bindings = tuple(Binding(queue, DECISIONS, key) for key in keys[role])
-    return Topology((Exchange(DECISIONS),), (Queue(queue),), bindings)
 
 
 async def differences(connection: Connection, active: Layout, audit: Retention) -> list[str]:
