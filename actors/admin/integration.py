@@ -16,10 +16,10 @@ from actors.admin.findings import CheckContext, Finding, Level
 from actors.audit.facts import Event, find_decision, find_ending, has_no_session
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection
-from actors.shard import late_disconnects, timeline
 from actors.shard.gateways import GatewayStatus
 from actors.shard.shard import ENGINE_TIMEOUT, find_unapplied
-from actors.shard.timeline import EventEntry
+from actors.timeline import late_disconnects, timeline
+from actors.timeline.timeline import EventEntry
 from actors.worker import layout
 from actors.worker.journal import JournalError, Record
 from statecharts.base.formatting import pluralize
@@ -137,7 +137,8 @@ class Traffic:
         resets = state.changes.resets_by_gateway()
         for entry in active:
             self._add_seat(entry.value, resets)
-            for event in entry.timeline.entries if entry.timeline else ():
+            recording = state.recordings.seats.get((entry.value.table_id, entry.value.number))
+            for event in recording.timeline.entries if recording and recording.timeline else ():
                 if isinstance(event, EventEntry) and event.name and event.timestamp:
                     self._add_event(event.name, event.source, event.timestamp, event.arrival)
         for gateway in state.changes.gateways:

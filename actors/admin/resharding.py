@@ -26,11 +26,11 @@ from actors.broker.transport import (
 from actors.shard.gateways import merge_gateways
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker import layout
+from actors.worker.deduplication import dedup_key
 from actors.worker.journal import Journal, Record, initialize_journal
 from actors.worker.layout import ACTIVE, PREPARED, declare_missing
 from actors.worker.messages import select_owned
 from actors.worker.options import Options
-from actors.worker.processor import dedup_key
 from actors.worker.ticks import is_tick
 from actors.worker.worker import Worker
 from statecharts.base.formatting import pluralize

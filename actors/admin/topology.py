@@ -27,8 +27,8 @@ from actors.broker.transport import (
     Queue,
     Topology,
 )
-from actors.shard import audit_messages
 from actors.shard.snapshots import ShardSnapshot
+from actors.timeline import audit_messages
 from actors.worker import layout
 from actors.worker.journal import JournalError, Record, initialize_journal, reader
 from actors.worker.layout import LayoutError, declare_missing

@@ -18,8 +18,8 @@ from actors.audit.facts import (
     is_applied,
     was_paused,
 )
-from actors.shard.late_disconnects import ENTRY_KIND, TOO_LATE
-from actors.shard.timeline import session_digest
+from actors.timeline.late_disconnects import ENTRY_KIND, TOO_LATE
+from actors.timeline.timeline import session_digest
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day

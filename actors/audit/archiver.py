@@ -31,7 +31,7 @@ from actors.broker.clock import Clock, SystemClock
 from actors.broker.streams import StreamTimeoutError, find_end_offset, read_batches
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Connection, Delivery, StreamPosition, Transport, TransportError
-from actors.shard import audit_messages
+from actors.timeline import audit_messages
 from statecharts.base.digests import digest128
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 

@@ -22,8 +22,8 @@ from actors.audit.answer import (
 )
 from actors.audit.facts import Decision, Event, find_decision, is_applied
 from actors.audit.reply import write_reply
-from actors.shard import late_disconnects
-from actors.shard.timeline import Payload
+from actors.timeline import late_disconnects
+from actors.timeline.timeline import Payload
 from statecharts.base.formatting import (
     escape_unprintable,
     format_duration,

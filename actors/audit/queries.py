@@ -16,7 +16,7 @@ from actors.audit.chain import load_bodies
 from actors.audit.facts import ACKNOWLEDGED, Decision, Event, find_decision, find_ending
 from actors.audit.schema import Kind, players, records, state
 from actors.audit.turns import load_turns
-from actors.shard.late_disconnects import ENTRY_KIND
+from actors.timeline.late_disconnects import ENTRY_KIND
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339, to_rfc3339

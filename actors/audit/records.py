@@ -10,13 +10,7 @@ import sqlalchemy as sa
 from actors.audit.chain import Record, find_players
 from actors.audit.facts import Event, extract_facts
 from actors.audit.schema import Kind, records
-from actors.shard import (
-    audit_messages,
-    late_disconnects,
-    shadow,
-    table_records,
-    timeline,
-)
+from actors.timeline import audit_messages, hands, late_disconnects, shadow, timeline
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
@@ -26,7 +20,7 @@ _KINDS = {
     timeline.TYPE: Kind.TURN,
     late_disconnects.TYPE: Kind.LATE_DISCONNECT,
     shadow.TYPE: Kind.COMPARISON,
-    table_records.HAND_END: Kind.HAND_END,
+    hands.HAND_END: Kind.HAND_END,
     audit_messages.POLICY_TYPE: Kind.POLICY,
     "seatwarden.decision.made.v1": Kind.DECISION,
     "seatwarden.seat.changed.v1": Kind.MOVED_DEADLINE,

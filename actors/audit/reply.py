@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from actors.audit.answer import Entry, TurnData, elapsed
 from actors.audit.facts import Ending, find_decision, find_ending, is_applied, was_paused
-from actors.shard.late_disconnects import ENTRY_KIND, TOO_LATE
+from actors.timeline.late_disconnects import ENTRY_KIND, TOO_LATE
 from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day
 from statecharts.base.time import MILLISECOND
 from statecharts.model.presence import Presence

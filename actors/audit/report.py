@@ -11,7 +11,7 @@ import sqlalchemy as sa
 from actors.audit.chain import ERASED
 from actors.audit.queries import IS_BEST_RECORD, Condition, TurnFilter, coverage
 from actors.audit.schema import Kind, players, records
-from actors.shard.shadow import Result
+from actors.timeline.shadow import Result
 from statecharts.base.time import SECOND, to_rfc3339
 
 Rows = list[dict[str, Any]]

@@ -15,7 +15,7 @@ from pydantic import BaseModel, StringConstraints
 from actors.audit import chain
 from actors.audit.database import Archive, ArchiveError
 from actors.audit.schema import Kind, players, records, state, unreadable
-from actors.shard.audit_messages import decompress
+from actors.timeline.audit_messages import decompress
 
 BATCH_SIZE = 5000
 """The records pruned per transaction. The archiver can write between transactions."""

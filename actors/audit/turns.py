@@ -14,8 +14,8 @@ import sqlalchemy as sa
 from actors.audit.chain import load_bodies, look_up
 from actors.audit.facts import Event, find_decision, find_ending
 from actors.audit.schema import Kind, records
-from actors.shard import late_disconnects
-from actors.shard.timeline import entry_count
+from actors.timeline import late_disconnects
+from actors.timeline.timeline import entry_count
 from statecharts.base.states import State
 from statecharts.base.time import from_rfc3339, to_rfc3339
 

@@ -12,9 +12,10 @@ from actors.console.turns import NO_RECORD, describe_record
 from actors.console.views import Json
 from actors.policy import PolicyError, documents, scenarios
 from actors.policy.scenarios import Scenario
-from actors.shard.late_disconnects import LateDisconnect, merge
-from actors.shard.shard import Observation, Shard, raise_errors
-from actors.shard.timeline import Timeline, entry_count
+from actors.shard.shard import Shard
+from actors.timeline.late_disconnects import LateDisconnect, merge
+from actors.timeline.recorder import AuditRecord, Recorder
+from actors.timeline.timeline import Timeline, entry_count
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
 from statecharts.messages.errors import format_errors
@@ -207,13 +208,13 @@ def _with_default(policy: str | Policy, policies: Policies) -> Policies:
 
 
 def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Output]]:
-    observed: list[Observation] = []
-    shard = Shard(policies, timelines="all", observer=observed.append)
-    outputs = [output for batch in scenarios.run_events(scenario, shard) for output in batch]
-    for observation in observed:
-        raise_errors(observation)
+    results = [*scenarios.run_events(scenario, Shard(policies))]
+    outputs = [output for result in results for output in result.outputs]
+    recorded = Recorder(all_turns=True).record(step for result in results for step in result.steps)
+    if recorded.errors:
+        raise recorded.errors[0]
     decision = next((output for output in outputs if isinstance(output, DecisionMade)), None)
-    record = _select_record(observed, decision.turn_id if decision else None)
+    record = _select_record(recorded.records, decision.turn_id if decision else None)
     differences = scenarios.find_mismatches(scenario, outputs)
     run = {
         "name": scenario.name,
@@ -234,10 +235,10 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
     return run, outputs
 
 
-def _select_record(observed: list[Observation], turn_id: str | None) -> Json | None:
+def _select_record(audit: list[AuditRecord], turn_id: str | None) -> Json | None:
     """Return the most complete record of a turn, by default of the one that closed last."""
-    timelines = [item for item in observed if isinstance(item, Timeline)]
-    reports = [item.as_json() for item in observed if isinstance(item, LateDisconnect)]
+    timelines = [item for item in audit if isinstance(item, Timeline)]
+    reports = [item.as_json() for item in audit if isinstance(item, LateDisconnect)]
     turn_id = turn_id or (timelines[-1].turn_id if timelines else None)
     records = [timeline.as_json() for timeline in timelines if timeline.turn_id == turn_id]
     return max((merge(record, reports) for record in records), key=entry_count, default=None)

@@ -364,7 +364,7 @@ def run_in_virtual_time(engine: Engine, shard: Shard) -> Iterator[InputEvent | O
     while True:
         due, at = shard.deadlines.next(), engine.next_time()
         if due is not None and (at is None or due[0] < at):
-            outputs = shard.fire(due[0] + 1)
+            outputs = shard.fire(due[0] + 1).outputs
         elif at is not None:
             event = engine.advance()
             if event is None:

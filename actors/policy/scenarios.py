@@ -24,6 +24,7 @@ from actors.policy import documents, registry
 from actors.policy.documents import Document, PolicyError, Problem
 from actors.policy.simulate import END_OF_TIME
 from actors.policy.validation import validate
+from actors.shard.result import Result
 from actors.shard.shard import Shard, build_refusal_notice
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds
@@ -199,7 +200,9 @@ def read(
 
 def run_scenario(scenario: Scenario, policies: Policies) -> list[Mismatch]:
     """Run a scenario and return its mismatches. An empty list means that it passed."""
-    outputs = [output for batch in run_events(scenario, Shard(policies)) for output in batch]
+    outputs = [
+        output for result in run_events(scenario, Shard(policies)) for output in result.outputs
+    ]
     return find_mismatches(scenario, outputs)
 
 
@@ -233,11 +236,11 @@ def to_expectations(outputs: list[Output]) -> dict[str, list[Any]]:
     return compact or {"decisions": []}
 
 
-def run_events(scenario: Scenario, shard: Shard) -> Iterator[list[Output]]:
+def run_events(scenario: Scenario, shard: Shard) -> Iterator[Result]:
     """Apply a scenario's events in arrival order, then fire the remaining timers.
 
     Yields:
-        One list of outputs per event, and a final list for the remaining timers.
+        The result of each tick and event, in order.
     """
     arrivals = []
     for index, (seconds, name, data) in enumerate(scenario.events):
@@ -246,13 +249,13 @@ def run_events(scenario: Scenario, shard: Shard) -> Iterator[list[Output]]:
             (arrival, encode_event(str(index), START + from_seconds(seconds), name, data))
         )
     for arrival, message in sorted(arrivals, key=lambda pair: pair[0]):
-        fired = shard.fire(arrival)
+        yield shard.fire(arrival)
         try:
             event = decode(message)
         except EventRefusedError as error:
-            yield [*fired, build_refusal_notice(error, arrival)]
+            yield Result(outputs=[build_refusal_notice(error, arrival)])
         else:
-            yield [*fired, *shard.apply(event, arrival).outputs]
+            yield shard.apply(event, arrival)
     yield shard.fire(END_OF_TIME)
 
 

@@ -45,6 +45,6 @@ def run_outputs(
             yield build_refusal_notice(error, now, digest128(line.hex()))
             continue
         now = max(now, event.timestamp if event.arrival is None else event.arrival)
-        yield from shard.fire(now)
+        yield from shard.fire(now).outputs
         yield from shard.apply(event, now).outputs
-    yield from shard.fire(END_OF_TIME)
+    yield from shard.fire(END_OF_TIME).outputs

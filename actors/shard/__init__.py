@@ -1,1 +1,1 @@
-"""The in-memory core of a shard: seat actors, deadlines, snapshots and timelines. No I/O."""
+"""The seat actor, and the shard that routes inputs to actors and fires their deadlines."""

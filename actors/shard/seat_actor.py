@@ -1,23 +1,99 @@
-"""The actor that owns one seat. The shard's queue is its mailbox."""
+"""The actor that owns one seat. Times are microseconds since the Unix epoch.
+
+An actor receives one input at a time: an event, the expiry of its timer, or an outage. It takes the
+seat through one step of the statechart (`statecharts.chart`) and returns what happened. Its mailbox
+is the queue of its `Shard`, which also schedules its timer.
+"""
+
+from typing import Literal, NamedTuple
 
 from msgspec import Struct
 
-from actors.shard.late_disconnects import Timeout
-from actors.shard.shadow import Shadow
-from actors.shard.timeline import SessionUsers, Timeline
+from actors.shard.result import Abandonment
+from actors.shard.snapshots import SeatKey
+from statecharts import machine
+from statecharts.base.states import OPEN_STATES
+from statecharts.base.time import to_rfc3339
+from statecharts.machine import Outcome
+from statecharts.messages.outputs import Output, SeatState
+from statecharts.model.context import ShardContext
+from statecharts.model.presence import Presence, SessionStatus
 from statecharts.model.seat import Seat
+from statecharts.model.step import Cause
+from statecharts.policies.policy import Policy
+
+
+class Response(NamedTuple):
+    """The record of an actor's step, and the messages that it produced."""
+
+    outcome: Outcome
+    outputs: list[Output]
 
 
 class SeatActor(Struct, gc=False):
-    """Holds a seat, which the shard replaces after each successful step, and its records."""
+    """Runs the statechart of one seat. Nothing else changes the seat."""
 
     seat: Seat
     last_arrival: int
-    """Arrival time of the last event, in microseconds since the Unix epoch."""
-    timeline: Timeline | None = None
-    """History of the current turn, if the shard records timelines."""
-    timeouts: tuple[Timeout, ...] = ()
-    """Recent timeouts for which a disconnect may still be reported."""
-    shadows: tuple[Shadow, ...] = ()
-    """Recent turns that the engine timed out, and that would still be open under the policy."""
-    users: SessionUsers = ()
+    """When the last event for this seat arrived."""
+
+    @property
+    def key(self) -> SeatKey:
+        """The actor's address: its table id and seat number."""
+        return self.seat.table_id, self.seat.number
+
+    @property
+    def is_vacant(self) -> bool:
+        """Whether the seat has no turn or session that could affect a decision."""
+        sessions = self.seat.sessions
+        return not self.seat.turn and all(item.status is SessionStatus.GONE for item in sessions)
+
+    def receive(
+        self, cause: Cause, at: int, policy: Policy, context: ShardContext, *, with_routine: bool
+    ) -> Response:
+        """Take one step. If it raises an exception, the seat is unchanged.
+
+        Args:
+            cause: The input.
+            at: An event's arrival time, the deadline that expired, or when an outage was detected.
+            policy: The policy for a turn that this input starts.
+            context: The state of the table and the shard.
+            with_routine: Whether to announce the start and end of an ordinary turn.
+
+        Raises:
+            EventRefusedError: If the event cannot be applied.
+        """
+        outcome = machine.step(self.seat, cause, at, policy, context)
+        # The messages come first: a seat must not be decided if its decision cannot be published.
+        outputs = outcome.messages(with_routine=with_routine)
+        self.seat = outcome.seat
+        return Response(outcome, outputs)
+
+    def abandon(self, at: int, reason: Literal["failed", "expired"]) -> Abandonment | None:
+        """Leave the seat's turn to its engine. Return None if there is no undecided turn."""
+        before = self.seat
+        if before.state not in OPEN_STATES:
+            return None
+        self.seat, notice = machine.abandon(before, at, reason)
+        return Abandonment(before, notice)
+
+    def describe(self, context: ShardContext, *, with_decision: bool) -> SeatState:
+        """Return the seat's state, its deadlines and, if requested, its unapplied decision."""
+        seat, turn = self.seat, self.seat.turn
+        if turn is None:
+            return SeatState(seat=seat.number, state=seat.state, seq=seat.seq)
+        act_by = machine.forecast_deadline(seat, context)
+        decision = turn.decision if with_decision else None
+        return SeatState(
+            seat=seat.number,
+            state=seat.state,
+            seq=seat.seq,
+            hand_id=turn.hand_id,
+            turn_id=turn.turn_id,
+            player_id=turn.player_id,
+            engine=turn.engine,
+            connected=seat.presence() is Presence.CONNECTED,
+            until=None if seat.deadline is None else to_rfc3339(seat.deadline),
+            act_by=None if act_by is None else to_rfc3339(act_by),
+            decision=decision.with_trace(turn.trace).cloudevent() if decision else None,
+        )

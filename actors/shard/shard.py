@@ -2,36 +2,35 @@
 
 There is no clock or I/O. The same events, ticks and outages produce the same outputs, whether they
 come from the broker or from a file. Only a tick (`fire`) fires deadlines, so an event that is ahead
-of it is in time. Times are in microseconds.
+of it is in time. Every input returns one `Result`. Times are in microseconds.
 """
 
 import math
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable
-from enum import StrEnum
-from typing import Literal, NamedTuple
+from collections.abc import Iterable
 
-from msgspec import Struct
-
-from actors.shard import recorder, table_records
+from actors.shard.allowances import describe_allowances
 from actors.shard.gateways import MAX_GATEWAYS, GatewayMonitor
-from actors.shard.late_disconnects import LateDisconnect
 from actors.shard.published import user_of
-from actors.shard.queries import describe_allowances, describe_seat
+from actors.shard.result import (
+    Abandonment,
+    Disposition,
+    Eviction,
+    GatewayExpiry,
+    Refusal,
+    Result,
+    TableEvent,
+)
 from actors.shard.seat_actor import SeatActor
-from actors.shard.shadow import Comparison
-from actors.shard.snapshots import SeatKey, ShardSnapshot
-from actors.shard.store import SWEEP_INTERVAL, DeadlineQueue, Seats, SeatStore, Tables
-from actors.shard.table_records import TableRecord
-from actors.shard.timeline import Timeline, empty_timeline
-from statecharts import machine
+from actors.shard.snapshots import Key, ShardSnapshot
+from actors.shard.store import SWEEP_INTERVAL, DeadlineQueue, SeatStore
 from statecharts.admission import Admission
 from statecharts.base.states import OPEN_STATES, State, Trigger
 from statecharts.base.time import MILLISECOND, SECOND, Instant, date_event
 from statecharts.machine import Outcome
-from statecharts.messages.errors import EventRefusedError, RefusalCode
+from statecharts.messages.errors import EventIdentity, EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
-from statecharts.messages.outputs import EventRefused, Output, TableState
+from statecharts.messages.outputs import EventRefused, TableState
 from statecharts.messages.payloads import Producer, TurnStarted
 from statecharts.model.clock import Interval, TurnClock
 from statecharts.model.context import MAX_CLOCK_LAG, ShardContext
@@ -46,48 +45,6 @@ MAX_RESETS = 4
 MAX_OUTAGES = 16
 ENGINE_TIMEOUT = 30 * SECOND
 """How long an engine may take to close a decided turn before it is reported."""
-FAILURE_REASON = "the event could not be processed because of an internal error"
-
-
-class Verdict(StrEnum):
-    """How an event was handled."""
-
-    APPLIED = "applied"
-    IGNORED = "ignored"
-    REFUSED = "refused"
-
-
-class EventResult(Struct, frozen=True):
-    """The result of applying one event.
-
-    Attributes:
-        verdict: Whether the event was applied, ignored or refused.
-        outputs: The messages to publish.
-        reason: Why the event was ignored or refused.
-        refusal: The error, if the event was refused.
-    """
-
-    verdict: Verdict
-    outputs: list[Output]
-    reason: str | None = None
-    refusal: EventRefusedError | None = None
-
-
-class GatewayExpired(NamedTuple):
-    """The expiry of a gateway's heartbeat."""
-
-    source: str
-
-
-AuditRecord = Timeline | LateDisconnect | Comparison | TableRecord
-Observation = Outcome | AuditRecord | GatewayExpired | Exception
-"""A step, an audit record that it completed, an expiry or an internal error."""
-
-
-def raise_errors(observation: Observation) -> None:
-    """Raise an internal error, and disregard every other observation."""
-    if isinstance(observation, Exception):
-        raise observation
 
 
 class Shard:
@@ -98,9 +55,8 @@ class Shard:
         policies: Policies,
         *,
         max_clock_lag: int = MAX_CLOCK_LAG,
-        timelines: Literal["none", "eventful", "all"] = "none",
         all_changes: bool = True,
-        observer: Callable[[Observation], None] = raise_errors,
+        contain_errors: bool = False,
     ) -> None:
         """Create an empty shard.
 
@@ -108,17 +64,14 @@ class Shard:
             policies: The policies that turns may use.
             max_clock_lag: How long before its arrival a turn may start, in microseconds. This
                 protects players from an engine whose clock is behind.
-            timelines: The turns for which to keep a timeline. `eventful` omits those that a
-                connected player played in time.
             all_changes: Whether the outputs include routine `seat.changed` messages.
-            observer: Called with each observation. If it does not raise an internal error, the
-                shard gives up the affected turn and continues.
+            contain_errors: Whether an internal error becomes a step of the result, and costs only
+                the affected turn, instead of being raised.
         """
         self.policies = policies
         """The policies for new turns. May be replaced between calls; open turns keep theirs."""
         self.max_clock_lag = max_clock_lag
-        self.observer = observer
-        self._timelines = timelines
+        self._contain_errors = contain_errors
         self._all_changes = all_changes
         self._store = SeatStore()
         self.deadlines = DeadlineQueue()
@@ -141,7 +94,7 @@ class Shard:
 
     def unapplied(self, now: int) -> dict[str, list[Seat]]:
         """Return the result of `find_unapplied` for this shard's seats."""
-        actors = self._actors() if self.state_counts[State.AUTO_ACTION] else ()
+        actors = self._store.actors() if self.state_counts[State.AUTO_ACTION] else ()
         return find_unapplied((actor.seat for actor in actors), now)
 
     def gateways_at(self, table_id: str) -> tuple[str, ...]:
@@ -155,7 +108,7 @@ class Shard:
 
     # -- Inputs
 
-    def apply(self, event: Event, arrival: int) -> EventResult:
+    def apply(self, event: Event, arrival: int) -> Result:
         """Apply an event. No deadline fires, even if it is before `arrival`.
 
         Args:
@@ -163,25 +116,26 @@ class Shard:
             arrival: When it was taken from the queue.
 
         Returns:
-            The verdict and the outputs. A refusal is returned, not raised.
+            What happened. A refusal is returned, not raised.
         """
         if event.name is Trigger.TABLE_QUERY:
-            return EventResult(Verdict.APPLIED, [self.query(event, arrival)])
-        outputs: list[Output] = []
+            return Result(outputs=[self.query(event, arrival)])
+        result = Result()
         self.watermark = max(self.watermark, arrival)
         if abs(arrival - self._store.last_sweep) >= SWEEP_INTERVAL:
-            self._sweep(arrival, outputs)
+            self._sweep(arrival, result)
         try:
-            admission = self._apply(event, arrival, outputs)
+            admission = self._apply(event, arrival, result)
         except EventRefusedError as refusal:
-            self.record_refusal(refusal, arrival, user_of(event), event)
-            outputs.append(build_refusal_notice(refusal, arrival))
-            return EventResult(Verdict.REFUSED, outputs, refusal.detail, refusal)
-        finally:
-            self._latest_date = max(self._latest_date, self._date(event, arrival))
-        if admission is not None and admission.is_ignored:
-            return EventResult(Verdict.IGNORED, outputs, admission.description)
-        return EventResult(Verdict.APPLIED, outputs)
+            result.steps.append(Refusal(refusal, arrival, user_of(event), event))
+            result.outputs.append(build_refusal_notice(refusal, arrival))
+            result.disposition, result.reason = Disposition.REFUSED, refusal.detail
+            result.refusal = refusal
+        else:
+            if admission is not None and admission.is_ignored:
+                result.disposition, result.reason = Disposition.IGNORED, admission.description
+        self._latest_date = max(self._latest_date, self._date(event, arrival))
+        return result
 
     def query(self, event: Event, at: int) -> TableState:
         """Return the reply to `table.query`. Nothing changes.
@@ -191,7 +145,7 @@ class Shard:
         table = self._store.table_state(event.table_id)
         with_decisions = event.role is Producer.ENGINE
         seats = tuple(
-            describe_seat(actor.seat, self._context(event.table_id), with_decision=with_decisions)
+            actor.describe(self._context(event.table_id), with_decision=with_decisions)
             for actor in self._store.affected_actors(event)
         )
         paused = table.paused_at is not None
@@ -205,9 +159,7 @@ class Shard:
             allowances=describe_allowances(self.policies),
         )
 
-    def fire(
-        self, before: int, processed_at: int | None = None, limit: float = math.inf
-    ) -> list[Output]:
+    def fire(self, before: int, processed_at: int | None = None, limit: float = math.inf) -> Result:
         """Apply a tick: fire deadlines and gateway expiries, earliest first. An expiry wins a tie.
 
         Args:
@@ -216,9 +168,9 @@ class Shard:
             limit: The most to fire. Another call continues where this one stopped.
 
         Returns:
-            The messages to publish. Each is dated at its deadline.
+            What happened. Each output is dated at its deadline.
         """
-        outputs: list[Output] = []
+        result = Result()
         self._last_tick = before
         while limit > 0:
             limit -= 1
@@ -229,21 +181,22 @@ class Shard:
                 timer = TimerFired(
                     max(due, self.watermark) if processed_at is None else processed_at
                 )
-                self._step(self._store.tables[table_id].seats[number], timer, due, outputs)
+                self._step(self._store.tables[table_id].seats[number], timer, due, result)
             elif expiry:
                 due, source = expiry
-                self.observer(GatewayExpired(source))
+                result.steps.append(GatewayExpiry(source))
                 event = self.gateways.expire(source)
-                self._step_all(self._store.affected_actors(event), event, due, outputs)
+                for actor in self._store.affected_actors(event):
+                    self._step(actor, event, due, result)
             else:
                 break
-        return outputs
+        return result
 
     def has_overdue(self, before: int) -> bool:
         """Return whether `fire` has anything to fire before a time."""
         return bool(self.deadlines.next(before) or self.gateways.next_expiry(before))
 
-    def apply_outage(self, outage: Outage, at: int) -> list[Output]:
+    def apply_outage(self, outage: Outage, at: int) -> Result:
         """Stop the clocks of all turns and heartbeats, including those that start in the outage.
 
         Args:
@@ -252,38 +205,28 @@ class Shard:
             at: When the outage was detected.
 
         Returns:
-            The messages that announce the new deadlines.
+            What happened. The outputs announce the new deadlines.
         """
-        old = TurnClock(Instant(0), self.outages)
+        result, old = Result(), TurnClock(Instant(0), self.outages)
         if (offset := outage.end - outage.start) < 0:
             new = old.shift(offset)
             self.watermark, self._last_tick = self.watermark + offset, self._last_tick + offset
             for table_id, table in self._store.tables.items():
                 if (shifted := table.state.shift(offset)) != table.state:
-                    self._store.update_table(table_id, shifted)
+                    table.state = shifted
+                    result.changed.append(table_id)
         else:
             new = old.stop([(outage.start, outage.end)])
         self.outages = new.stops[-MAX_OUTAGES:]
         self.gateways.change_clock(old, new)
-        outputs: list[Output] = []
-        for actor in sorted(self._actors(OPEN_STATES), key=_key):
-            self._step(actor, outage, at, outputs)
-        return outputs
-
-    def record_refusal(
-        self, refusal: EventRefusedError, at: int, user: str | None, event: Event | None = None
-    ) -> None:
-        """Add a refused message to the timeline of the seat that it names, if there is one."""
-        table_id, number = refusal.identity.table_id, refusal.identity.seat
-        if table_id is not None and number is not None:
-            actor = self._store.actor((table_id, number))
-            if actor and actor.timeline:
-                recorder.record_refusal(actor, refusal, at, user, event)
-                self._store.mark_changed((table_id, number))
+        playing = (actor for actor in self._store.actors() if actor.seat.state in OPEN_STATES)
+        for actor in sorted(playing, key=lambda actor: actor.key):
+            self._step(actor, outage, at, result)
+        return result
 
     # -- Event handling
 
-    def _apply(self, event: Event, arrival: int, outputs: list[Output]) -> Admission | None:
+    def _apply(self, event: Event, arrival: int, result: Result) -> Admission | None:
         """Apply an event. Return how it was admitted, unless it is a new table or gateway event."""
         date = self._date(event, arrival)
         if event.name is Trigger.GATEWAY_HEARTBEAT:
@@ -294,41 +237,37 @@ class Shard:
                 return Admission.DUPLICATE
             if not was_down:
                 return None
+        return self._dispatch(event, arrival, result)
+
+    def _dispatch(self, event: Event, arrival: int, result: Result) -> Admission | None:
+        """Apply an event to the state that seats share, and then to the actors that it affects."""
         policy = self._resolve_policy(event)
         actors = self._store.register_arrival(event, arrival)
+        if event.table_id:  # Whatever follows, the time of the last arrival has changed.
+            result.changed.append(event.table_id)
+        if event.seat is not None:
+            result.changed.append((event.table_id, event.seat))
         if not self._update_shared_state(event, arrival):
-            for actor in actors:
-                seat = actor.seat
-                context = self._context(seat.table_id)
-                self._record(
-                    actor,
-                    Outcome(
-                        seat, seat, context, event, Instant(arrival), date, Admission.DUPLICATE
-                    ),
-                )
+            result.steps += (self._ignore(actor.seat, event, arrival) for actor in actors)
             return Admission.DUPLICATE
         if isinstance(event.data, TurnStarted):
             self._check_unique_turn_id(actors[0].seat, event, event.data.turn_id)
-        admissions = self._step_all(actors, event, arrival, outputs, policy)
+        admissions = [self._step(actor, event, arrival, result, policy) for actor in actors]
         if None in admissions:
-            raise _failure(event)
+            raise internal_failure(event.identity)
         if event.table_id:
-            self._finish_table(event, arrival, admissions)
+            table = self._store.tables[event.table_id]
+            table.state = table.state.remember(event, arrival)
+            if event.seat is None:
+                result.steps.append(TableEvent(event, arrival, self._date(event, arrival)))
         if event.name is Trigger.PLAYER_CONNECTED and admissions != [Admission.DUPLICATE]:
             self.gateways.record_connect(event.source, arrival, self.outages)
         return None if event.seat is None else admissions[0]
 
-    def _finish_table(self, event: Event, arrival: int, admissions: list[Admission | None]) -> None:
-        """Record in a table's state, and in the audit stream, what an accepted event implies."""
-        before = self._store.table_state(event.table_id)
-        table = before.remember(event, arrival)
-        if event.seat is None or admissions == [Admission.TURN_STARTED]:
-            table = table_records.follow_hand(table, event, self._date(event, arrival))
-        if table is not before:
-            self._store.update_table(event.table_id, table)
-            if self._timelines != "none":
-                for record in table_records.find_records(before, table, event, arrival):
-                    self.observer(record)
+    def _ignore(self, seat: Seat, event: Event, arrival: int) -> Outcome:
+        """Return the step of a seat that a duplicate did not need to reach."""
+        context, date = self._context(seat.table_id), self._date(event, arrival)
+        return Outcome(seat, seat, context, event, Instant(arrival), date, Admission.DUPLICATE)
 
     def _date(self, event: Event, arrival: int) -> Instant:
         return date_event(event.timestamp, arrival, self._latest_date)
@@ -345,7 +284,7 @@ class Shard:
         if event.seat is not None:
             return True
         updated = apply_table_event(table, event, arrival, self._latest_date)
-        self._store.update_table(event.table_id, updated)
+        self._store.tables[event.table_id].state = updated
         return updated is not table
 
     def _record_reset(self, event: Event, arrival: int) -> bool:
@@ -383,88 +322,59 @@ class Shard:
         detail = f"data.policy: there is no policy {start.policy!r}; available: {available}"
         raise EventRefusedError(RefusalCode.INVALID, detail, event.identity)
 
-    def _sweep(self, now: int, outputs: list[Output]) -> None:
+    def _sweep(self, now: int, result: Result) -> None:
         """Evict idle seats and tables. A turn that is still paused is handed back to its engine."""
-        idle = sorted(self._store.find_idle(now), key=_key)
+        idle = sorted(self._store.find_idle(now), key=lambda actor: actor.key)
         for actor in idle:
-            self._abandon(actor, now, "expired", outputs)
-        self._store.evict(idle, now)
+            self._follow_abandonment(actor, actor.abandon(now, "expired"), result)
+        if evicted := self._store.evict(idle, now):
+            result.steps.append(Eviction(evicted))
+            result.changed += evicted
 
     # -- Steps
 
-    def _step_all(
-        self,
-        actors: list[SeatActor],
-        event: Event,
-        at: int,
-        outputs: list[Output],
-        policy: Policy | None = None,
-    ) -> list[Admission | None]:
-        """Apply an event to seats."""
-        return [self._step(actor, event, at, outputs, policy) for actor in actors]
-
     def _step(
-        self,
-        actor: SeatActor,
-        cause: Cause,
-        at: int,
-        outputs: list[Output],
-        policy: Policy | None = None,
+        self, actor: SeatActor, cause: Cause, at: int, result: Result, policy: Policy | None = None
     ) -> Admission | None:
-        """Step one actor. After an internal error, abandon its open turn and return None."""
+        """Send an input to an actor. After an internal error, abandon its turn and return None."""
         table_id = actor.seat.table_id
-        context = self._context(table_id)
+        context, policy = self._context(table_id), policy or self.policies.default
         try:
-            outcome = machine.step(actor.seat, cause, at, policy or self.policies.default, context)
-            outputs += outcome.messages(with_routine=self._all_changes)
-        except EventRefusedError:
-            raise
-        except Exception as error:  # noqa: BLE001 - one seat must not stop the others
-            self.observer(error)
-            if isinstance(cause, Event):
-                recorder.record_refusal(actor, _failure(cause), at, user_of(cause), cause)
-            self._abandon(actor, at, "failed", outputs)
+            outcome, outputs = actor.receive(
+                cause, at, policy, context, with_routine=self._all_changes
+            )
+        except Exception as error:
+            if isinstance(error, EventRefusedError) or not self._contain_errors:
+                raise
+            result.steps.append(error)
+            if isinstance(cause, Event):  # It must precede the end of the turn's timeline.
+                failure = internal_failure(cause.identity)
+                result.steps.append(Refusal(failure, at, user_of(cause), cause, actor.key))
+            self._follow_abandonment(actor, actor.abandon(at, "failed"), result)
             return None
+        result.steps.append(outcome)
+        result.outputs += outputs
         if outcome.context is not context:
-            self._store.update_table(table_id, outcome.context.table)
-        self._set_seat(actor, outcome.seat)
-        self._record(actor, outcome)
+            self._store.tables[table_id].state = outcome.context.table
+            result.changed.append(table_id)
+        if actor.seat is not outcome.before:
+            self._follow_seat(actor, outcome.before, result)
         return outcome.admission
 
-    def _abandon(
-        self, actor: SeatActor, at: int, reason: Literal["failed", "expired"], outputs: list[Output]
+    def _follow_abandonment(
+        self, actor: SeatActor, abandonment: Abandonment | None, result: Result
     ) -> None:
-        """Leave the seat's turn to the engine, if it is undecided."""
-        if (before := actor.seat).state in OPEN_STATES:
-            seat, notice = machine.abandon(before, at, reason)
-            self._set_seat(actor, seat)
-            outputs.append(notice)
-            if timeline := recorder.record_abandoned(actor, before, notice):
-                self.observer(timeline)
+        if abandonment:
+            result.steps.append(abandonment)
+            result.outputs.append(abandonment.notice)
+            self._follow_seat(actor, abandonment.before, result)
 
-    def _set_seat(self, actor: SeatActor, seat: Seat) -> None:
-        if seat is not actor.seat:
-            key = _key(actor)
-            self._store.record_step(key, actor.seat, seat)
-            self.deadlines.move(key, seat.deadline)
-            actor.seat = seat
-
-    def _record(self, actor: SeatActor, outcome: Outcome) -> None:
-        """Pass a step's record to the observer, and derive the turn's timeline from it."""
-        self.observer(outcome)
-        if self._timelines == "none":
-            return
-        if actor.timeline or actor.timeouts or actor.shadows:
-            self._store.mark_changed(_key(actor))
-        skip = self._timelines == "eventful"
-        try:
-            records: list[Observation] = [
-                *recorder.record_step(actor, outcome, skip_uneventful=skip)
-            ]
-        except Exception as error:  # noqa: BLE001 - recording must never prevent a decision
-            actor.timeline, actor.shadows, records = None, (), [error]
-        for record in records:
-            self.observer(record)
+    def _follow_seat(self, actor: SeatActor, before: Seat, result: Result) -> None:
+        """Schedule the timer of an actor whose seat has changed, and update the indexes."""
+        key = actor.key
+        self.deadlines.move(key, actor.seat.deadline)
+        self._store.index(key, before, actor.seat)
+        result.changed.append(key)
 
     def _context(self, table_id: str) -> ShardContext:
         table = self._store.tables[table_id].state
@@ -477,46 +387,13 @@ class Shard:
             self._latest_date,
         )
 
-    def _actors(self, states: Collection[State] = tuple(State)) -> Iterable[SeatActor]:
-        tables = self._store.tables.values()
-        actors = (actor for table in tables for actor in table.seats.values())
-        return (actor for actor in actors if actor.seat.state in states)
-
     # -- Snapshots
 
-    def drain_changes(self) -> ShardSnapshot:
-        """Return a snapshot of the seats and tables that changed since the last call."""
-        return self._build_snapshot(*self._store.drain_changes())
-
-    def snapshot(self) -> ShardSnapshot:
-        """Return a full snapshot."""
-        tables = self._store.tables
-        seats = [(table_id, number) for table_id in tables for number in tables[table_id].seats]
-        return self.partial_snapshot([*seats, *tables])
-
-    def partial_snapshot(self, keys: Collection[SeatKey | str]) -> ShardSnapshot:
-        """Return a snapshot limited to the given seat keys and table ids."""
-        seats = [key for key in keys if isinstance(key, tuple)]
-        return self._build_snapshot(
-            *self._store.select(seats, [key for key in keys if isinstance(key, str)])
-        )
-
-    def restore(self, snapshot: ShardSnapshot) -> None:
-        """Replace the shard's state with a full snapshot."""
-        self.deadlines = DeadlineQueue()
-        keep_timelines = self._timelines != "none"
-        for key, actor in self._store.restore(snapshot, keep_timelines=keep_timelines):
-            if keep_timelines and actor.timeline is None:
-                # The previous owner recorded no timeline, or it was unreadable.
-                actor.timeline = empty_timeline(actor.seat)
-            self.deadlines.move(key, actor.seat.deadline)
-        self.gateways = GatewayMonitor(snapshot.gateways)
-        self._resets = snapshot.resets_by_gateway()
-        self.outages = snapshot.outages
-        self.watermark, self._last_tick = snapshot.watermark, snapshot.last_tick
-        self._latest_date = snapshot.latest_date
-
-    def _build_snapshot(self, seats: Seats, tables: Tables) -> ShardSnapshot:
+    def snapshot(self, keys: Iterable[Key] | None = None) -> ShardSnapshot:
+        """Return a snapshot of some seats and tables, such as those that changed, or of all."""
+        if keys is None:
+            keys = [*(actor.key for actor in self._store.actors()), *self._store.tables]
+        seats, tables = self._store.select(keys)
         return ShardSnapshot(
             seats,
             tables,
@@ -530,13 +407,23 @@ class Shard:
             latest_date=self._latest_date,
         )
 
+    def restore(self, snapshot: ShardSnapshot) -> None:
+        """Replace the shard's state with a full snapshot."""
+        self._store.restore(snapshot)
+        self.deadlines = DeadlineQueue()
+        for actor in self._store.actors():
+            self.deadlines.move(actor.key, actor.seat.deadline)
+        self.gateways = GatewayMonitor(snapshot.gateways)
+        self._resets = snapshot.resets_by_gateway()
+        self.outages = snapshot.outages
+        self.watermark, self._last_tick = snapshot.watermark, snapshot.last_tick
+        self._latest_date = snapshot.latest_date
 
-def _failure(event: Event) -> EventRefusedError:
-    return EventRefusedError(RefusalCode.FAILED, FAILURE_REASON, event.identity)
 
-
-def _key(actor: SeatActor) -> SeatKey:
-    return actor.seat.table_id, actor.seat.number
+def internal_failure(identity: EventIdentity | None = None) -> EventRefusedError:
+    """Return the refusal of an event that caused an internal error."""
+    detail = "the event could not be processed because of an internal error"
+    return EventRefusedError(RefusalCode.FAILED, detail, identity or EventIdentity())
 
 
 def find_unapplied(seats: Iterable[Seat], now: int) -> dict[str, list[Seat]]:

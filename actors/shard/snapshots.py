@@ -10,11 +10,7 @@ from typing import Any, Generic, TypeVar
 
 from msgspec import Struct, convert
 
-from actors.shard import shadow, timeline
 from actors.shard.gateways import Gateway
-from actors.shard.late_disconnects import Timeout
-from actors.shard.shadow import Shadow
-from actors.shard.timeline import SessionUsers, Timeline
 from statecharts.model import seat as seats
 from statecharts.model.clock import Interval
 from statecharts.model.context import ShardContext
@@ -25,6 +21,8 @@ from statecharts.policies.policy import Policy
 
 SeatKey = tuple[str, int]
 """Table id and seat number. Simultaneous deadlines fire in the order of their keys."""
+Key = SeatKey | str
+"""The key of a seat or the id of a table."""
 
 Value = TypeVar("Value")
 
@@ -34,13 +32,6 @@ class SnapshotEntry(Struct, Generic[Value], frozen=True, array_like=True, gc=Fal
 
     value: Value
     last_arrival: int
-    timeline: Timeline | None = None
-    """The timeline of a seat's current turn, if the shard records timelines."""
-    timeouts: tuple[Timeout, ...] = ()
-    """A seat's recent timeouts for which a disconnect may still be reported."""
-    shadows: tuple[Shadow, ...] = ()
-    """A seat's recent turns that are still being compared with the policy."""
-    users: SessionUsers = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,11 +79,8 @@ def load_seat(data: Sequence[Any], policies: Mapping[str, Policy]) -> SnapshotEn
     Raises:
         SnapshotError: If the seat cannot be restored.
     """
-    seat_data, last_arrival, timeline_data, timeout_data, shadow_data, user_data, *_ = data
-    timeouts = convert(timeout_data, tuple[Timeout, ...]) if timeout_data else ()
-    shadows = tuple(shadow.load(values, policies) for values in shadow_data)
-    seat, users = seats.load(seat_data, policies), tuple(map(tuple, user_data))
-    return SnapshotEntry(seat, last_arrival, timeline.load(timeline_data), timeouts, shadows, users)
+    values, last_arrival, *_ = data
+    return SnapshotEntry(seats.load(values, policies), last_arrival)
 
 
 def dumped_seat_key(data: Sequence[Any]) -> SeatKey:

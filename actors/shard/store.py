@@ -1,4 +1,4 @@
-"""A shard's in-memory state: tables and seats with change tracking, and the deadline queue."""
+"""A shard's in-memory state: its tables and seat actors, and the deadline queue."""
 
 import heapq
 import math
@@ -8,11 +8,11 @@ from collections.abc import Iterable, Iterator
 from msgspec import Struct
 
 from actors.shard.seat_actor import SeatActor
-from actors.shard.snapshots import SeatKey, ShardSnapshot, SnapshotEntry
+from actors.shard.snapshots import Key, SeatKey, ShardSnapshot, SnapshotEntry
 from statecharts.base.states import State
 from statecharts.base.time import SECOND
 from statecharts.messages.events import Event
-from statecharts.model.presence import Sessions, SessionStatus
+from statecharts.model.presence import Sessions
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
 
@@ -40,7 +40,7 @@ class StoredTable(Struct, gc=False):
 
 
 class SeatStore:
-    """Holds seat actors by table, and tracks which have changed for the journal."""
+    """Holds seat actors by table, and evicts the idle ones."""
 
     def __init__(self) -> None:
         self.tables: dict[str, StoredTable] = {}
@@ -51,9 +51,6 @@ class SeatStore:
         self.last_sweep = 0
         self._by_gateway = defaultdict[str, set[SeatKey]](set)
         """The seats that have a session of each gateway."""
-        # Ordered sets, so that the same steps produce the same journal record.
-        self._changed_seats: dict[SeatKey, None] = {}
-        self._changed_tables: dict[str, None] = {}
 
     def __len__(self) -> int:
         return sum(len(entry.seats) for entry in self.tables.values())
@@ -62,6 +59,10 @@ class SeatStore:
         """Return the actor of a seat, if there is one."""
         entry = self.tables.get(key[0])
         return entry.seats.get(key[1]) if entry else None
+
+    def actors(self) -> Iterator[SeatActor]:
+        """Yield all actors."""
+        return (actor for table in self.tables.values() for actor in table.seats.values())
 
     def table_state(self, table_id: str) -> Table:
         """Return a table's state, which is that of a new table if it is unknown."""
@@ -91,7 +92,6 @@ class SeatStore:
         if (entry := self.tables.get(event.table_id)) is None:
             entry = self.tables[event.table_id] = StoredTable(_NEW_TABLE, {}, arrival)
         entry.last_arrival = arrival
-        self._changed_tables[event.table_id] = None
         if event.seat is not None and event.seat not in entry.seats:
             seat = Seat(event.table_id, event.seat, seq=self.seq_floor)
             entry.seats[event.seat] = SeatActor(seat, arrival)
@@ -103,13 +103,8 @@ class SeatStore:
             actors[0].last_arrival = max(actors[0].last_arrival, arrival, dated)
         return actors
 
-    def mark_changed(self, key: SeatKey) -> None:
-        """Mark a seat as changed."""
-        self._changed_seats[key] = None
-
-    def record_step(self, key: SeatKey, before: Seat, after: Seat) -> None:
-        """Mark a seat as changed, and update the state counts and the index of sessions."""
-        self._changed_seats[key] = None
+    def index(self, key: SeatKey, before: Seat, after: Seat) -> None:
+        """Update the state counts and the index of sessions after a seat has changed."""
         if before.state is not after.state:
             self.state_counts[before.state] -= 1
             self.state_counts[after.state] += 1
@@ -124,17 +119,6 @@ class SeatStore:
         for session in after:
             self._by_gateway[session.source].add(key)
 
-    def update_table(self, table_id: str, state: Table) -> None:
-        """Replace a table's state."""
-        self.tables[table_id].state = state
-        self._changed_tables[table_id] = None
-
-    def drain_changes(self) -> tuple[Seats, Tables]:
-        """Return the changed seats and tables, and reset change tracking."""
-        seats, tables = self.select(self._changed_seats, self._changed_tables)
-        self._changed_seats, self._changed_tables = {}, {}
-        return seats, tables
-
     def find_idle(self, now: int) -> list[SeatActor]:
         """Return the seats to evict. One with something to remember stays as long as its table."""
         idle = []
@@ -143,50 +127,44 @@ class SeatStore:
             for actor in entry.seats.values():
                 if actor.last_arrival >= now - EVICT_EMPTY_AFTER or actor.seat.deadline is not None:
                     continue
-                if is_abandoned or _is_empty(actor.seat):
+                if is_abandoned or actor.is_vacant:
                     idle.append(actor)
         return idle
 
-    def evict(self, actors: Iterable[SeatActor], now: int) -> None:
-        """Remove these seats, and the idle tables that have none left."""
+    def evict(self, actors: Iterable[SeatActor], now: int) -> list[Key]:
+        """Remove these seats and the idle tables that have none left, and return their keys."""
         self.last_sweep = now
+        evicted: list[Key] = []
         for actor in actors:
             seat = actor.seat
             self.seq_floor = max(self.seq_floor, seat.seq)
             del self.tables[seat.table_id].seats[seat.number]
             self.state_counts[seat.state] -= 1
-            self._index_sessions((seat.table_id, seat.number), seat.sessions, ())
-            self._changed_seats[seat.table_id, seat.number] = None
+            self._index_sessions(actor.key, seat.sessions, ())
+            evicted.append(actor.key)
         for table_id, entry in list(self.tables.items()):
             is_empty = entry.state.paused_at is None and not entry.state.accounts
             limit = EVICT_EMPTY_AFTER if is_empty else EVICT_AFTER
             if not entry.seats and entry.last_arrival < now - limit:
                 del self.tables[table_id]
-                self._changed_tables[table_id] = None
+                evicted.append(table_id)
+        return evicted
 
-    def select(self, seats: Iterable[SeatKey], tables: Iterable[str]) -> tuple[Seats, Tables]:
+    def select(self, keys: Iterable[Key]) -> tuple[Seats, Tables]:
         """Return the given seats and tables, with None for those that do not exist."""
-        seat_entries: Seats = dict.fromkeys(seats)
-        for key in seat_entries:
-            if (table := self.tables.get(key[0])) and (actor := table.seats.get(key[1])):
-                seat_entries[key] = SnapshotEntry(
-                    actor.seat,
-                    actor.last_arrival,
-                    actor.timeline,
-                    actor.timeouts,
-                    actor.shadows,
-                    actor.users,
-                )
-        table_entries: Tables = dict.fromkeys(tables)
-        for table_id in table_entries:
-            if table := self.tables.get(table_id):
-                table_entries[table_id] = SnapshotEntry(table.state, table.last_arrival)
-        return seat_entries, table_entries
+        seats: Seats = {}
+        tables: Tables = {}
+        for key in keys:
+            if isinstance(key, str):
+                table = self.tables.get(key)
+                tables[key] = SnapshotEntry(table.state, table.last_arrival) if table else None
+            else:
+                actor = self.actor(key)
+                seats[key] = SnapshotEntry(actor.seat, actor.last_arrival) if actor else None
+        return seats, tables
 
-    def restore(
-        self, snapshot: ShardSnapshot, *, keep_timelines: bool
-    ) -> Iterator[tuple[SeatKey, SeatActor]]:
-        """Load a full snapshot and yield each actor with its key."""
+    def restore(self, snapshot: ShardSnapshot) -> None:
+        """Load a full snapshot."""
         self.tables = {
             table_id: StoredTable(entry.value, {}, entry.last_arrival)
             for table_id, entry in snapshot.tables.items()
@@ -199,19 +177,7 @@ class SeatStore:
             if seat is not None:
                 self.state_counts[seat.value.state] += 1
                 self._index_sessions((table_id, number), (), seat.value.sessions)
-                actor = SeatActor(seat.value, seat.last_arrival)
-                if keep_timelines:
-                    actor.timeline, actor.timeouts = seat.timeline, seat.timeouts
-                    actor.shadows, actor.users = seat.shadows, seat.users
-                self.tables[table_id].seats[number] = actor
-                yield (table_id, number), actor
-
-
-def _is_empty(seat: Seat) -> bool:
-    """Return whether a seat has no turn or session that could affect a decision."""
-    return seat.turn is None and all(
-        session.status is SessionStatus.GONE for session in seat.sessions
-    )
+                self.tables[table_id].seats[number] = SeatActor(seat.value, seat.last_arrival)
 
 
 class DeadlineQueue:

@@ -23,7 +23,7 @@ from actors.broker.transport import (
     Message,
     PublishResult,
 )
-from actors.shard import audit_messages
+from actors.timeline import audit_messages
 from actors.worker.heartbeats import DecodedHeartbeat, HeartbeatQueue
 from actors.worker.journal import Journal, LeaseLossReason, LeaseLostError, Owner, Record
 from actors.worker.journal.records import policies_in_use
@@ -150,7 +150,7 @@ class Lease:
         self._uncommitted: list[Delivery] = []
         """The processed deliveries that await a commit."""
         options, clock = context.options, context.clock
-        self._known_policies = policies_in_use(restored.changes)
+        self._known_policies = policies_in_use(restored)
         """Every policy that a turn may have, including those since replaced, by digest."""
         self._processor = DeliveryProcessor(
             context.active.policies,
@@ -276,13 +276,13 @@ class Lease:
         await self._delay_retry(suspects)
         # One shard at a time, so that a crash is not blamed on another shard's message.
         async with self._context.poison_lock:
-            self._processor.record_attempts(suspects)
+            self._processor.deduplicator.record_attempts(suspects)
             await self._commit([])
             await self._process_batch(batch, may_defer=False)
 
     async def _delay_retry(self, suspects: list[Delivery]) -> None:
         """Delay a retry, so that an unrelated crash at start-up is not blamed on the message."""
-        if attempts := max(map(self._processor.attempt_count, suspects)):
+        if attempts := max(map(self._processor.deduplicator.attempt_count, suspects)):
             options, clock = self._context.options, self._context.clock
             age = min(POISON_RETRY_SECONDS * 2**attempts, options.lease_seconds / 2)
             await clock.wait(asyncio.Event(), self._owner.since + from_seconds(age))
@@ -323,7 +323,7 @@ class Lease:
 
     def _process(self, delivery: Delivery, now: int) -> list[Message]:
         """Process a delivery, unless it has crashed too many owners."""
-        attempts = self._processor.attempt_count(delivery)
+        attempts = self._processor.deduplicator.attempt_count(delivery)
         if attempts <= MAX_ATTEMPTS:
             return self._processor.process(delivery, now, self._ticker)
         if attempts == MAX_ATTEMPTS + 1 and is_batch(delivery.body):
@@ -388,8 +388,8 @@ class Lease:
         size, limit = 0, self._context.options.commit_batch_size
         while self._mailbox and len(batch) < limit and size < MAX_BATCH_BYTES:
             delivery = self._mailbox.first
-            is_suspect = self._processor.is_suspect(delivery)
-            is_isolated = is_suspect and self._processor.attempt_count(delivery) > 0
+            is_suspect = self._processor.deduplicator.is_suspect(delivery)
+            is_isolated = is_suspect and self._processor.deduplicator.attempt_count(delivery) > 0
             if is_isolated and batch:
                 break
             batch.append(self._mailbox.pop())
@@ -402,35 +402,42 @@ class Lease:
 
     async def _commit(self, messages: list[Message]) -> None:
         """Commit one record, then release its messages for publishing."""
-        processor = self._processor
         self._reschedule_tick.set()
-        audit = audit_messages.collect(messages, processor.audit)
-        processor.audit.clear()
-        messages.extend(audit_messages.encode(audit, self._known_policies))
-        record = Record(
-            processor.shard.drain_changes(),
-            self._outbox.add(messages),
-            self._outbox.sent_through,
-            processor.drain_dedup_keys(),
-            processor.dedup_window,
-            processor.last_tick,
-            dict(processor.attempts),
-            self._owner,
-            processor.expects_redelivery,
-        )
+        processor, record = self._processor, self._take_record(messages)
         loop, metrics = asyncio.get_running_loop(), self._context.metrics
         started = loop.time()
-        size = await self._journal.commit(
-            self._journal.with_checkpoint(record, processor.shard.partial_snapshot)
-        )
+        size = await self._journal.commit(record)
         self._watchdog.reset()
         seconds = loop.time() - started
         metrics.commits.observe(seconds)
         metrics.journal_bytes.inc(size)
-        processor.report_committed()
+        processor.reporter.committed()
         self._outbox.mark_committed()
         self._context.replies.send(processor.replies)
         processor.replies.clear()
+
+    def _take_record(self, messages: list[Message]) -> Record:
+        """Return the record of everything that has been processed since the last commit."""
+        processor, deduplicator = self._processor, self._processor.deduplicator
+        audit = audit_messages.collect(messages, processor.audit)
+        messages.extend(audit_messages.encode(audit, self._known_policies))
+        unchanged = self._journal.entries_to_rewrite(processor.changed)
+        changes = processor.shard.snapshot([*unchanged, *processor.changed])
+        record = Record(
+            changes,
+            self._outbox.add(messages),
+            self._outbox.sent_through,
+            tuple(deduplicator.uncommitted),
+            deduplicator.window,
+            processor.last_tick,
+            dict(deduplicator.attempts),
+            self._owner,
+            processor.expects_redelivery,
+            recordings=processor.recorder.snapshot(changes),
+        )
+        processor.changed, processor.audit, processor.events = {}, [], 0
+        deduplicator.uncommitted = []
+        return record
 
     async def _drain(self) -> None:
         """Wait for publisher confirms and journal them, so the next owner need not republish."""

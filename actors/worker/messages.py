@@ -14,7 +14,7 @@ from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Headers
 from actors.worker import roles
 from statecharts.base.time import to_rfc3339
 from statecharts.messages import batches, events
-from statecharts.messages.errors import EventRefusedError
+from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.outputs import EventRefused, Output, SeatChanged, gateway_key
 from statecharts.messages.payloads import Producer
 
@@ -73,6 +73,13 @@ def truncate_oversized(delivery: Delivery) -> Delivery:
         return delivery
     headers = {**delivery.headers, TRUNCATED: len(body), _SENDER: find_sender(delivery) or ""}
     return replace(delivery, body=body[:TRUNCATED_BYTES], headers=headers)
+
+
+def check_complete(delivery: Delivery) -> None:
+    """Raise `EventRefusedError` if `truncate_oversized` has cut a delivery's body."""
+    if isinstance(size := delivery.headers.get(TRUNCATED), int):
+        detail = f"the message has {size} bytes; the limit is {size_limit(delivery.body)}"
+        raise EventRefusedError(RefusalCode.TOO_LARGE, detail)
 
 
 def find_sender(delivery: Delivery) -> str | None:

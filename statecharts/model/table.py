@@ -91,8 +91,6 @@ class Table(Stored, frozen=True):
     """The latest takeover. Arrival order cannot identify a delayed claim, so its date does."""
     future_events: tuple[tuple[int, int], ...] = ()
     """The timestamps and checksums of recent events that were dated after their arrival."""
-    discard_hand: tuple[str, int] | None = None
-    """The id of a running hand whose audit records may name cards, and its first discard's date."""
 
     def recipient(self, engine: str, started: int) -> str:
         """Return the recipient for a turn of `engine`, given the date of its start."""

@@ -20,7 +20,7 @@ from actors.audit.database import Archive, ArchiveError
 from actors.audit.records import to_record, turn_key
 from actors.audit.schema import Kind, players, records, state, unreadable
 from actors.audit.verification import Head, VerificationError, verify
-from actors.shard import audit_messages
+from actors.timeline import audit_messages
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.archiver import BY, new_archive
 from tests.support.cli import invoke

@@ -16,9 +16,10 @@ from statecharts.base.time import MILLISECOND
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
 from statecharts.model.step import Outage
 from statecharts.policies.policy import Policies
-from tests.property.harness import START, apply_event, restore_from_snapshot
+from tests.property.harness import START, apply_event
 from tests.property.model import ModelEvent
 from tests.support.clock import VirtualClock
+from tests.support.snapshots import restore_copy
 
 HORIZON = 300_000
 """Every turn has ended by this time."""
@@ -185,7 +186,7 @@ class Cluster:
             if isinstance(fault, Step):
                 self.clock.step(fault.size)
             else:
-                self.shard = restore_from_snapshot(self.shard)
+                self.shard = restore_copy(self.shard)
                 self.ticker, self.unconfirmed = None, None
                 self.clock, self.owned_from = _Clock(self, fault.offset), self.now + fault.length
         if self.ticker is None and self.now >= self.owned_from and self._is_broker_up():
@@ -226,7 +227,7 @@ class Cluster:
             if (sent := ticker.receive(Delivery(1, "", "queue", item.body))) is None:
                 return []
             self.last_tick = sent
-            return self.shard.fire(sent, now)
+            return self.shard.fire(sent, now).outputs
         event = replace(item, timestamp=instant(item.timestamp))
         arrival = max(now, self.shard.watermark + 1) if event.timestamp > now else now
         result = apply_event(self.shard, event, arrival)

@@ -7,14 +7,15 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from actors.policy import load_bundled
-from actors.shard.shard import EventResult, Shard
+from actors.shard.result import Result
+from actors.shard.shard import Shard
 from actors.shard.snapshots import build_context
 from statecharts.machine import forecast_decision
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, Output
 from statecharts.policies.policy import Policies, Policy
 from tests.property.model import SECOND, ModelEvent
-from tests.support.snapshots import dump, load
+from tests.support.snapshots import restore_copy
 
 POLICIES = load_bundled()
 START = 1_767_225_600 * SECOND
@@ -41,16 +42,6 @@ def decisions_in(outputs: Iterable[Output]) -> list[DecisionMade]:
     return [output for output in outputs if isinstance(output, DecisionMade)]
 
 
-def restore_from_snapshot(shard: Shard, **options: Any) -> Shard:
-    """Return a new shard with these options, restored from a JSON snapshot of this one."""
-    snapshot = shard.snapshot()
-    loaded = load(json.loads(json.dumps(dump(snapshot))), shard.policies.by_digest)
-    assert loaded == snapshot
-    successor = Shard(shard.policies, max_clock_lag=shard.max_clock_lag, **options)
-    successor.restore(loaded)
-    return successor
-
-
 def check_forecasts(shard: Shard) -> list[DecisionMade]:
     """Assert that the forecasts match the decisions that follow, and return them."""
     snapshot = shard.snapshot()
@@ -63,7 +54,7 @@ def check_forecasts(shard: Shard) -> list[DecisionMade]:
         if decision := forecast_decision(seat.value, build_context(snapshot, table.value)):
             forecasts.append(decision)
         assert seat.value == before
-    decisions = decisions_in(restore_from_snapshot(shard).fire(END_OF_TIME))
+    decisions = decisions_in(restore_copy(shard).fire(END_OF_TIME).outputs)
     assert {item.subject: item for item in forecasts} == {
         item.subject: item.model_copy(update={"late_ms": 0}) for item in decisions
     }
@@ -93,7 +84,7 @@ def encode_event(event: ModelEvent) -> bytes:
     return json.dumps(to_cloudevent(event)).encode()
 
 
-def apply_event(shard: Shard, event: ModelEvent, at: int) -> EventResult:
+def apply_event(shard: Shard, event: ModelEvent, at: int) -> Result:
     return shard.apply(decode(encode_event(event)), at)
 
 

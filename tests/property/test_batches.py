@@ -5,6 +5,7 @@ A tick is a timer message that a worker sends through a shard's queue.
 
 from __future__ import annotations
 
+import dataclasses
 import json
 import re
 from collections.abc import Iterable, Sequence
@@ -35,7 +36,7 @@ from tests.property.model import ModelEvent
 from tests.property.strategies import SEAT_EVENTS
 from tests.support.clock import VirtualClock
 from tests.support.messages import BODIES, JSON_VALUES
-from tests.support.snapshots import dump, load
+from tests.support.snapshots import dump, round_trip
 from tests.support.telemetry import counts
 
 BATCH_ERROR_PREFIX = re.compile(r"batch element at index \d+: ")
@@ -107,22 +108,24 @@ class ShardOwner:
     def process(self, deliveries: Iterable[Delivery]) -> None:
         for delivery in deliveries:
             self.published += self.processor.process(delivery, self.clock.now(), self.ticker)
-        self.dedup_keys += self.processor.drain_dedup_keys()
-        self.processor.report_committed()
+        self.dedup_keys += tuple(self.processor.deduplicator.uncommitted)
+        self.processor.deduplicator.uncommitted.clear()
+        self.processor.reporter.committed()
 
     def snapshot(self) -> str:
         """Return the shard's state and its completed timelines as JSON."""
-        snapshot = self.processor.shard.snapshot()
         timelines = [record.as_json() for record in self.processor.audit]
-        return BATCH_ERROR_PREFIX.sub("", json.dumps([dump(snapshot), timelines]))
+        return BATCH_ERROR_PREFIX.sub("", json.dumps([dump(self.state()), timelines]))
+
+    def state(self) -> Record:
+        snapshot = self.processor.shard.snapshot()
+        recordings, last_tick = self.processor.recorder.snapshot(snapshot), self.processor.last_tick
+        return Record(snapshot, last_tick=last_tick, recordings=recordings)
 
     def fail_over(self) -> None:
-        snapshot = self.processor.shard.snapshot()
-        loaded = load(json.loads(json.dumps(dump(snapshot))), POLICIES.by_digest)
-        last_tick = self.processor.last_tick
-        self.restore(
-            Record(loaded, dedup_keys=self.dedup_keys, dedup_window=1000, last_tick=last_tick)
-        )
+        state = self.state()
+        round_trip(state)
+        self.restore(dataclasses.replace(state, dedup_keys=self.dedup_keys, dedup_window=1000))
 
     def output(self) -> list[tuple[str, str, str, bytes, dict[str, object]]]:
         """Return the published messages in a comparable form."""

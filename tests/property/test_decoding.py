@@ -10,7 +10,8 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from actors.policy import simulate
-from actors.shard.shard import Shard, Verdict, build_refusal_notice
+from actors.shard.result import Disposition
+from actors.shard.shard import Shard, build_refusal_notice
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import (
     MAX_BYTES,
@@ -62,10 +63,10 @@ def check_output(output: Output) -> None:
 
 def apply(shard: Shard, event: Event, arrival: int) -> None:
     result = shard.apply(event, arrival)
-    assert result.verdict in Verdict
+    assert result.disposition in Disposition
     for output in result.outputs:
         check_output(output)
-    assert (result.verdict is Verdict.REFUSED) == (result.refusal is not None)
+    assert (result.disposition is Disposition.REFUSED) == (result.refusal is not None)
     assert result.refusal is None or result.refusal.code is not RefusalCode.FAILED
 
 
@@ -83,9 +84,9 @@ def run_unrelated_turn(shard: Shard) -> list[bytes]:
         (24, "player.disconnected", session),
     ):
         event = ModelEvent(name, at + offset * SECOND, data, "next", 3, "/next", "n")
-        outputs += shard.fire(event.timestamp)
+        outputs += shard.fire(event.timestamp).outputs
         outputs += apply_event(shard, event, event.timestamp).outputs
-    outputs += shard.fire(END_OF_TIME)
+    outputs += shard.fire(END_OF_TIME).outputs
     return [output.encode() for output in outputs if output.table_id == "next"]
 
 
@@ -203,7 +204,7 @@ def test_timestamp_is_parsed_exactly_or_refused(text: str, arrival: str | None, 
         assert datetime(1970, 1, 1, tzinfo=UTC) + timedelta(microseconds=event.timestamp) == exact
         shard = Shard(POLICIES)
         apply(shard, event, event.timestamp)
-        for output in shard.fire(END_OF_TIME):
+        for output in shard.fire(END_OF_TIME).outputs:
             check_output(output)
     for output in simulate.run_outputs([json.dumps(message).encode()], Shard(POLICIES)):
         assert json.loads(output.encode())
@@ -241,7 +242,7 @@ def test_extreme_arrival_times(arrivals: list[int]) -> None:
         event = decode_or_refuse(encode_event(START_OF_TURN))
         assert isinstance(event, Event)
         apply(shard, event, arrival)
-    for output in shard.fire(END_OF_TIME):
+    for output in shard.fire(END_OF_TIME).outputs:
         check_output(output)
 
 

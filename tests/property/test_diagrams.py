@@ -9,7 +9,6 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from actors.policy import scenarios
-from actors.shard.shard import Shard
 from statecharts.base.time import SECOND
 from statecharts.chart import TRANSITIONS
 from statecharts.diagrams.graph import build_graph, reachable_rows, reachable_transitions
@@ -23,6 +22,7 @@ from tests.property.harness import END_OF_TIME, POLICIES, START, apply_event, bu
 from tests.property.model import ModelEvent
 from tests.property.strategies import KEY_VALUES, policy_configs
 from tests.support.profiles import LONG
+from tests.support.recorded import RecordedShard
 
 SCENARIO_FILES = sorted(
     [*SCENARIOS.glob("*.yaml"), *Path(__file__).parent.glob("regressions/*.yaml")]
@@ -43,17 +43,8 @@ ACTIONS = (
 )
 
 
-def observed_shard(policies: Policies) -> tuple[Shard, list[Outcome]]:
-    """Return a shard and the list in which its steps are recorded. A failed step is raised."""
-    outcomes: list[Outcome] = []
-
-    def observe(item: object) -> None:
-        if isinstance(item, Exception):
-            raise item
-        if isinstance(item, Outcome):
-            outcomes.append(item)
-
-    return Shard(policies, observer=observe), outcomes
+def outcomes_of(shard: RecordedShard) -> list[Outcome]:
+    return [step for step in shard.steps if isinstance(step, Outcome)]
 
 
 def make_payload(policy: Policy, turn: int, rng: Random) -> dict[str, Any]:
@@ -73,7 +64,7 @@ def make_payload(policy: Policy, turn: int, rng: Random) -> dict[str, Any]:
 
 def run_random_turns(policy: Policy, turns: int, rng: Random) -> list[Outcome]:
     """Run turns with delayed events and outages."""
-    (shard, outcomes), now = observed_shard(Policies({policy.name: policy}, policy.name)), START
+    shard, now = RecordedShard(Policies({policy.name: policy}, policy.name)), START
     for turn in range(turns):
         payload = make_payload(policy, turn, rng)
         for action in (*rng.choice(OPENINGS), *rng.choices(ACTIONS, k=rng.randrange(5))):
@@ -87,7 +78,7 @@ def run_random_turns(policy: Policy, turns: int, rng: Random) -> list[Outcome]:
             now += rng.choice([0, 1, 2, 3, 5]) * SECOND
         now += rng.choice([5, 200, 200]) * SECOND
     shard.fire(END_OF_TIME)
-    return outcomes
+    return outcomes_of(shard)
 
 
 def changes_in(outcomes: list[Outcome]) -> list[Change]:
@@ -150,9 +141,9 @@ def test_scenario_file(file: Path) -> None:
     policies, cases = scenarios.load(file)
     changes: list[Change] = []
     for case in cases:
-        shard, outcomes = observed_shard(policies)
+        shard = RecordedShard(policies)
         list(scenarios.run_events(case, shard))
-        changes += changes_in(outcomes)
+        changes += changes_in(outcomes_of(shard))
     for policy in {change.turn.policy for change in changes}:
         check_diagram(policy, [change for change in changes if change.turn.policy == policy])
 

@@ -170,7 +170,7 @@ class Table:
     def _deliver(self) -> list[Output]:
         outputs = list[Output]()
         for event in sorted(self.events, key=lambda event: event.timestamp):
-            outputs += self.shard.fire(event.timestamp)
+            outputs += self.shard.fire(event.timestamp).outputs
             result = apply_event(self.shard, event, event.timestamp)
             assert result.refusal is None
             outputs += result.outputs

@@ -7,7 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.shard.shard import Shard, Verdict
+from actors.shard.result import Disposition
+from actors.shard.shard import Shard
 from statecharts.messages.outputs import DecisionMade, Output, TurnUncovered
 from tests.property.harness import END_OF_TIME, POLICIES, START, apply_event, decisions_in
 from tests.property.model import SECOND, ModelEvent
@@ -42,12 +43,12 @@ class Harness:
 
     def wait(self, until: int) -> None:
         self.now = until
-        self.outputs += self.shard.fire(until)
+        self.outputs += self.shard.fire(until).outputs
 
-    def send(self, event: ModelEvent) -> Verdict:
+    def send(self, event: ModelEvent) -> Disposition:
         result = apply_event(self.shard, event, self.now)
         self.outputs += result.outputs
-        return result.verdict
+        return result.disposition
 
     def idle(self, hours: int) -> None:
         """Let time pass while only another table is active."""
@@ -113,7 +114,9 @@ def test_recent_closed_turns_are_retained(
     for number, same_source in duplicates:
         harness.wait(harness.now + SECOND)
         source = "/engine" if same_source else "/engine-2"
-        assert harness.send(start(number, START + number * SECOND, source)) is not Verdict.APPLIED
+        assert (
+            harness.send(start(number, START + number * SECOND, source)) is not Disposition.APPLIED
+        )
 
 
 @given(
@@ -128,7 +131,7 @@ def test_recent_ended_hands_are_retained(hands: list[int], duplicates: list[int]
     for number, hand in enumerate(duplicates):
         harness.wait(harness.now + SECOND)
         verdict = harness.send(start(number, harness.now, hand=f"h{hand}"))
-        assert verdict is (Verdict.REFUSED if hand in hands else Verdict.APPLIED)
+        assert verdict is (Disposition.REFUSED if hand in hands else Disposition.APPLIED)
 
 
 @given(
@@ -149,9 +152,9 @@ def test_very_late_duplicate_start_is_not_decided_again(
         if close:
             events.append(acted(number, now))
         for event in events:
-            outputs += shard.fire(now)
+            outputs += shard.fire(now).outputs
             outputs += apply_event(shard, replace(event, id="x"), now).outputs
-    outputs += shard.fire(END_OF_TIME)
+    outputs += shard.fire(END_OF_TIME).outputs
     decided = [output.turn_id for output in outputs if isinstance(output, DecisionMade)]
     assert len(decided) == len(set(decided))
     assert close == (not decided)
@@ -185,8 +188,8 @@ def test_duplicate_of_a_future_hand_end_does_not_hide_a_reused_hand_id() -> None
     harness, ended = Harness(), ModelEvent("hand.ended", START + HOUR, {"hand_id": "h"})
     harness.send(ended)
     harness.wait(START + SECOND)
-    assert harness.send(ended) is Verdict.IGNORED
-    assert harness.send(start(1, harness.now)) is Verdict.REFUSED
+    assert harness.send(ended) is Disposition.IGNORED
+    assert harness.send(start(1, harness.now)) is Disposition.REFUSED
 
 
 def test_latest_start_is_retained_per_source() -> None:
@@ -227,7 +230,7 @@ def test_pause_survives_a_day(starts_first: bool) -> None:
         harness.send(start(1, harness.now))
     harness.wait(harness.now + HOUR // 2)
     harness.send(ModelEvent("table.resumed", harness.now, {}))
-    (decision,) = decisions_in(harness.outputs + harness.shard.fire(END_OF_TIME))
+    (decision,) = decisions_in(harness.outputs + harness.shard.fire(END_OF_TIME).outputs)
     assert decision.at == harness.now + 23 * SECOND
 
 
@@ -264,7 +267,7 @@ def test_table_that_plays_for_ever_stops_growing() -> None:
             data = {**ids, **player, "seconds": 1, "card": "As"}
             assert (
                 harness.send(ModelEvent(name, now + 1, data, seat=1, source=turn.source))
-                is Verdict.APPLIED
+                is Disposition.APPLIED
             )
         sizes.append(len(json.dumps(dump(harness.shard.snapshot()))))
     assert max(sizes[140:]) < 1.02 * max(sizes[:140])

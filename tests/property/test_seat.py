@@ -9,7 +9,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
 from actors.policy.diff import possible_rules
-from actors.shard.shard import Shard, Verdict
+from actors.shard.result import Disposition
+from actors.shard.shard import Shard
 from statecharts.base.time import MILLISECOND
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged, TurnOutput
 from statecharts.policies.policy import Policies, Policy
@@ -20,10 +21,10 @@ from tests.property.harness import (
     apply_event,
     check_forecasts,
     decisions_in,
-    restore_from_snapshot,
 )
 from tests.property.model import SECOND, ModelEvent, seconds
 from tests.property.strategies import CUSTOM_POLICIES
+from tests.support.snapshots import restore_copy
 
 CARDS = ["As", "Kd", "7c"]
 FACING_BET = {"to_call": 100, "contributed": 50, "pots": [499], "big_blind": 100}
@@ -81,9 +82,11 @@ class SeatMachine(RuleBasedStateMachine):
 
     def _fire(self, until: int) -> None:
         self.now = max(self.now, until)
-        outputs = self.shard.fire(self.now)
-        assert outputs == self.restarted.fire(self.now)
-        assert _without_lateness(outputs) == _without_lateness(self.repeating.fire(self.now))
+        outputs = self.shard.fire(self.now).outputs
+        assert outputs == self.restarted.fire(self.now).outputs
+        assert _without_lateness(outputs) == _without_lateness(
+            self.repeating.fire(self.now).outputs
+        )
         self.outputs += outputs
 
     def _wait(self, wait: float | str) -> None:
@@ -98,11 +101,11 @@ class SeatMachine(RuleBasedStateMachine):
         self._repeat_earlier_events()
         event = ModelEvent(name, self.now - seconds(timing[1]), data, "t1", seat, source)
         result = apply_event(self.shard, event, self.now)
-        self.restarted = restore_from_snapshot(self.restarted)
+        self.restarted = restore_copy(self.restarted)
         for other in (self.restarted, self.repeating):
             assert apply_event(other, event, self.now).outputs == result.outputs
-        assert (result.verdict is Verdict.REFUSED) == (result.refusal is not None)
-        assert result.reason or result.verdict is Verdict.APPLIED
+        assert (result.disposition is Disposition.REFUSED) == (result.refusal is not None)
+        assert result.reason or result.disposition is Disposition.APPLIED
         self.was_paused |= name == "table.paused"
         # An engine that recovers twice repeats its pause on purpose, so a later resume does end it.
         if not result.refusal and (name != "table.paused" or event.timestamp > self.now):
@@ -110,7 +113,7 @@ class SeatMachine(RuleBasedStateMachine):
         self.outputs += result.outputs
         self._check_act_by(result.outputs)
         self._fire(self.now)  # A delayed start can set deadlines that have already passed.
-        return result.verdict is Verdict.APPLIED
+        return result.disposition is Disposition.APPLIED
 
     def _repeat_earlier_events(self) -> None:
         count = len(self.repeatable)

@@ -146,7 +146,7 @@ def play(
         if event.type.startswith(("player.", "gateway.reset")):
             note(f"{time}: {event.source} {event.type} dated {event.timestamp} {event.data}")
         arrival, timestamp = START + time * MILLISECOND, START + event.timestamp * MILLISECOND
-        outputs += shard.fire(arrival)
+        outputs += shard.fire(arrival).outputs
         result = apply_event(shard, replace(event, timestamp=timestamp), arrival)
         assert result.refusal is None
         outputs += result.outputs

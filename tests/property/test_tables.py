@@ -16,9 +16,9 @@ from tests.property.harness import (
     START,
     apply_event,
     check_forecasts,
-    restore_from_snapshot,
 )
 from tests.property.model import ModelEvent, seconds
+from tests.support.snapshots import restore_copy
 
 TABLES = 5
 RECOVERY_TIME = seconds(3)
@@ -112,16 +112,16 @@ def _run(
     shard, outputs = Shard(policies), list[Output]()
     for number, (event, at) in enumerate(events):
         if outage and outage.start <= at:
-            outputs += shard.fire(outage.start)
-            outputs += shard.apply_outage(outage, outage.end - RECOVERY_TIME)
+            outputs += shard.fire(outage.start).outputs
+            outputs += shard.apply_outage(outage, outage.end - RECOVERY_TIME).outputs
             outage = None
-        outputs += shard.fire(at)
+        outputs += shard.fire(at).outputs
         outputs += apply_event(shard, event, at).outputs
         if number in restarts:
-            shard = restore_from_snapshot(shard)
+            shard = restore_copy(shard)
         if number in duplicates:
             outputs += apply_event(shard, events[number // 2][0], at).outputs
-    outputs += shard.fire(END_OF_TIME)
+    outputs += shard.fire(END_OF_TIME).outputs
     return outputs
 
 

@@ -10,67 +10,68 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actors.audit.formatting import format_turn
-from actors.shard.late_disconnects import LateDisconnect
-from actors.shard.shard import Observation, Shard, raise_errors
-from actors.shard.timeline import MAX_ENTRIES, Timeline
+from actors.shard.snapshots import Key
+from actors.timeline.timeline import MAX_ENTRIES, Timeline
+from actors.timeline.turns import SeatRecording
+from actors.worker.journal import Record
 from statecharts.base.states import OPEN_STATES, State
 from statecharts.base.time import SECOND
 from statecharts.messages.outputs import Output, SeatChanged, TurnUncovered
 from statecharts.model.step import Outage
-from tests.property.harness import END_OF_TIME, POLICIES, START, apply_event, restore_from_snapshot
+from tests.property.harness import END_OF_TIME, POLICIES, START, apply_event
 from tests.property.model import ModelEvent
 from tests.property.strategies import SEAT_EVENTS
-
-
-class Recording:
-    """A shard that collects its audit records."""
-
-    def __init__(self, **options: Any) -> None:
-        self.options = options
-        self.records: list[Timeline | LateDisconnect] = []
-        self.shard = Shard(POLICIES, observer=self._observe, **options)
-
-    def restart(self) -> None:
-        self.shard = restore_from_snapshot(self.shard, observer=self._observe, **self.options)
-
-    def _observe(self, observation: Observation) -> None:
-        raise_errors(observation)
-        if isinstance(observation, Timeline | LateDisconnect):
-            self.records.append(observation)
-
+from tests.support.recorded import RecordedShard
 
 Step = tuple[str, dict[str, Any], int, int]
 
 
-def run(steps: list[Step], recording: Recording, *, restarts: bool = False) -> Iterator[Output]:
-    now = START
+def _differences(old: Record, new: Record) -> set[Key]:
+    """Return the seats and tables whose state or unfinished records differ."""
+
+    def entries(record: Record) -> dict[Key, object]:
+        changes, seats, hands = record.changes, record.recordings.seats, record.recordings.hands
+        return {
+            **{key: (seat, seats.get(key, SeatRecording())) for key, seat in changes.seats.items()},
+            **{key: (table, hands.get(key)) for key, table in changes.tables.items()},
+        }
+
+    before, after = entries(old), entries(new)
+    return {key for key in before | after if before.get(key) != after.get(key)}
+
+
+def run(steps: list[Step], shard: RecordedShard, *, restarts: bool = False) -> Iterator[Output]:
+    now, saved = START, shard.state()
     for number, (name, data, wait, delay) in enumerate(steps):
         now += wait * SECOND
-        shard = recording.shard
-        yield from shard.fire(now)
+        yield from shard.fire(now).outputs
         if name == "outage":
-            yield from shard.apply_outage(Outage(now - SECOND, now + 3 * SECOND), now)
+            yield from shard.apply_outage(Outage(now - SECOND, now + 3 * SECOND), now).outputs
         else:
             event = ModelEvent(name, now - delay * SECOND, data, "t1", 1, "/source", f"e{number}")
             yield from apply_event(shard, event, now).outputs
-        if recording.options.get("timelines") == "all":
-            for seat in shard.snapshot().seats.values():
-                assert seat is not None
-                assert (seat.timeline is None) == (seat.value.turn is None)
+        state = shard.state()
+        for key, seat in state.changes.seats.items():
+            assert seat is not None
+            recording = state.recordings.seats.get(key)
+            assert (recording is None or recording.timeline is None) == (seat.value.turn is None)
+        # Whatever differs from the previous state must have been named for the journal.
+        assert _differences(saved, state) <= shard.changed
+        saved, shard.changed = state, set()
         if restarts:
-            recording.restart()
-    yield from recording.shard.fire(END_OF_TIME)
+            shard.fail_over()
+    yield from shard.fire(END_OF_TIME).outputs
 
 
 @given(st.lists(SEAT_EVENTS, max_size=40))
-def test_recording_timelines_does_not_change_outputs(steps: list[Step]) -> None:
-    recording, successor = Recording(timelines="all"), Recording(timelines="all")
+def test_failovers_change_neither_outputs_nor_timelines(steps: list[Step]) -> None:
+    recording, successor = RecordedShard(POLICIES), RecordedShard(POLICIES)
 
-    outputs = [*run(steps, Recording())]
+    outputs = [*run(steps, recording)]
 
-    assert [*run(steps, recording)] == [*run(steps, successor, restarts=True)] == outputs
+    assert [*run(steps, successor, restarts=True)] == outputs
     assert recording.records == successor.records
-    assert len({record.id for record in recording.records}) == len(recording.records)
+    assert len({record.as_json()["id"] for record in recording.records}) == len(recording.records)
     timelines = [record for record in recording.records if isinstance(record, Timeline)]
     assert len(timelines) >= sum(
         isinstance(output, TurnUncovered)
@@ -86,7 +87,9 @@ def test_recording_timelines_does_not_change_outputs(steps: list[Step]) -> None:
 def test_omitting_routine_changes_affects_neither_other_messages_nor_timelines(
     steps: list[Step],
 ) -> None:
-    full, brief = (Recording(timelines="eventful", all_changes=value) for value in (True, False))
+    full, brief = (
+        RecordedShard(POLICIES, all_turns=False, all_changes=value) for value in (True, False)
+    )
 
     everything, published = [*run(steps, full)], [*run(steps, brief, restarts=True)]
 

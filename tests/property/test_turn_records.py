@@ -10,11 +10,10 @@ from hypothesis import strategies as st
 
 from actors.audit.facts import find_ending
 from actors.audit.turns import combine
-from actors.shard import audit_messages, timeline
-from actors.shard.late_disconnects import LateDisconnect
-from actors.shard.shadow import Comparison
-from actors.shard.shard import Observation, Shard
-from actors.shard.timeline import Timeline
+from actors.shard.snapshots import ShardSnapshot
+from actors.timeline import audit_messages, timeline
+from actors.timeline.hands import HandEnd
+from actors.worker.journal import Record
 from statecharts.base.time import SECOND
 from statecharts.messages.outputs import Output
 from statecharts.model.step import Outage
@@ -22,6 +21,7 @@ from tests.property.harness import START, apply_event, build_policies, decisions
 from tests.property.model import ModelEvent
 from tests.property.strategies import KEY_VALUES, SEAT_EVENTS, policy_configs
 from tests.support.audit import find_retold_turns, group_timelines
+from tests.support.recorded import RecordedShard
 
 Step = tuple[str, dict[str, Any], int, int]
 OTHER_STEPS = st.tuples(
@@ -34,26 +34,25 @@ OTHER_STEPS = st.tuples(
 
 def run(config: dict[str, Any], steps: list[Step]) -> list[Any]:
     """Return the audit stream's records."""
-    policies, observed, outputs = build_policies(config), list[Observation](), list[Output]()
-    shard, now = Shard(policies, timelines="all", observer=observed.append), START
+    policies, outputs = build_policies(config), list[Output]()
+    shard, now = RecordedShard(policies), START
     for number, (name, data, wait, delay) in enumerate(steps):
         now += wait * SECOND
-        outputs += shard.fire(now)
+        outputs += shard.fire(now).outputs
         if name == "new journal":  # The shard forgets the ids that were used.
-            shard = Shard(policies, timelines="all", observer=observed.append)
+            shard.fail_over(Record(ShardSnapshot({}, {})))
             now += 3 * SECOND
         elif name == "outage":
-            outputs += shard.apply_outage(Outage(now - SECOND, now + 3 * SECOND), now)
+            outputs += shard.apply_outage(Outage(now - SECOND, now + 3 * SECOND), now).outputs
         else:
             event = ModelEvent(
                 name, now - delay * SECOND, data, seat=1, id=f"e{number}", source="/source"
             )
             outputs += apply_event(shard, event, now).outputs
-    outputs += shard.fire(now + 3600 * SECOND)
-    assert not [item for item in observed if isinstance(item, Exception)]
+    outputs += shard.fire(now + 3600 * SECOND).outputs
     events = [
         *(decision.cloudevent() for decision in decisions_in(outputs)),
-        *(o.as_json() for o in observed if isinstance(o, Timeline | LateDisconnect | Comparison)),
+        *(record.as_json() for record in shard.records if not isinstance(record, HandEnd)),
     ]
     messages = audit_messages.encode(json.loads(json.dumps(events)), policies.by_digest)
     return [event for message in messages for event in audit_messages.decode(message.body)]

@@ -11,10 +11,10 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from actors.shard.shard import Shard
 from statecharts.base.time import MILLISECOND, from_rfc3339
 from statecharts.model.step import Outage
 from statecharts.policies.policy import Policies, Policy
+from tests.support.recorded import RecordedShard
 from tests.support.timelines import POLICIES, START, TURN, ShardDriver, TimedEvent
 
 TURN_IDS = {name: TURN[name] for name in ("hand_id", "turn_id")}
@@ -151,7 +151,7 @@ class Table:
         available = POLICIES
         if keys := HOUSE_RULES.get(script.policy):
             available = Policies({keys["name"]: Policy.model_validate(keys)}, keys["name"])
-        self.driver = ShardDriver(Shard(available, timelines="all"), Shard(available))
+        self.driver = ShardDriver(RecordedShard(available))
         self.sessions: list[Session] = []
         self.now, self._received = -9000, 0
         self._is_cut_off = self._was_silent_at_end = self._has_used_bank = False
@@ -212,8 +212,7 @@ class Table:
         if self._is_open:
             self.truth.outages.append((start, self.now))
         outage = Outage(START + start * MILLISECOND, START + self.now * MILLISECOND)
-        self.driver.control.apply_outage(outage, outage.end)
-        self.driver.outputs += self.driver.shard.apply_outage(outage, outage.end)
+        self.driver.outputs += self.driver.shard.apply_outage(outage, outage.end).outputs
 
     def pause(self) -> None:
         start = self.now

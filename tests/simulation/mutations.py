@@ -19,11 +19,10 @@ from actors.broker.transport import Delivery, Message
 from actors.worker.journal import Journal
 from actors.worker.journal.records import RECORD
 from actors.worker.lease import Lease
-from actors.worker.processor import DeliveryProcessor, _element
+from actors.worker.processor import DeliveryProcessor
 from actors.worker.ticks import Ticker
 from statecharts import admission
 from statecharts.messages.batches import Batch
-from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event
 from statecharts.model import seat
 from tests.simulation.recorder import RecordingShard
@@ -188,19 +187,12 @@ def _partial_batch_commit() -> Iterator[None]:
         messages = [message for deferred in rest for message in processor._process_event(*deferred)]
         return [*messages, *process(processor, *arguments)]
 
-    def batch(processor: DeliveryProcessor, delivery: Delivery, now: int) -> list[Message]:
-        try:
-            opened = Batch(delivery.body)
-        except EventRefusedError as refusal:
-            return processor._refuse(delivery, refusal, now)
+    def batch(
+        processor: DeliveryProcessor, delivery: Delivery, opened: Batch, now: int
+    ) -> list[Message]:
         first, *waiting[processor] = [
-            (
-                partial(opened.event, index),
-                delivery,
-                partial(_element, delivery, opened, index),
-                now,
-            )
-            for index in range(len(opened))
+            (structs.replace(delivery, body=body), partial(opened.event, index), now)
+            for index, body in enumerate(opened.elements)
         ]
         return processor._process_event(*first)
 

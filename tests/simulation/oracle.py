@@ -21,9 +21,9 @@ from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DEAD_LETTERS, DE
 from actors.broker.transport import Delivery, Message
 from actors.shard.published import PublishedEvent
 from actors.worker import messages
+from actors.worker.deduplication import dedup_key
 from actors.worker.journal import records
 from actors.worker.journal.reader import FencingFilter
-from actors.worker.processor import dedup_key
 from actors.worker.ticks import TICK_TYPE
 from statecharts.base.states import Trigger
 from statecharts.base.time import Instant, from_seconds

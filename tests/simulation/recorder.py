@@ -15,10 +15,10 @@ from unittest import mock
 
 from actors.broker.clock import ClockStep
 from actors.broker.transport import Delivery, Message
-from actors.shard.shard import EventResult, Shard
+from actors.shard.result import Result
+from actors.shard.shard import Shard
 from actors.worker.lease import Lease
 from statecharts.messages.events import Event
-from statecharts.messages.outputs import Output
 from statecharts.model.step import Outage
 from tests.simulation.loop import PROCESS
 from tests.support.clock import SkewedClock
@@ -95,19 +95,17 @@ class RecordingShard(Shard):
         self.steps: tuple[ClockStep, ...] = ()
         """The steps of the worker's clock before the current batch."""
 
-    def apply(self, event: Event, arrival: int) -> EventResult:
+    def apply(self, event: Event, arrival: int) -> Result:
         self.operations.append(EventApplied(event, arrival, arrival - self.offset))
         return super().apply(event, arrival)
 
-    def fire(
-        self, before: int, processed_at: int | None = None, limit: float = math.inf
-    ) -> list[Output]:
-        outputs = super().fire(before, processed_at, limit)
+    def fire(self, before: int, processed_at: int | None = None, limit: float = math.inf) -> Result:
+        result = super().fire(before, processed_at, limit)
         has_more = super().has_overdue(before)
         self.operations.append(DeadlinesFired(before, limit, has_more, self._real(before)))
-        return outputs
+        return result
 
-    def apply_outage(self, outage: Outage, at: int) -> list[Output]:
+    def apply_outage(self, outage: Outage, at: int) -> Result:
         is_step = (outage.start, outage.end - outage.start) in self.steps
         self.operations.append(OutageApplied(outage, at, at - self.offset, is_step))
         return super().apply_outage(outage, at)
@@ -151,7 +149,7 @@ def record_leases() -> Iterator[Recording]:
         key = journal._stream, journal.epoch, journal._number + 1
         recording.operations[key], recording.new_key_counts[key] = (
             shard.operations,
-            len(lease._processor._uncommitted_keys),
+            len(lease._processor.deduplicator.uncommitted),
         )
         if any(isinstance(operation, EventApplied) for operation in shard.operations):
             recording.on_write.pop(PROCESS.get(), _no_op)()

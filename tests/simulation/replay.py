@@ -7,7 +7,8 @@ from dataclasses import dataclass
 
 from actors.broker.transport import Message
 from actors.policy.simulate import END_OF_TIME
-from actors.shard.shard import Shard, Verdict
+from actors.shard.result import Disposition
+from actors.shard.shard import Shard
 from statecharts.base.states import OPEN_STATES, State, Trigger
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
@@ -50,7 +51,7 @@ class Replay:
                 event = operation.event
                 result = shard.apply(event, operation.arrival)
                 self.outputs += result.outputs
-                if result.verdict is Verdict.REFUSED:
+                if result.disposition is Disposition.REFUSED:
                     self.refused.append(event)
                 elif isinstance(event.data, TurnStarted):
                     turn = event.table_id, event.data.turn_id
@@ -58,13 +59,13 @@ class Replay:
                     limit = _max_backdating(shard._resolve_policy(event))
                     self.clock_errors.setdefault(turn, min(max(0, ahead), limit))
             elif isinstance(operation, DeadlinesFired):
-                outputs = shard.fire(operation.before, limit=operation.limit)
+                outputs = shard.fire(operation.before, limit=operation.limit).outputs
                 self.outputs += outputs
                 for output in outputs:
                     if isinstance(output, DecisionMade):
                         self.decided[output.table_id, output.turn_id] = operation.real
             elif isinstance(operation, OutageApplied):
-                self.outputs += shard.apply_outage(operation.outage, operation.at)
+                self.outputs += shard.apply_outage(operation.outage, operation.at).outputs
 
 
 def end_without_faults(plan: Plan, arrivals: Sequence[Arrival]) -> dict[TurnKey, int]:
@@ -95,14 +96,14 @@ def _find_ends(plan: Plan, arrivals: Iterable[Arrival]) -> dict[TurnKey, int]:
     for arrival in arrivals:
         if (event := arrival.event) is None:
             continue
-        outputs += shard.fire(arrival.at)
+        outputs += shard.fire(arrival.at).outputs
         for seat in (actor.seat for actor in shard._store.affected_actors(event)):
             if seat.turn and _is_delayed_report(event, seat.turn, seat.state):
                 uncertain.add((seat.table_id, seat.turn.turn_id))
         outputs += shard.apply(event, arrival.at).outputs
     return {
         (output.table_id, output.turn_id): output.at
-        for output in (*outputs, *shard.fire(END_OF_TIME))
+        for output in (*outputs, *shard.fire(END_OF_TIME).outputs)
         if isinstance(output, SeatChanged)
         and output.from_ in OPEN_STATES
         and output.to not in OPEN_STATES

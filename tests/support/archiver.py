@@ -12,10 +12,10 @@ from actors.audit.database import Archive
 from actors.audit.retention import Attribution
 from actors.audit.schema import records
 from actors.policy import load_bundled, simulate
-from actors.shard import audit_messages
-from actors.shard.shard import Observation, Shard
-from actors.shard.timeline import Timeline
+from actors.timeline import audit_messages
+from actors.timeline.timeline import Timeline
 from actors.worker.messages import output_message
+from tests.support.recorded import RecordedShard
 from tests.support.service import TIMEOUT_SECONDS, Service
 from tests.support.workload import TimedEvent
 
@@ -37,11 +37,10 @@ def archiver_process(amqp_url: str, archive_url: str, **settings: str) -> Servic
 
 def simulated_records(events: Iterable[TimedEvent]) -> list[Any]:
     """Return the decisions that the events lead to, and the timelines of all turns."""
-    observed: list[Observation] = []
-    shard = Shard(load_bundled(), timelines="all", observer=observed.append)
+    shard = RecordedShard(load_bundled())
     outputs = simulate.run_outputs((event.body for event in events), shard)
     decisions = [output_message(output) for output in outputs if output.name == "decision.made"]
-    timelines = [item for item in observed if isinstance(item, Timeline)]
+    timelines = [item for item in shard.records if isinstance(item, Timeline)]
     return audit_messages.collect(decisions, timelines)
 
 

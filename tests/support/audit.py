@@ -17,7 +17,7 @@ from actors.audit.schema import Kind
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.topology import shared_topology
 from actors.broker.transport import Connection, Message
-from actors.shard import audit_messages
+from actors.timeline import audit_messages
 from tests.support.timelines import ShardDriver
 
 

@@ -3,18 +3,41 @@
 from collections.abc import Mapping
 from typing import Any
 
-from actors.shard.snapshots import ShardSnapshot, load_metadata, load_seat, load_table
+from actors.shard.shard import Shard
+from actors.shard.snapshots import dumped_seat_key, load_metadata, load_seat, load_table
+from actors.timeline.recorder import RecorderSnapshot
 from actors.worker.journal import records
 from statecharts.policies.policy import Policy
 
 
-def dump(snapshot: ShardSnapshot) -> dict[str, Any]:
-    policies = records.policies_in_use(snapshot)
-    return records.parse(records.encode(records.Record(snapshot), None, policies))
+def dump(record: records.Record) -> dict[str, Any]:
+    return records.parse(records.encode(record, None, records.policies_in_use(record)))
 
 
-def load(data: Mapping[str, Any], policies: Mapping[str, Policy]) -> ShardSnapshot:
-    entries = [load_seat(seat, policies) for seat in data["seats"]]
-    seats = {(entry.value.table_id, entry.value.number): entry for entry in entries}
+def load(data: Mapping[str, Any], policies: Mapping[str, Policy]) -> records.Record:
+    rows = {dumped_seat_key(row): row for row in data["seats"]}
+    seats = {key: load_seat(row, policies) for key, row in rows.items()}
     tables = {key: load_table(table) for key, table in data["tables"].items()}
-    return load_metadata(data["metadata"], seats, tables)
+    recordings = {
+        key: recording
+        for key, row in rows.items()
+        if (recording := records.load_recording(row, policies))
+    }
+    return records.Record(
+        load_metadata(data["metadata"], seats, tables),
+        recordings=RecorderSnapshot(recordings, records.load_hands(data["tables"])),
+    )
+
+
+def round_trip(record: records.Record) -> records.Record:
+    """Return a shard's state as the next owner would read it, which must be the same."""
+    restored = load(dump(record), records.policies_in_use(record))
+    assert (restored.changes, restored.recordings) == (record.changes, record.recordings)
+    return restored
+
+
+def restore_copy(shard: Shard) -> Shard:
+    """Return a new shard restored from this one's snapshot, after a round trip through JSON."""
+    successor = Shard(shard.policies, max_clock_lag=shard.max_clock_lag)
+    successor.restore(round_trip(records.Record(shard.snapshot())).changes)
+    return successor

@@ -8,15 +8,14 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from actors import policy as policies
-from actors.shard.late_disconnects import LateDisconnect
-from actors.shard.shard import Observation, Shard
-from actors.shard.timeline import Timeline
+from actors.timeline.late_disconnects import LateDisconnect
+from actors.timeline.timeline import Timeline
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import Output
 from statecharts.model.step import Outage
 from statecharts.policies.policy import Policies, Policy
-from tests.support.snapshots import dump, load
+from tests.support.recorded import RecordedShard
 
 POLICIES = policies.load_bundled()
 START = from_rfc3339("2026-03-01T20:15:00Z")
@@ -55,18 +54,11 @@ class TimedEvent:
 
 @dataclass
 class ShardDriver:
-    """Drives a shard that records timelines, and checks its outputs against one that does not."""
+    """Drives a shard that records timelines, and collects what it produces."""
 
-    shard: Shard = field(default_factory=lambda: Shard(POLICIES, timelines="all"))
-    control: Shard = field(default_factory=lambda: Shard(POLICIES))
+    shard: RecordedShard = field(default_factory=lambda: RecordedShard(POLICIES))
     outputs: list[Output] = field(default_factory=list)
-    records: list[dict[str, Any]] = field(default_factory=list)
-    late_disconnects: list[dict[str, Any]] = field(default_factory=list)
-    internal_errors: list[Exception] = field(default_factory=list)
     count: int = 0
-
-    def __post_init__(self) -> None:
-        self.shard.observer = self._observe
 
     def send(self, *events: TimedEvent) -> ShardDriver:
         """Apply events in order, each after the deadlines before its arrival."""
@@ -84,9 +76,7 @@ class ShardDriver:
             }
             decoded = decode(json.dumps(message).encode())
             arrival = START + from_seconds(event.arrival)
-            outputs = self.shard.apply(decoded, arrival).outputs
-            assert outputs == self.control.apply(decoded, arrival).outputs
-            self.outputs += outputs
+            self.outputs += self.shard.apply(decoded, arrival).outputs
         return self
 
     def advance_to(self, seconds: float) -> ShardDriver:
@@ -94,57 +84,42 @@ class ShardDriver:
         until = START + from_seconds(seconds)
         while (earliest := self.shard.deadlines.next()) is not None and earliest[0] < until:
             due = earliest[0] + 1
-            outputs = self.shard.fire(due, due + 2999)
-            assert outputs == self.control.fire(due, due + 2999)
-            self.outputs += outputs
-        outputs = self.shard.fire(until)  # for gateway expiries
-        assert outputs == self.control.fire(until)
-        self.outputs += outputs
+            self.outputs += self.shard.fire(due, due + 2999).outputs
+        self.outputs += self.shard.fire(until).outputs  # for gateway expiries
         return self
 
     def outage(self, start: int, end: int, *, detected: int) -> ShardDriver:
         """Apply an outage. Times are in seconds after `START`."""
         outage, at = Outage(START + start * SECOND, START + end * SECOND), START + detected * SECOND
-        outputs = self.shard.apply_outage(outage, at)
-        assert outputs == self.control.apply_outage(outage, at)
-        self.outputs += outputs
+        self.outputs += self.shard.apply_outage(outage, at).outputs
         return self
 
     def finish(self, internal_errors: int = 0) -> ShardDriver:
         """Fire all remaining deadlines and check the number of internal errors."""
         self.advance_to(3600)
-        assert len(self.internal_errors) == internal_errors
+        assert len(self.shard.errors) == internal_errors
         return self
 
     def fail_over(self) -> ShardDriver:
         """Replace the shard with one restored from its snapshot."""
-        self.shard = restore_copy(self.shard)
-        self.shard.observer = self._observe
+        self.shard.fail_over()
         return self
 
-    def _observe(self, observation: Observation) -> None:
-        if isinstance(observation, Timeline):
-            self.records.append(json.loads(json.dumps(observation.as_json())))
-        elif isinstance(observation, LateDisconnect):
-            self.late_disconnects.append(observation.as_json())
-        elif isinstance(observation, Exception):
-            self.internal_errors.append(observation)
+    @property
+    def records(self) -> list[dict[str, Any]]:
+        """The timelines that have been completed, as JSON types."""
+        timelines = (item for item in self.shard.records if isinstance(item, Timeline))
+        return [json.loads(json.dumps(timeline.as_json())) for timeline in timelines]
+
+    @property
+    def late_disconnects(self) -> list[dict[str, Any]]:
+        return [item.as_json() for item in self.shard.records if isinstance(item, LateDisconnect)]
 
     @property
     def entries(self) -> list[dict[str, Any]]:
         """The entries of the latest record."""
         entries: list[dict[str, Any]] = self.records[-1]["data"]["entries"]
         return entries
-
-
-def restore_copy(shard: Shard) -> Shard:
-    """Return a new shard restored from this one's snapshot, after a JSON round trip."""
-    snapshot = shard.snapshot()
-    restored = load(json.loads(json.dumps(dump(snapshot))), POLICIES.by_digest)
-    assert restored == snapshot
-    successor = Shard(POLICIES, timelines="all")
-    successor.restore(restored)
-    return successor
 
 
 def play(*events: TimedEvent) -> ShardDriver:
@@ -156,7 +131,7 @@ def play_with_policy(keys: dict[str, Any], *events: TimedEvent) -> ShardDriver:
     """Run `play` under a custom policy: a 25 s grace period, overridden by `keys`."""
     policy = Policy.model_validate({"name": "custom", "grace": [{"seconds": 25}], **keys})
     available = Policies({policy.name: policy}, policy.name)
-    driver = ShardDriver(Shard(available, timelines="all"), Shard(available))
+    driver = ShardDriver(RecordedShard(available))
     return driver.send(*events).finish()
 
 

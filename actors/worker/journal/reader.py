@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from actors.broker import streams
 from actors.broker.transport import Connection, Delivery
 from actors.shard import snapshots
+from actors.timeline.recorder import RecorderSnapshot
 from actors.worker.journal import records
 from actors.worker.journal.records import MARKER, Checkpoint, OutboxEntry, PartHeader, Record
 from statecharts.model.seat import SnapshotError
@@ -292,9 +293,11 @@ class _StateBuilder:
     async def build(self, policies: dict[str, Policy]) -> Record:
         """Decode the merged state, periodically yielding to the event loop."""
         last = self._last
-        seats = {}
+        seats, recordings = {}, {}
         for count, (key, seat) in enumerate(self._seats.items(), 1):
             seats[key] = snapshots.load_seat(seat, policies)
+            if recording := records.load_recording(seat, policies):
+                recordings[key] = recording
             if count % YIELD_EVERY == 0:
                 await asyncio.sleep(0)
         tables = {key: snapshots.load_table(table) for key, table in self._tables.items()}
@@ -308,4 +311,5 @@ class _StateBuilder:
             last["attempts"],
             records.load_owner(last["owner"]),
             last["expects_redelivery"],
+            recordings=RecorderSnapshot(recordings, records.load_hands(self._tables)),
         )

@@ -21,7 +21,10 @@ from pydantic import ValidationError
 from actors.broker.topology import MAX_MESSAGE_BYTES
 from actors.broker.transport import Delivery, Message
 from actors.shard import snapshots
-from actors.shard.snapshots import SeatKey, ShardSnapshot
+from actors.shard.snapshots import Key, ShardSnapshot
+from actors.timeline import turns
+from actors.timeline.hands import DiscardHand
+from actors.timeline.recorder import RecorderSnapshot
 from statecharts.model.seat import SnapshotError, dump_model
 from statecharts.policies.policy import Policies, Policy
 
@@ -42,8 +45,6 @@ CHANGES_PER_REWRITE = 4
 """Large records raise that rate, so that a restore reads at most five times the shard's state."""
 ALL_KEYS_INTERVAL = 256
 """The number of records between full copies of the deduplication keys, metadata and policies."""
-Entry = SeatKey | str
-"""The key of a seat or the id of a table."""
 
 _FIELDS = (
     "version", "restore_offset", "owner", "last_tick", "metadata", "seats", "removed_seats",
@@ -87,6 +88,8 @@ class Record:
     owner: Owner | None = None
     expects_redelivery: bool = False
     """Whether an owner has left a message unacknowledged in the shard's queue."""
+    recordings: RecorderSnapshot = field(default_factory=RecorderSnapshot)
+    """The unfinished audit records of the seats and tables in `changes`."""
 
 
 class PartHeader(NamedTuple):
@@ -108,7 +111,7 @@ class Checkpoint:
     """
 
     def __init__(self) -> None:
-        self._entries: dict[Entry, int] = {}
+        self._entries: dict[Key, int] = {}
         """The offset at which each entry was last written, oldest first."""
         self._unconfirmed: deque[tuple[int, int]] = deque()
         """The last outbox number and the offset of each record with unconfirmed messages."""
@@ -121,7 +124,7 @@ class Checkpoint:
         """Whether the next record must include all deduplication keys, metadata and policies."""
         return self._all_keys_offset is None or self._records_since_all_keys >= ALL_KEYS_INTERVAL
 
-    def entries_to_rewrite(self, changed: Collection[Entry]) -> list[Entry]:
+    def entries_to_rewrite(self, changed: Collection[Key]) -> list[Key]:
         """Return the unchanged entries to rewrite along with `changed`."""
         rate = min(len(self._entries) / CHECKPOINT_RECORDS, 8)
         self._rewrites_due += max(1, rate, len(changed) / CHANGES_PER_REWRITE)
@@ -132,7 +135,7 @@ class Checkpoint:
         return [entry for entry in first if entry not in changed][:count]
 
     def restore_offset(
-        self, writing: Collection[Entry], sent_through: int, *, all_keys: bool
+        self, writing: Collection[Key], sent_through: int, *, all_keys: bool
     ) -> int | None:
         """Return the oldest offset needed after the next record, or None if none is needed."""
         offsets = (
@@ -145,8 +148,8 @@ class Checkpoint:
     def register(
         self,
         offset: int,
-        entries: Iterable[Entry],
-        removed: Iterable[Entry],
+        entries: Iterable[Key],
+        removed: Iterable[Key],
         outbox: int,
         sent_through: int,
         *,
@@ -167,12 +170,11 @@ class Checkpoint:
             self._all_keys_offset, self._records_since_all_keys = offset, 0
 
 
-def policies_in_use(snapshot: ShardSnapshot) -> dict[str, Policy]:
-    """Return the policies of a snapshot's turns, by digest."""
-    entries = [entry for entry in snapshot.seats.values() if entry]
-    turns = [entry.value.turn for entry in entries]
-    turns += (shadow.seat.turn for entry in entries for shadow in entry.shadows)
-    return {turn.policy.digest: turn.policy for turn in turns if turn}
+def policies_in_use(record: Record) -> dict[str, Policy]:
+    """Return the policies of a record's turns, by digest."""
+    seats = [entry.value for entry in record.changes.seats.values() if entry]
+    seats += (shadow.seat for item in record.recordings.seats.values() for shadow in item.shadows)
+    return {seat.turn.policy.digest: seat.turn.policy for seat in seats if seat.turn}
 
 
 def encode(
@@ -190,16 +192,24 @@ def encode(
         previous: The preceding record's changes, whose metadata is not repeated. If None, the
             record must hold all deduplication keys, and `policies` all that the shard uses.
     """
-    snapshot = record.changes
+    snapshot, recordings = record.changes, record.recordings
     data = {  # In the order of `_FIELDS`.
         "version": VERSION,
         "restore_offset": restore_offset,
         "owner": record.owner,
         "last_tick": record.last_tick,
         "metadata": snapshots.dump_metadata(snapshot, previous),
-        "seats": [entry for entry in snapshot.seats.values() if entry],
+        "seats": [
+            (entry.value, entry.last_arrival, recordings.seats.get(key))
+            for key, entry in snapshot.seats.items()
+            if entry
+        ],
         "removed_seats": [key for key, entry in snapshot.seats.items() if entry is None],
-        "tables": {table_id: entry for table_id, entry in snapshot.tables.items() if entry},
+        "tables": {
+            table_id: (entry.value, entry.last_arrival, recordings.hands.get(table_id))
+            for table_id, entry in snapshot.tables.items()
+            if entry
+        },
         "removed_tables": [
             table_id for table_id, entry in snapshot.tables.items() if entry is None
         ],
@@ -268,6 +278,18 @@ def parse(body: bytes) -> dict[str, Any]:
 def load_owner(values: list[Any] | None) -> Owner | None:
     """Decode a record's `owner`."""
     return Owner(*values[: len(Owner._fields)]) if values else None
+
+
+def load_recording(seat: list[Any], policies: Mapping[str, Policy]) -> turns.SeatRecording | None:
+    """Decode the unfinished audit records in one entry of a record's `seats`."""
+    _, _, recording, *_ = seat
+    return turns.load(recording, policies) if recording else None
+
+
+def load_hands(tables: Mapping[str, list[Any]]) -> dict[str, DiscardHand]:
+    """Decode the hands with a discard in a record's `tables`."""
+    hands = {table_id: hand for table_id, (_, _, hand, *_) in tables.items() if hand}
+    return msgspec.convert(hands, dict[str, DiscardHand])
 
 
 def load_outbox_entry(entry: list[Any]) -> OutboxEntry:

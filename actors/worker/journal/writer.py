@@ -11,7 +11,7 @@ import json
 import random
 import sys
 from collections import deque
-from collections.abc import Callable, Coroutine
+from collections.abc import Collection, Coroutine
 from contextlib import suppress
 from dataclasses import replace
 from enum import StrEnum
@@ -28,10 +28,10 @@ from actors.broker.transport import (
     PublishResult,
     close_consumer,
 )
-from actors.shard.snapshots import ShardSnapshot
+from actors.shard.snapshots import Key, ShardSnapshot
 from actors.worker.journal import reader, records
 from actors.worker.journal.reader import JournalError
-from actors.worker.journal.records import MARKER, Checkpoint, Entry, Record
+from actors.worker.journal.records import MARKER, Checkpoint, Record
 from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies, Policy
 
@@ -175,7 +175,7 @@ class Journal:
         self._checkpoint = restored.checkpoint
         self._dedup_keys.extend(restored.record.dedup_keys)
         self._previous = restored.record.changes
-        for digest, policy in records.policies_in_use(self._previous).items():
+        for digest, policy in records.policies_in_use(restored.record).items():
             self._policies[digest] = policy, until
         return restored.record
 
@@ -244,7 +244,7 @@ class Journal:
             self._dedup_keys.popleft()
         entries = _entries(record.changes)
         since = checkpoint.restore_offset(entries, record.sent_through, all_keys=all_keys)
-        in_use = records.policies_in_use(record.changes)
+        in_use = records.policies_in_use(record)
         if all_keys:
             record = replace(record, dedup_keys=tuple(self._dedup_keys))
             body = records.encode(record, since, self._retain_policies(since) | in_use)
@@ -279,22 +279,9 @@ class Journal:
         }
         return {digest: policy for digest, (policy, _) in self._policies.items()}
 
-    def with_checkpoint(
-        self, record: Record, look_up: Callable[[list[Entry]], ShardSnapshot]
-    ) -> Record:
-        """Return the record plus the least recently written entries, fetched with `look_up`."""
-        oldest = self._checkpoint.entries_to_rewrite(_entries(record.changes))
-        if not oldest:
-            return record
-        unchanged, changes = look_up(oldest), record.changes
-        return replace(
-            record,
-            changes=replace(
-                changes,
-                seats={**unchanged.seats, **changes.seats},
-                tables={**unchanged.tables, **changes.tables},
-            ),
-        )
+    def entries_to_rewrite(self, changed: Collection[Key]) -> list[Key]:
+        """Return the least recently written entries, which the next record should also include."""
+        return self._checkpoint.entries_to_rewrite(changed)
 
     async def close(self) -> None:
         """Stop reading. A write in flight still commits if it precedes the next marker."""
@@ -382,7 +369,7 @@ class Journal:
             await self._consumer.acknowledge(self._last_tag, multiple=True)
 
 
-def _entries(snapshot: ShardSnapshot) -> dict[Entry, object]:
+def _entries(snapshot: ShardSnapshot) -> dict[Key, object]:
     return {**snapshot.seats, **snapshot.tables}  # type: ignore[dict-item] # keys are invariant
 
 

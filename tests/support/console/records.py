@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from actors.console.views import Json
 from actors.policy import parse, with_default
-from actors.shard.late_disconnects import merge
-from actors.shard.shard import Shard
+from actors.timeline.late_disconnects import merge
 from tests.support import timelines
+from tests.support.recorded import RecordedShard
 
 CUSTOM_POLICY = """\
 name: night
@@ -20,7 +20,7 @@ def record_turn(*events: timelines.TimedEvent, policy: str | None = None) -> Jso
     driver = timelines.ShardDriver()
     if policy is not None:
         policies = with_default(parse(policy, "custom.yaml"))
-        driver = timelines.ShardDriver(Shard(policies, timelines="all"), Shard(policies))
+        driver = timelines.ShardDriver(RecordedShard(policies))
     driver.send(*events).finish()
     data: Json = merge(driver.records[-1], driver.late_disconnects)["data"]
     return data

@@ -19,7 +19,7 @@ from actors.broker.topology import EVENTS
 from actors.broker.transport import Delivery
 from actors.policy.simulate import END_OF_TIME
 from actors.shard.shard import Shard
-from actors.worker.processor import dedup_key
+from actors.worker.deduplication import dedup_key
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
 from statecharts.messages.events import Event, decode
@@ -155,7 +155,7 @@ def _possible_decisions(
     """
     shard, outputs, passed = Shard(_POLICIES), [], list[int]()
     for step in steps:
-        outputs += shard.fire(step.fired_before)
+        outputs += shard.fire(step.fired_before).outputs
         for start, end in step.outages:
             shard.apply_outage(Outage(start, end), end)
         for item in (sent[key] for key in step.entry.keys if key in sent):
@@ -167,11 +167,11 @@ def _possible_decisions(
                     for decision in _possible_decisions(steps, sent, (*passed, tick))
                 }
             passed += choices
-            outputs += shard.fire(passed[-1])
+            outputs += shard.fire(passed[-1]).outputs
             # Only an event without outputs can have arrived earlier, which then has no effect.
             arrival = max(step.entry.arrival(item.event.table_id), item.event.timestamp)
             shard.apply(item.event, arrival)
-    return {_first_decision([*outputs, *shard.fire(END_OF_TIME)])}
+    return {_first_decision([*outputs, *shard.fire(END_OF_TIME).outputs])}
 
 
 def _possible_ticks(shard: Shard, step: Step, item: _Sent) -> Iterator[int]:

@@ -14,7 +14,7 @@ from actors.audit.database import Archive
 from actors.audit.schema import records
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import shared_topology
-from actors.shard import audit_messages
+from actors.timeline import audit_messages
 from tests.conftest import Broker
 from tests.support.archiver import archiver_process, simulated_records, wait_for_record
 from tests.support.cli import invoke

@@ -9,7 +9,7 @@ import pytest
 from actors.audit.database import Archive
 from actors.audit.schema import metadata
 from actors.broker.rabbitmq import RabbitTransport
-from actors.shard import audit_messages
+from actors.timeline import audit_messages
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.archiver import simulated_records, wait_for_record
 from tests.support.cli import invoke

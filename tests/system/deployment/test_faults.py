@@ -13,7 +13,7 @@ from aio_pika.abc import AbstractChannel, AbstractIncomingMessage
 from actors.broker import streams, topology
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, Layout
-from actors.shard import audit_messages
+from actors.timeline import audit_messages
 from statecharts.messages.batches import MAX_BYTES
 from tests.conftest import Broker
 from tests.support.cli import invoke

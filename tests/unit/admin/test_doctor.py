@@ -26,7 +26,6 @@ from actors.broker.transport import (
     Transport,
     VhostAccessError,
 )
-from actors.shard.shard import Shard
 from actors.worker import layout
 from actors.worker.options import Options
 from statecharts.base.time import SECOND
@@ -34,6 +33,7 @@ from statecharts.policies.policy import Policies
 from tests.support.audit import audit_with
 from tests.support.broker import FaultyBroker
 from tests.support.clock import VirtualClock
+from tests.support.recorded import RecordedShard
 from tests.support.timelines import (
     FOLDED,
     FREE_CHECK,
@@ -87,7 +87,7 @@ async def test_stalled_shards_are_named_when_streams_do_not_respond(
 
 async def test_unknown_policy_is_a_warning() -> None:
     policy_set = with_custom_default()
-    driver = ShardDriver(Shard(policy_set, timelines="all"), Shard(policy_set))
+    driver = ShardDriver(RecordedShard(policy_set))
     connection = await audit_with(driver.send(TimedEvent("turn.started", 0, FREE_CHECK)).finish())
     [finding] = await check_policies(connection, context())
     assert finding.level is Level.WARNING
@@ -107,7 +107,7 @@ async def test_different_default_policy_is_a_warning() -> None:
 
 async def test_mixed_default_policies_are_a_warning() -> None:
     policy_set = with_custom_default()
-    driver = ShardDriver(Shard(policy_set, timelines="all"), Shard(policy_set))
+    driver = ShardDriver(RecordedShard(policy_set))
     available = policy_set.by_name.values()
     configured = Policies({policy.name: policy for policy in available}, "adda52")
     connection = await audit_with(
@@ -121,7 +121,7 @@ async def test_mixed_default_policies_are_a_warning() -> None:
 
 async def test_explicit_policy_is_not_counted_as_a_default() -> None:
     policy_set = with_custom_default()
-    driver = ShardDriver(Shard(policy_set, timelines="all"), Shard(policy_set))
+    driver = ShardDriver(RecordedShard(policy_set))
     named = {**FREE_CHECK, "turn_id": "other", "policy": "adda52"}
     connection = await audit_with(driver.send(TimedEvent("turn.started", 0, named)).finish())
     assert await check_policies(connection, context(policy_set=policy_set)) == []

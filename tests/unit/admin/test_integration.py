@@ -14,7 +14,7 @@ from actors.admin.integration import MAX_FINDINGS, check_integration
 from actors.admin.topology import backend_topology
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.slots import BROADCAST_KEY
-from actors.shard import audit_messages, timeline
+from actors.timeline import audit_messages, timeline
 from statecharts.base.time import SECOND
 from statecharts.messages.payloads import Producer
 from statecharts.policies.policy import Policies

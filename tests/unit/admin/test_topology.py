@@ -24,7 +24,7 @@ from actors.broker.topology import (
     Retention,
 )
 from actors.broker.transport import Exchange, Message, Queue, Topology
-from actors.shard.audit_messages import KIND
+from actors.timeline.audit_messages import KIND
 from actors.worker import layout
 from actors.worker.journal import Journal
 from actors.worker.journal.records import RECORD

@@ -15,7 +15,7 @@ from actors.audit.schema import records, unreadable
 from actors.broker.memory import MemoryTransport
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Message, Queue, Topology
-from actors.shard import audit_messages, late_disconnects
+from actors.timeline import audit_messages, late_disconnects
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.broker import FaultyBroker
 from tests.support.clock import VirtualClock

@@ -19,8 +19,8 @@ from actors.audit.queries import TurnFilter, coverage, describe_refusals, find_d
 from actors.audit.reply import write_reply
 from actors.audit.report import build_report
 from actors.cli import archive
-from actors.shard import audit_messages
 from actors.shard.shard import build_refusal_notice
+from actors.timeline import audit_messages
 from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.messages.errors import EventIdentity, EventRefusedError, RefusalCode
 from statecharts.messages.outputs import DecisionMade

@@ -19,8 +19,8 @@ from actors.audit.records import to_record
 from actors.audit.report import build_report
 from actors.audit.verification import verify
 from actors.policy import load_bundled
-from actors.shard import audit_messages
-from actors.shard.timeline import MAX_ENTRIES
+from actors.timeline import audit_messages
+from actors.timeline.timeline import MAX_ENTRIES
 from statecharts.base.time import SECOND
 from statecharts.policies.policy import Policy
 from tests.support.archiver import BY

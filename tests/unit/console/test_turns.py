@@ -9,7 +9,7 @@ import pytest
 
 from actors.audit.answer import explain_sentences
 from actors.console.turns import UNSUPPORTED_RECORD, describe_record
-from actors.shard.late_disconnects import TOO_LATE
+from actors.timeline.late_disconnects import TOO_LATE
 from statecharts.chart import TRANSITIONS
 from tests.support import timelines
 from tests.support.console.client import Client

@@ -12,7 +12,8 @@ from actors.broker.transport import Delivery
 from actors.contract import asyncapi, examples, files
 from actors.contract.messages import NAMES, OUTPUTS
 from actors.policy import simulate
-from actors.shard.shard import Shard, Verdict, build_refusal_notice
+from actors.shard.result import Disposition
+from actors.shard.shard import Shard, build_refusal_notice
 from actors.worker.messages import dead_letter
 from statecharts.messages.batches import Batch
 from statecharts.messages.errors import EventRefusedError, RefusalCode
@@ -46,7 +47,7 @@ def test_input_example_is_accepted(event: dict[str, Any]) -> None:
     decoded = decode(encode(event))
     assert full_type(decoded.name) == event["type"]
     result = new_shard().apply(decoded, decoded.timestamp)
-    assert result.verdict is not Verdict.REFUSED
+    assert result.disposition is not Disposition.REFUSED
 
 
 def test_every_event_in_the_sequence_is_applied() -> None:
@@ -55,7 +56,7 @@ def test_every_event_in_the_sequence_is_applied() -> None:
         decoded = decode(encode(event))
         shard.fire(decoded.timestamp)
         result = shard.apply(decoded, decoded.timestamp)
-        assert result.verdict is Verdict.APPLIED, (event["id"], result.reason)
+        assert result.disposition is Disposition.APPLIED, (event["id"], result.reason)
 
 
 def test_sequence_produces_the_output_examples() -> None:
@@ -73,7 +74,7 @@ def test_batch_example_is_accepted() -> None:
     shard = new_shard()
     for index in range(len(batch)):
         event = batch.event(index)
-        assert shard.apply(event, event.timestamp).verdict is not Verdict.REFUSED
+        assert shard.apply(event, event.timestamp).disposition is not Disposition.REFUSED
 
 
 def test_dead_letter_example_matches_the_worker() -> None:

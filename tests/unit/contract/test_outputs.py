@@ -41,8 +41,8 @@ def scenario_outputs(file: Path) -> tuple[Output, ...]:
     return tuple(
         output
         for case in cases
-        for outputs in scenarios.run_events(case, Shard(loaded_policies))
-        for output in outputs
+        for result in scenarios.run_events(case, Shard(loaded_policies))
+        for output in result.outputs
     )
 
 

@@ -15,7 +15,8 @@ from actors.demo.live import RunRecorder
 from actors.demo.runner import LAST_START, START, TABLES
 from actors.demo.script import PLANS, Plan, Timing
 from actors.policy.diff import possible_rules
-from actors.shard.shard import Shard, Verdict
+from actors.shard.result import Disposition
+from actors.shard.shard import Shard
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.messages.events import decode
@@ -112,8 +113,8 @@ def test_no_event_is_refused() -> None:
     recorder, _ = play(create_engine(7, game.deal_balanced(HANDS, 20)))
     for event in sorted(recorder.events, key=lambda event: event.arrival):
         applied = shard.apply(decode(event.message.body), event.arrival)
-        assert applied.verdict is not Verdict.REFUSED
-        if applied.verdict is Verdict.IGNORED:
+        assert applied.disposition is not Disposition.REFUSED
+        if applied.disposition is Disposition.IGNORED:
             assert event.trigger in (Trigger.PLAYER_DISCONNECTED, Trigger.CARD_CHOSEN)
 
 

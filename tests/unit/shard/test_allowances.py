@@ -3,7 +3,7 @@
 import pytest
 
 from actors.policy.registry import load_bundled
-from actors.shard.queries import describe_allowances
+from actors.shard.allowances import describe_allowances
 from seatwarden_client.engine import DEFAULT_ALLOWANCE_SECONDS
 from statecharts.base.time import SECOND
 

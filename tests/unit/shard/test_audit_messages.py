@@ -8,12 +8,13 @@ import zstandard
 
 from actors.broker.topology import AUDIT, MAX_MESSAGE_BYTES
 from actors.policy import parse
-from actors.shard.audit_messages import MAX_BYTES, decode, encode
-from actors.shard.shard import Shard
-from actors.shard.timeline import MAX_ENTRIES
+from actors.timeline.audit_messages import MAX_BYTES, decode, encode
+from actors.timeline.timeline import MAX_ENTRIES
+from actors.worker.journal import Record
 from actors.worker.options import Options
 from statecharts.policies.policy import Policies, Policy
 from tests.support.audit import audit_records
+from tests.support.recorded import RecordedShard
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,
@@ -24,7 +25,6 @@ from tests.support.timelines import (
     ShardDriver,
     TimedEvent,
     play,
-    restore_copy,
 )
 from tests.support.workers import running_worker
 
@@ -53,18 +53,15 @@ EVENTFUL = {
 }
 
 
-def selective_shard(previous: Shard) -> Shard:
-    shard = Shard(POLICIES, timelines="eventful", observer=previous.observer)
-    shard.restore(restore_copy(previous).snapshot())
-    return shard
+def selective_driver() -> ShardDriver:
+    return ShardDriver(RecordedShard(POLICIES, all_turns=False))
 
 
 @pytest.mark.parametrize("case", [*UNEVENTFUL, *EVENTFUL])
 def test_only_eventful_turns_are_recorded_in_full_across_failovers(case: str) -> None:
-    driver, events = ShardDriver(), (UNEVENTFUL | EVENTFUL)[case]
+    driver, events = selective_driver(), (UNEVENTFUL | EVENTFUL)[case]
     for event in events:
-        driver.shard = selective_shard(driver.shard)
-        driver.send(event)
+        driver.fail_over().send(event)
     everything = play(*events).records
     assert everything
     assert driver.finish().records == (everything if case in EVENTFUL else [])
@@ -72,14 +69,13 @@ def test_only_eventful_turns_are_recorded_in_full_across_failovers(case: str) ->
 
 @pytest.mark.parametrize(("start", "end", "records"), [(-9, -1, 0), (1, 5, 1), (1, 30, 1)])
 def test_outage_during_a_turn_makes_it_eventful(start: int, end: int, records: int) -> None:
-    driver = ShardDriver(selective_shard(Shard(POLICIES))).send(STARTED)
+    driver = selective_driver().send(STARTED)
     assert len(driver.outage(start, end, detected=5).send(ACTED).records) == records
 
 
 def test_turn_with_a_lost_timeline_is_recorded() -> None:
-    driver = ShardDriver().send(STARTED, LOST)
-    driver.control.observer = driver.shard.observer
-    driver.shard = selective_shard(driver.control)
+    driver = selective_driver().send(STARTED, LOST)
+    driver.shard.fail_over(Record(driver.shard.snapshot()))
     assert driver.send(ACTED).records
 
 
@@ -104,7 +100,7 @@ async def test_decision_and_replaced_policy_are_audited_without_a_timeline(
         if failover:
             await harness.kill()
             harness.start()
-        with patch("actors.shard.recorder._effect_entry", side_effect=RuntimeError):
+        with patch("actors.timeline.turns._effect_entry", side_effect=RuntimeError):
             await harness.advance(15)
         audit = harness.broker.messages(AUDIT)
         last = [message for message in audit if audit_records([message], "decision")]

@@ -11,7 +11,8 @@ from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, Output
 from statecharts.messages.payloads import EVENT_TYPES
-from tests.support.timelines import POLICIES, restore_copy
+from tests.support.snapshots import restore_copy
+from tests.support.timelines import POLICIES
 
 FIELDS = {
     "to_call": 100, "contributed": 50, "pots": [450], "seconds": 7, "card": "As",
@@ -32,14 +33,14 @@ class Run:
     ) -> None:
         event = decode(encode_event("e", START + from_seconds(dated), name, FIELDS | data))
         if tick:
-            self.outputs += self.shard.fire(START + from_seconds(arrives))
+            self.outputs += self.shard.fire(START + from_seconds(arrives)).outputs
         result = self.shard.apply(event, START + from_seconds(arrives))
         assert result.refusal is None
         self.outputs += result.outputs
         self.shard = restore_copy(self.shard)
 
     def decisions(self) -> list[float]:
-        outputs = self.outputs + self.shard.fire(1 << 62)
+        outputs = self.outputs + self.shard.fire(1 << 62).outputs
         return [(item.at - START) / SECOND for item in outputs if isinstance(item, DecisionMade)]
 
 

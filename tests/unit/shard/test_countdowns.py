@@ -31,7 +31,9 @@ def test_change_of_presence_announces_act_by(
     result = send(shard, date, report, "a", late=21 - date, player_id="p", session_id="s")
 
     [change] = result.outputs
-    [decision] = [out for out in shard.fire(START + 99 * SECOND) if isinstance(out, DecisionMade)]
+    [decision] = [
+        out for out in shard.fire(START + 99 * SECOND).outputs if isinstance(out, DecisionMade)
+    ]
     assert isinstance(change, SeatChanged)
     assert change.from_ is change.to
     assert change.act_by == decision.at == START + decided * SECOND

@@ -10,7 +10,8 @@ from actors.admin.resharding import repartition
 from actors.broker.topology import Layout
 from actors.policy import load_bundled
 from actors.policy.scenarios import START, encode_event
-from actors.shard.shard import EventResult, Shard, Verdict
+from actors.shard.result import Disposition, Result
+from actors.shard.shard import Shard
 from actors.worker.journal import Record
 from statecharts.base.time import SECOND
 from statecharts.messages.events import decode
@@ -18,35 +19,34 @@ from statecharts.messages.outputs import DecisionMade
 from statecharts.model.step import Outage
 
 
-def apply(shard: Shard, seconds: int, name: str, **data: Any) -> EventResult:
+def apply(shard: Shard, seconds: int, name: str, **data: Any) -> Result:
     at = START + seconds * SECOND
     event = decode(encode_event(f"{name}-{seconds}", at, name, data))
     shard.fire(at)
     return shard.apply(event, at)
 
 
-def heartbeat(shard: Shard, seconds: int, **data: Any) -> Verdict:
-    return apply(shard, seconds, "gateway.heartbeat", ttl_seconds=2.5, **data).verdict
+def heartbeat(shard: Shard, seconds: int, **data: Any) -> Disposition:
+    return apply(shard, seconds, "gateway.heartbeat", ttl_seconds=2.5, **data).disposition
 
 
 def decided_as_connected(shard: Shard) -> list[bool]:
-    outputs = shard.fire(START + 99 * SECOND)
+    outputs = shard.fire(START + 99 * SECOND).outputs
     return [output.connected for output in outputs if isinstance(output, DecisionMade)]
 
 
 @pytest.fixture
 def shard() -> Shard:
-    shard = Shard(load_bundled(), timelines="all")
+    shard = Shard(load_bundled())
     apply(shard, 0, "player.connected")
     apply(shard, 0, "turn.started")
     return shard
 
 
 def test_heartbeat_does_not_visit_seats(shard: Shard, monkeypatch: pytest.MonkeyPatch) -> None:
-    shard.drain_changes()
     monkeypatch.delattr("actors.shard.store.SeatStore.affected_actors")
-    assert {heartbeat(shard, seconds) for seconds in range(9)} == {Verdict.APPLIED}
-    assert not shard.drain_changes().seats
+    assert {heartbeat(shard, seconds) for seconds in range(9)} == {Disposition.APPLIED}
+    assert not apply(shard, 9, "gateway.heartbeat", ttl_seconds=2.5).changed
 
 
 @pytest.mark.parametrize(("seconds", "connected"), [(20, False), (21, True)])
@@ -80,7 +80,9 @@ def test_outage_does_not_hide_a_crash_from_an_ended_turn(last_heartbeat: int, de
     shard.fire(START + 21 * SECOND)
     shard.apply_outage(Outage(START + 21 * SECOND, START + 30 * SECOND), START + 27 * SECOND)
     heartbeat(shard, last_heartbeat)
-    [decision] = (out for out in shard.fire(START + 99 * SECOND) if isinstance(out, DecisionMade))
+    [decision] = (
+        out for out in shard.fire(START + 99 * SECOND).outputs if isinstance(out, DecisionMade)
+    )
     assert decision.at == START + decided * SECOND
 
 
@@ -88,8 +90,8 @@ def test_only_dead_gateways_are_forgotten(shard: Shard, monkeypatch: pytest.Monk
     monkeypatch.setattr("actors.shard.gateways.MAX_GATEWAYS", 2)
     heartbeat(shard, 0, source="/a")
     heartbeat(shard, 1, source="/b")
-    assert heartbeat(shard, 2, source="/c") is Verdict.REFUSED
-    assert heartbeat(shard, 3, source="/c") is Verdict.APPLIED
+    assert heartbeat(shard, 2, source="/c") is Disposition.REFUSED
+    assert heartbeat(shard, 3, source="/c") is Disposition.APPLIED
     assert [gateway.source for gateway in shard.gateways.snapshot()] == ["/b", "/c"]
 
 

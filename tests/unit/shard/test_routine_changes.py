@@ -6,7 +6,8 @@ import json
 from typing import Any
 
 from actors import policy as policies
-from actors.shard.shard import EventResult, Shard
+from actors.shard.result import Result
+from actors.shard.shard import Shard
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.messages.events import decode
@@ -19,9 +20,7 @@ FREE_CHECK: dict[str, Any] = {
 }  # fmt: skip
 
 
-def send(
-    shard: Shard, seconds: int, name: str, turn: str, *, late: int = 0, **data: Any
-) -> EventResult:
+def send(shard: Shard, seconds: int, name: str, turn: str, *, late: int = 0, **data: Any) -> Result:
     event = {
         "specversion": "1.0", "id": f"{seconds}", "source": "/engine",
         "type": f"seatwarden.{name}.v1", "time": to_rfc3339(START + seconds * SECOND),
@@ -33,7 +32,9 @@ def send(
 def test_timeout_is_published() -> None:
     shard = Shard(policies.load_bundled(), all_changes=False)
     assert send(shard, 0, "turn.started", "a", **FREE_CHECK).outputs == []
-    changes = [out for out in shard.fire(START + 24 * SECOND) if isinstance(out, SeatChanged)]
+    changes = [
+        out for out in shard.fire(START + 24 * SECOND).outputs if isinstance(out, SeatChanged)
+    ]
     assert [(change.to, change.trigger, change.act_by) for change in changes] == [
         (State.BUFFER, Trigger.DEADLINE, START + 23 * SECOND),
         (State.AUTO_ACTION, Trigger.DEADLINE, None),

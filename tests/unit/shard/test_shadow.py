@@ -2,22 +2,19 @@
 
 from __future__ import annotations
 
-import json
 from itertools import product
 from typing import Any
 
-import msgspec
 import pytest
 
 from actors import policy as policies
-from actors.shard import snapshots
-from actors.shard.shadow import Comparison, Result
-from actors.shard.shard import Observation, Shard
+from actors.timeline.shadow import Comparison, Result
 from actors.worker.journal.records import policies_in_use
 from statecharts.base.time import from_seconds, to_rfc3339
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, Output
-from statecharts.model.seat import dump_model
+from tests.support.recorded import RecordedShard
+from tests.support.snapshots import round_trip
 from tests.support.workers import START, TURN, encode_event
 
 POLICIES = policies.load_bundled()
@@ -43,18 +40,18 @@ class Run:
     """A shard that has applied these events in order of time, and fired all its deadlines."""
 
     def __init__(self, *events: TimedEvent) -> None:
-        observed: list[Observation] = []
-        self.shard = Shard(POLICIES, timelines="eventful", observer=observed.append)
+        self.shard = RecordedShard(POLICIES, all_turns=False)
         outputs: list[Output] = []
         for number, (seconds, name, data) in enumerate(sorted(events, key=lambda item: item[0])):
             at, subject = START + from_seconds(seconds), "t1" if "table" in name else "t1/1"
-            outputs += self.shard.fire(at)
+            outputs += self.shard.fire(at).outputs
             event = decode(encode_event(name, f"e{number}", data, subject, at))
             outputs += self.shard.apply(event, at).outputs
-        outputs += self.shard.fire(START + from_seconds(3600))
-        assert not [item for item in observed if isinstance(item, Exception)]
+        outputs += self.shard.fire(START + from_seconds(3600)).outputs
         self.decisions = [item for item in outputs if isinstance(item, DecisionMade)]
-        self.records = [item.as_json() for item in observed if isinstance(item, Comparison)]
+        self.records = [
+            item.as_json() for item in self.shard.records if isinstance(item, Comparison)
+        ]
         self.latest = {record["data"]["turn_id"]: record["data"] for record in self.records}
 
 
@@ -124,7 +121,7 @@ def test_return_counts_for_each_turn_whose_time_was_left() -> None:
     run = Run(CONNECTED, LOST, *(event for turn in turns for event in turn), back(35))
     assert [data["returned"] for data in run.latest.values()] == [False, True, True]
     assert len({record["id"] for record in run.records}) == len(run.records) == 5
-    assert not policies_in_use(run.shard.snapshot()), "nothing is followed any longer"
+    assert not policies_in_use(run.shard.state()), "nothing is followed any longer"
 
 
 def test_repeated_report_is_compared_once() -> None:
@@ -132,9 +129,6 @@ def test_repeated_report_is_compared_once() -> None:
 
 
 def test_shadow_is_restored_with_a_policy_that_is_no_longer_loaded() -> None:
-    snapshot = Run(CONNECTED, started(), LOST, timed_out(10)).shard.snapshot()
-    [entry] = snapshot.seats.values()
-    assert entry
-    assert entry.shadows
-    data = json.loads(msgspec.json.encode(entry, enc_hook=dump_model))
-    assert snapshots.load_seat(data, policies_in_use(snapshot)) == entry
+    state = Run(CONNECTED, started(), LOST, timed_out(10)).shard.state()
+    [recording] = round_trip(state).recordings.seats.values()
+    assert recording.shadows

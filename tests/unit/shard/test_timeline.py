@@ -10,13 +10,14 @@ from unittest.mock import patch
 import pytest
 
 from actors.audit.formatting import format_turn
-from actors.shard.shard import Shard
-from actors.shard.snapshots import ShardSnapshot
-from actors.shard.timeline import (
+from actors.shard.result import Refusal, Result
+from actors.timeline.recorder import RecorderSnapshot
+from actors.timeline.timeline import (
     MAX_ENTRIES,
     PROTECTED_ENTRIES,
     entry_count,
 )
+from actors.worker.journal import Record
 from statecharts import machine
 from statecharts.admission import Admission
 from statecharts.base.states import Trigger
@@ -24,6 +25,7 @@ from statecharts.base.time import SECOND
 from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, TurnUncovered
+from tests.support.recorded import RecordedShard
 from tests.support.snapshots import dump, load
 from tests.support.timelines import (
     DECISION_APPLIED,
@@ -193,8 +195,7 @@ def test_undecodable_message_is_recorded_for_its_seat() -> None:
         table, seat = subject.split("/")
         identity = replace(refused.value.identity, table_id=table, seat=int(seat))
         refusal = EventRefusedError(refused.value.code, refused.value.detail, identity)
-        driver.shard.record_refusal(refusal, START + 5 * SECOND, None)
-        driver.control.record_refusal(refusal, START + 5 * SECOND, None)
+        driver.shard.record(Result([Refusal(refusal, START + 5 * SECOND, None)]))
     _, entry = entries_of(driver.fail_over().finish().entries, "event")
     assert (entry["type"], entry["time"], entry["code"]) == (None, None, "invalid")
     assert entry["arrival"] == "2026-03-01T20:15:05.000000Z"
@@ -205,10 +206,9 @@ def test_undecodable_message_is_recorded_for_its_seat() -> None:
 
 def test_unreadable_timeline_does_not_prevent_decision() -> None:
     driver = ShardDriver().send(*FOLDED[:3])
-    data = json.loads(json.dumps(dump(driver.shard.snapshot())))
-    data["seats"][0][2] = [1, 2]
-    driver.shard = Shard(POLICIES, timelines="all", observer=driver.shard.observer)
-    driver.shard.restore(load(data, POLICIES.by_digest))
+    data = dump(driver.shard.state())
+    data["seats"][0][2][0] = [1, 2]
+    driver.shard.fail_over(load(data, POLICIES.by_digest))
     assert states(driver.finish().entries) == ["buffer", "disconnection_grace", "auto_action"]
 
 
@@ -317,39 +317,34 @@ def test_timeline_survives_failover(split: int) -> None:
 
 def test_recording_can_start_mid_turn() -> None:
     driver = ShardDriver().send(*FOLDED[:3])
-    snapshot = driver.control.snapshot()
-    assert all(seat is not None and seat.timeline is None for seat in snapshot.seats.values())
-    driver.shard = Shard(POLICIES, timelines="all", observer=driver.shard.observer)
-    driver.shard.restore(snapshot)
+    driver.shard.fail_over(Record(driver.shard.snapshot()))
     driver.send(*FOLDED[3:])
     assert driver.records[-1]["data"]["turn_id"] == "h77-12"
     assert states(driver.entries) == ["buffer", "disconnection_grace", "auto_action", "idle"]
 
 
-def test_restore_discards_timelines_when_not_recording() -> None:
-    snapshot: ShardSnapshot = ShardDriver().send(*FOLDED[:3]).shard.snapshot()
-    shard = Shard(POLICIES)
-    shard.restore(snapshot)
-    assert all(
-        seat is not None and seat.timeline is None for seat in shard.snapshot().seats.values()
-    )
-
-
 def test_idle_seat_has_no_timeline() -> None:
-    snapshot = play(*FOLDED).shard.snapshot()
-    assert all(seat is not None and seat.timeline is None for seat in snapshot.seats.values())
+    [recording] = play(*FOLDED).shard.state().recordings.seats.values()
+    assert recording.timeline is None
+
+
+def test_evicted_seat_is_forgotten() -> None:
+    driver = ShardDriver().send(TimedEvent("turn.started", 0, DISCARD))
+    before = driver.shard.state()
+    assert before.recordings.hands
+    driver.send(TimedEvent("turn.started", 30 * 3600, TURN, subject="t2/1"))
+    assert driver.shard.recorder.snapshot(before.changes) == RecorderSnapshot()
 
 
 def test_recorded_refusal_marks_seat_changed() -> None:
     driver = ShardDriver().send(TimedEvent("turn.started", 0, TURN))
-    driver.shard.drain_changes()
+    driver.shard.changed.clear()
     driver.send(TimedEvent("turn.started", 1, {**TURN, "turn_id": "x", "policy": "unknown-policy"}))
-    assert ("t1", 4) in driver.shard.drain_changes().seats
+    assert ("t1", 4) in driver.shard.changed
 
 
 def test_abandoned_turn_is_recorded() -> None:
-    driver = ShardDriver().send(*FOLDED[:3])
-    driver.control.observer = lambda _: None
+    driver = ShardDriver(RecordedShard(POLICIES, contain_errors=True)).send(*FOLDED[:3])
     step = machine.step
 
     def failing_step(*arguments: Any) -> machine.Outcome:
@@ -368,8 +363,9 @@ def test_abandoned_turn_is_recorded() -> None:
 
 
 def test_recorder_error_does_not_prevent_decision() -> None:
-    with patch("actors.shard.recorder._append", side_effect=RuntimeError("injected error")):
-        driver = ShardDriver().send(*FOLDED).finish(internal_errors=1)
+    with patch("actors.timeline.turns._append", side_effect=RuntimeError("injected error")):
+        driver = ShardDriver(RecordedShard(POLICIES, contain_errors=True))
+        driver.send(*FOLDED).finish(internal_errors=1)
     rules = [output.rule for output in driver.outputs if isinstance(output, DecisionMade)]
     assert rules == ["grace-expired"]
     assert not driver.records

@@ -9,7 +9,9 @@ from typing import Any
 import pytest
 
 from actors import policy as policies
-from actors.shard.shard import Shard, Verdict
+from actors.shard.result import Disposition
+from actors.shard.shard import Shard
+from actors.worker.journal import Record
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
@@ -35,9 +37,9 @@ def unchanged(shard: Shard) -> Shard:
 
 def restarted(shard: Shard) -> Shard:
     """Return a shard restored from this one's JSON snapshot."""
-    data = json.loads(json.dumps(dump(shard.snapshot())))
+    data = json.loads(json.dumps(dump(Record(shard.snapshot()))))
     other = Shard(POLICIES)
-    other.restore(load(data, POLICIES.by_digest))
+    other.restore(load(data, POLICIES.by_digest).changes)
     return other
 
 
@@ -57,7 +59,7 @@ class TraceDriver:
         data: dict[str, Any],
         traceparent: object = None,
         tracestate: object = None,
-    ) -> Verdict:
+    ) -> Disposition:
         context = {"traceparent": traceparent, "tracestate": tracestate}
         self._count += 1
         at = START + round(seconds * SECOND)
@@ -67,16 +69,16 @@ class TraceDriver:
             "data": data, **{key: value for key, value in context.items() if value is not None},
         }  # fmt: skip
         self.shard = self._restart(self.shard)
-        self.outputs += self.shard.fire(at)
+        self.outputs += self.shard.fire(at).outputs
         self.shard = self._restart(self.shard)
         result = self.shard.apply(decode(json.dumps(event).encode()), at)
         self.outputs += result.outputs
         self.shard = self._restart(self.shard)
-        return result.verdict
+        return result.disposition
 
     def start_turn(
         self, seconds: float, turn_id: str = "u1", traceparent: object = None, state: object = None
-    ) -> Verdict:
+    ) -> Disposition:
         data = {
             "hand_id": "h1", "turn_id": turn_id, "player_id": "p1", "turn_seconds": 20,
             "format": "cash", "to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100,
@@ -85,12 +87,12 @@ class TraceDriver:
 
     def disconnect(
         self, seconds: float, traceparent: object = None, state: object = None
-    ) -> Verdict:
+    ) -> Disposition:
         data = {"player_id": "p1", "session_id": "s1"}
         return self.send(seconds, "player.disconnected", data, traceparent, state)
 
     def finish(self) -> list[Output]:
-        self.outputs += self.shard.fire(END_OF_TIME)
+        self.outputs += self.shard.fire(END_OF_TIME).outputs
         return self.outputs
 
     @property
@@ -154,8 +156,8 @@ def test_tracing_changes_only_trace_attributes() -> None:
 @pytest.mark.parametrize("header", ["nonsense", TURN_TRACE.upper(), 7, None, {"a": 1}])
 def test_invalid_trace_context_is_ignored(header: object) -> None:
     driver = TraceDriver()
-    assert driver.start_turn(0, traceparent=header) is Verdict.APPLIED
-    assert driver.disconnect(5, traceparent=header, state=header) is Verdict.APPLIED
+    assert driver.start_turn(0, traceparent=header) is Disposition.APPLIED
+    assert driver.disconnect(5, traceparent=header, state=header) is Disposition.APPLIED
     assert {output.trace for output in driver.finish()} == {None}
 
 
@@ -164,9 +166,9 @@ def test_duplicate_in_another_trace_is_ignored() -> None:
     driver.start_turn(0, traceparent=TURN_TRACE)
     driver.disconnect(0, traceparent=DISCONNECT_TRACE)
     seat = driver.seat
-    assert driver.start_turn(0, traceparent=ACTION_TRACE) is Verdict.IGNORED
-    assert driver.disconnect(0, traceparent=ACTION_TRACE) is Verdict.IGNORED
-    assert driver.disconnect(0) is Verdict.IGNORED
+    assert driver.start_turn(0, traceparent=ACTION_TRACE) is Disposition.IGNORED
+    assert driver.disconnect(0, traceparent=ACTION_TRACE) is Disposition.IGNORED
+    assert driver.disconnect(0) is Disposition.IGNORED
     assert driver.seat == seat
 
 
@@ -201,7 +203,9 @@ def test_refusal_and_uncovered_notices_use_event_trace() -> None:
     tournament = {**data, "format": "tournament", **betting}
     driver.send(0, "turn.started", tournament, traceparent=TURN_TRACE)
     empty = {**data, "turn_id": "u2", "format": "cash", **betting, "stack": 0}
-    assert driver.send(1, "turn.started", empty, traceparent=DISCONNECT_TRACE) is Verdict.REFUSED
+    assert (
+        driver.send(1, "turn.started", empty, traceparent=DISCONNECT_TRACE) is Disposition.REFUSED
+    )
     uncovered, refusal = driver.outputs
     assert uncovered.trace == TraceContext(TURN_TRACE)
     assert refusal.trace == TraceContext(DISCONNECT_TRACE)
@@ -210,6 +214,8 @@ def test_refusal_and_uncovered_notices_use_event_trace() -> None:
 def test_outage_uses_turn_trace() -> None:
     driver = TraceDriver()
     driver.start_turn(0, traceparent=TURN_TRACE)
-    moved = driver.shard.apply_outage(Outage(START, START + 30 * SECOND), START + 27 * SECOND)
+    moved = driver.shard.apply_outage(
+        Outage(START, START + 30 * SECOND), START + 27 * SECOND
+    ).outputs
     [output] = moved
     assert output.trace == TraceContext(TURN_TRACE)

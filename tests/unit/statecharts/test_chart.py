@@ -9,7 +9,8 @@ import pytest
 
 import statecharts
 from actors.policy import scenarios
-from actors.shard.shard import Observation, Shard
+from actors.shard.result import ShardStep
+from actors.shard.shard import Shard
 from statecharts import machine
 from statecharts.admission import Admission
 from statecharts.base.states import OPEN_STATES, Signal, State
@@ -33,13 +34,13 @@ SIGNALS = {
 @cache
 def outcomes() -> list[Outcome]:
     """Return the record of every step of the bundled scenarios."""
-    observed: list[Observation] = []
+    steps: list[ShardStep] = []
     for file in sorted((Path(statecharts.__file__).parent / "policies/scenarios").glob("*.yaml")):
         policies, cases = scenarios.load(file)
         for case in cases:
-            list(scenarios.run_events(case, Shard(policies, observer=observed.append)))
-    assert not [item for item in observed if isinstance(item, Exception)]
-    return [item for item in observed if isinstance(item, Outcome)]
+            for result in scenarios.run_events(case, Shard(policies)):
+                steps += result.steps
+    return [step for step in steps if isinstance(step, Outcome)]
 
 
 def decisions() -> list[DecisionMade]:

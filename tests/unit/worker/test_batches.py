@@ -15,11 +15,12 @@ from actors.broker.slots import routing_key, slot_of
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, EVENTS
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Message
 from actors.shard.snapshots import ShardSnapshot
+from actors.worker.deduplication import POISON_DELIVERY_COUNT
 from actors.worker.journal import Record, records
 from actors.worker.journal.records import RECORD
 from actors.worker.lease import MAX_ATTEMPTS
 from actors.worker.options import Options
-from actors.worker.processor import POISON_DELIVERY_COUNT, DeliveryProcessor
+from actors.worker.processor import DeliveryProcessor
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.messages import events
 from statecharts.messages.batches import CONTENT_TYPE, MAX_EVENTS
@@ -332,6 +333,6 @@ def test_split_republishes_elements_and_refuses_malformed_batch() -> None:
         "malformed",
         b"[1",
     )
-    assert len(processor.drain_dedup_keys()) == 2
-    processor.report_committed()
+    assert len(processor.deduplicator.uncommitted) == 2
+    processor.reporter.committed()
     assert counts(metrics.events) == {("undecoded", "split"): 1, ("undecoded", "refused"): 1}

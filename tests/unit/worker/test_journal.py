@@ -22,7 +22,7 @@ from actors.broker import streams
 from actors.broker.memory import MemoryTransport
 from actors.broker.transport import Connection, Delivery, Message, Queue, Topology
 from actors.shard.gateways import Gateway
-from actors.shard.snapshots import SeatKey, ShardSnapshot, SnapshotEntry
+from actors.shard.snapshots import Key, SeatKey, ShardSnapshot, SnapshotEntry
 from actors.worker.journal import (
     Journal,
     JournalError,
@@ -34,7 +34,7 @@ from actors.worker.journal import (
     records,
 )
 from actors.worker.journal.reader import FencingFilter, garbage_collector
-from actors.worker.journal.records import MARKER, RECORD, Entry
+from actors.worker.journal.records import MARKER, RECORD, Key
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
 from tests.support.broker import FaultyBroker
@@ -80,7 +80,7 @@ class FakeShard:
                 self.seats[key] = entry
         self.tables.update(changes.tables)
 
-    def entries(self, keys: Iterable[Entry]) -> ShardSnapshot:
+    def entries(self, keys: Iterable[Key]) -> ShardSnapshot:
         return ShardSnapshot(
             {key: self.seats.get(key) for key in keys if isinstance(key, tuple)},
             {key: self.tables.get(key) for key in keys if isinstance(key, str)},
@@ -220,7 +220,7 @@ async def test_truncated_journal_is_an_error() -> None:
     journal = Journal(connection, STREAM, "one")
     await journal.open(POLICIES)
     await journal.commit(Record(snapshot([(f"t{n}", 1, 1) for n in range(50)])))
-    for number in range(30):  # Without `with_checkpoint`, old entries are never rewritten.
+    for number in range(30):  # Without `entries_to_rewrite`, old entries are never rewritten.
         await journal.commit(Record(snapshot([(f"u{number}", 1, 1)])))
     with pytest.raises(JournalError, match="retention is too small"):
         await Journal(connection, STREAM, "two").open(POLICIES)
@@ -258,8 +258,9 @@ async def check_restore(batches: list[list[tuple[str, int, bool]]], rng: random.
         last_number += len(batch)
         sent = rng.randint(sent, last_number)
         keys.append(f"k{number}")
-        record = Record(changes, outbox, sent, (keys[-1],), 20, number)
-        await journal.commit(journal.with_checkpoint(record, shard.entries))
+        changed: list[Key] = [*changes.seats, *changes.tables]
+        entries = shard.entries([*journal.entries_to_rewrite(changed), *changed])
+        await journal.commit(Record(entries, outbox, sent, (keys[-1],), 20, number))
         if rng.random() < 0.1:
             await journal.close()
             journal = Journal(connection, STREAM, f"{number}")

@@ -191,8 +191,8 @@ async def test_worker_agrees_with_policy_test_about_a_delayed_start(delay: float
     async with running_worker() as harness:
         [expected] = [
             (output.at - scenarios.START) / SECOND
-            for outputs in scenarios.run_events(scenario, Shard(harness.policies))
-            for output in outputs
+            for result in scenarios.run_events(scenario, Shard(harness.policies))
+            for output in result.outputs
             if isinstance(output, DecisionMade)
         ]
         await harness.advance(delay)

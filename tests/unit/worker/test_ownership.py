@@ -6,21 +6,18 @@ import asyncio
 from collections.abc import Callable
 
 import pytest
-import structlog
 
-from actors import policy as policies
 from actors.broker.memory import MemoryConnection, MemoryConsumer, MemoryTransport
 from actors.broker.topology import EVENTS, Layout
 from actors.broker.transport import Delivery, Message, QueueStats, StreamPosition
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker import processor
+from actors.worker.deduplication import POISON_DELIVERY_COUNT, Deduplicator
 from actors.worker.journal import initialize_journal
 from actors.worker.journal.records import RECORD, Record
 from actors.worker.lease import MAX_ATTEMPTS
 from actors.worker.options import Options
-from actors.worker.processor import DeliveryProcessor
 from actors.worker.supervisor import REBALANCE_CHECKS, OwnershipState
-from actors.worker.telemetry.metrics import Metrics
 from actors.worker.worker import Worker, WorkerAbortedError
 from statecharts.messages.events import decode
 from tests.support.broker import FaultyConnection
@@ -232,18 +229,16 @@ async def test_only_poison_messages_are_dead_lettered(
         letters = [(letter.body, letter.headers["code"]) for letter in harness.dead_letters()]
         assert list(dict.fromkeys(letters)) == [(b"1 poison", "failed"), (b"2 poison", "failed")]
         assert (
-            processor.POISON_DELIVERY_COUNT + MAX_ATTEMPTS
+            POISON_DELIVERY_COUNT + MAX_ATTEMPTS
             < crashes
-            < 2 * (processor.POISON_DELIVERY_COUNT + MAX_ATTEMPTS + 2)
+            < 2 * (POISON_DELIVERY_COUNT + MAX_ATTEMPTS + 2)
         )
         await harness.advance(60)
         assert sorted(turn for turn, *_ in harness.decisions()) == ["u1", "u2"]
 
 
 def test_identical_deliveries_count_as_one_attempt() -> None:
-    log = structlog.wrap_logger(structlog.ReturnLogger())
-    empty = Record(ShardSnapshot({}, {}))
-    owner = DeliveryProcessor(policies.load_bundled(), Options(), log, Metrics(), empty)
+    owner = Deduplicator(Record(ShardSnapshot({}, {})), prefetch=10)
     copies = [Delivery(tag, EVENTS, "55.engine", b"the same") for tag in (1, 2)]
     owner.record_attempts(copies)
     assert owner.attempt_count(copies[0]) == owner.attempt_count(copies[1]) == 1

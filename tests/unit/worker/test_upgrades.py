@@ -137,9 +137,13 @@ async def record_as_later_release() -> list[Line]:
         snapshots.merge_metadata(metadata, data["metadata"])
         add_unknown_fields(snapshots.load_metadata(metadata, {}, {}), data["metadata"])
         for seat in data["seats"]:
-            add_unknown_fields(snapshots.load_seat(seat, known), seat)
+            entry, recording = snapshots.load_seat(seat, known), records.load_recording(seat, known)
+            add_unknown_fields(recording, seat[2])
+            add_unknown_fields(entry.value, seat[0])
+            seat.append("added later")
         for table in data["tables"].values():
-            add_unknown_fields(snapshots.load_table(table), table)
+            add_unknown_fields(snapshots.load_table(table).value, table[0])
+            table.append("added later")
         for digest, keys in data["policies"].items():
             add_unknown_fields(known[digest], keys)
             keys["assumed"] = ["added_later"]

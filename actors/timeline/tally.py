@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from actors.shard.timeline import Facts, Tally
+from actors.timeline.timeline import Facts, Tally
 from statecharts.admission import Admission
 from statecharts.base.states import PRESENCE_TRIGGERS, Trigger
 from statecharts.base.time import MILLISECOND, Instant, from_seconds, to_rfc3339

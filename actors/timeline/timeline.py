@@ -1,11 +1,11 @@
 """The timeline of a turn: its events, transitions and decision, in processing order.
 
-A seat actor holds the timeline of its current turn. Snapshots include it, so it survives a
+The recorder holds the timeline of each open turn. The journal stores it, so it survives a
 failover. Most timelines are discarded, so what every turn has is stored compactly, with times in
 microseconds since the Unix epoch. The rest is stored as it appears in the audit record.
 
 A decided turn is written to the audit stream twice: at the decision, and again when the engine
-closes it. The second record may only add to the first, which `actors.audit.consistency` checks.
+closes it. The second record may only add to the first, which `actors.audit.turns` checks.
 """
 
 from __future__ import annotations
@@ -34,7 +34,6 @@ MAX_ENTRIES = 64
 PROTECTED_ENTRIES = MAX_ENTRIES // 2
 """The number of leading entries that are never dropped."""
 
-Verdict = Literal["applied", "ignored", "refused"]
 Payload = Mapping[str, Any]
 """The recorded fields of an event's `data`, as JSON types."""
 
@@ -69,7 +68,7 @@ class EventEntry(_Entry, frozen=True):
     """When the worker took the event from its queue."""
     effective_time: int
     """The event time, corrected for clock skew. Never later than the arrival time."""
-    verdict: Verdict
+    verdict: Literal["applied", "ignored", "refused"]
     transition: str | None
     """The id of the `Admission` that applied or ignored the event, if any."""
     reason: str | None

@@ -1,18 +1,26 @@
-"""Derive timelines and late disconnects from the records of steps. Decisions never use them."""
+"""Derive one seat's timelines, late disconnects and shadow comparisons from its steps."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from msgspec import Struct, convert
 from msgspec.structs import replace
 
-from actors.shard import shadow
-from actors.shard.late_disconnects import MAX_TIMEOUTS, RETENTION, LateDisconnect, find_timeout
 from actors.shard.published import user_of
-from actors.shard.seat_actor import SeatActor
-from actors.shard.tally import find_facts, start_tally, update_tally, used_time
-from actors.shard.timeline import (
+from actors.shard.result import Abandonment, Refusal
+from actors.timeline import shadow
+from actors.timeline import timeline as timelines
+from actors.timeline.late_disconnects import (
+    MAX_TIMEOUTS,
+    RETENTION,
+    LateDisconnect,
+    Timeout,
+    find_timeout,
+)
+from actors.timeline.tally import find_facts, start_tally, update_tally, used_time
+from actors.timeline.timeline import (
     Entry,
     EventEntry,
     JsonEntry,
@@ -29,13 +37,13 @@ from statecharts.base.digests import digest64
 from statecharts.base.states import OPEN_STATES, PRESENCE_TRIGGERS, TURN_TIME_STATES, State, Trigger
 from statecharts.base.time import Instant, to_rfc3339
 from statecharts.machine import ABANDONED, Outcome
-from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, SeatAdvice, TurnOutput, TurnUncovered
 from statecharts.messages.payloads import CardChosen, SessionPayload, TurnActed, TurnStarted
 from statecharts.model.presence import Presence
 from statecharts.model.seat import Seat
 from statecharts.model.step import Change, Outage, TimerFired
+from statecharts.policies.policy import Policy
 from statecharts.policies.rules import ASSUMPTION, RATIONALES, Basis
 
 _ID_FIELDS = ("hand_id", "turn_id", "player_id")
@@ -43,39 +51,57 @@ _OTHER_TURN_FIELDS = ("hand_id", "turn_id")
 """The fields recorded for a `turn.started` other than the one that opened the turn."""
 
 
+class SeatRecording(Struct, array_like=True, gc=False):
+    """The unfinished records of one seat. See also `Stored`."""
+
+    timeline: Timeline | None = None
+    """The timeline of the current turn."""
+    timeouts: tuple[Timeout, ...] = ()
+    """Recent timeouts for which a disconnect may still be reported."""
+    shadows: tuple[shadow.Shadow, ...] = ()
+    """Recent turns that the engine timed out, and that would still be open under the policy."""
+    users: SessionUsers = ()
+
+
+def load(values: Sequence[Any], policies: Mapping[str, Policy]) -> SeatRecording:
+    """Restore a recording from decoded JSON. The arguments and errors are those of `seat.load`."""
+    timeline, timeouts, shadows, *others = values
+    restored = [shadow.load(item, policies) for item in shadows]
+    return convert([timelines.load(timeline), timeouts, restored, *others], SeatRecording)
+
+
 def record_step(
-    actor: SeatActor, outcome: Outcome, *, skip_uneventful: bool
+    recording: SeatRecording, outcome: Outcome, *, skip_uneventful: bool
 ) -> Iterator[Timeline | LateDisconnect | shadow.Comparison]:
     """Add a step to its seat's timeline, and yield the audit records that it completes.
 
     Args:
-        actor: The seat's actor, whose `timeline`, `timeouts`, `shadows` and `users` are updated.
+        recording: The seat's unfinished records, which are updated.
         outcome: The record of the step.
         skip_uneventful: Whether to discard a turn that a connected player played in time.
     """
     if isinstance(event := outcome.cause, Event) and isinstance(event.data, SessionPayload):
-        _remember_user(actor, digest64(event.data.session_id), user_of(event))
-    if actor.timeouts and outcome.trigger in PRESENCE_TRIGGERS:
-        yield from _find_late_disconnects(actor, outcome)
+        _remember_user(recording, outcome.seat, digest64(event.data.session_id), user_of(event))
+    if recording.timeouts and outcome.trigger in PRESENCE_TRIGGERS:
+        yield from _find_late_disconnects(recording, outcome)
     if isinstance(outcome.cause, TimerFired):
-        _remember_timeout(actor, outcome)
-    if actor.timeline and skip_uneventful and _ends_uneventfully(actor.timeline, outcome):
-        actor.timeline = None
-    if actor.timeline:
-        yield from _append(actor, actor.timeline, outcome)
+        _remember_timeout(recording, outcome)
+    if recording.timeline and skip_uneventful and _ends_uneventfully(recording.timeline, outcome):
+        recording.timeline = None
+    if recording.timeline:
+        yield from _append(recording, recording.timeline, outcome)
     if outcome.admission is Admission.TURN_STARTED:
-        yield from _append(actor, _new_timeline(actor, outcome), outcome)
-    if actor.shadows or shadow.is_engine_timeout(outcome):
-        actor.shadows, comparisons = shadow.follow(actor.shadows, outcome)
+        yield from _append(recording, _new_timeline(recording, outcome), outcome)
+    if recording.shadows or shadow.is_engine_timeout(outcome):
+        recording.shadows, comparisons = shadow.follow(recording.shadows, outcome)
         yield from comparisons
 
 
-def record_refusal(
-    actor: SeatActor, refusal: EventRefusedError, at: int, user: str | None, event: Event | None
-) -> None:
-    """Add a refused message to its seat's timeline, if any. `event` is None if it is undecoded."""
-    if (timeline := actor.timeline) is None:
+def record_refusal(recording: SeatRecording, step: Refusal) -> None:
+    """Add a refused message to its seat's timeline, if any."""
+    if (timeline := recording.timeline) is None:
         return
+    refusal, at, event = step.error, step.at, step.event
     identity, code = refusal.identity, refusal.code.value
     if event is None:
         ids = {name: getattr(identity, name) for name in _ID_FIELDS}
@@ -86,23 +112,24 @@ def record_refusal(
         payload = _recorded_payload(event, timeline, ())
         known = _header(event, at, min(event.timestamp, at))
         entry = EventEntry(*known, "refused", None, refusal.detail, code, None, payload)
-    actor.timeline = timeline.add(replace(entry, user=user))
+    recording.timeline = timeline.add(replace(entry, user=step.user))
 
 
-def record_abandoned(actor: SeatActor, before: Seat, notice: TurnUncovered) -> Timeline | None:
-    """Close the timeline of a turn that the service has given up, and return its record."""
-    timeline, actor.timeline, at = actor.timeline, None, notice.at
+def record_abandonment(recording: SeatRecording, step: Abandonment) -> Iterator[Timeline]:
+    """Close the timeline of a turn that the service has given up, and yield its record."""
+    before, notice = step.before, step.notice
+    timeline, recording.timeline, at = recording.timeline, None, notice.at
     if timeline is None:
-        return None
+        return
     change = at, before.state, State.IDLE, Trigger.DEADLINE, None, ABANDONED, before.presence()
     timeline = timeline.add(_output_entry(notice), TransitionEntry(*change, None))
     if before.turn:
         facts = find_facts(timeline.tally, before, before.turn.clock.reading(Instant(at)))
         timeline = replace(timeline, facts=facts)
-    return replace(timeline, at=at)
+    yield replace(timeline, at=at)
 
 
-def _new_timeline(actor: SeatActor, outcome: Outcome) -> Timeline:
+def _new_timeline(recording: SeatRecording, outcome: Outcome) -> Timeline:
     """Return an empty timeline for the turn that a step started or found to be uncovered."""
     assert isinstance(outcome.cause, Event)  # noqa: S101 - only events start a turn
     data, turn, last = outcome.cause.payload(TurnStarted), outcome.seat.turn, outcome.effects[-1]
@@ -111,13 +138,13 @@ def _new_timeline(actor: SeatActor, outcome: Outcome) -> Timeline:
     # The start identifies a turn, also one whose event is replayed after a journal was lost.
     earliest = outcome.at - outcome.context.max_clock_lag
     started = turn.clock.started if turn else max(outcome.date, earliest)
-    sessions = _summarize_sessions(outcome.seat, actor.users, data.player_id)
+    sessions = _summarize_sessions(outcome.seat, recording.users, data.player_id)
     ids = outcome.seat.table_id, outcome.seat.number, data.turn_id, data.hand_id, data.player_id
     tally = start_tally(outcome.seat)
     return Timeline(*ids, started, (policy.name, policy.digest), sessions, tally=tally)
 
 
-def _append(actor: SeatActor, timeline: Timeline, outcome: Outcome) -> Iterator[Timeline]:
+def _append(recording: SeatRecording, timeline: Timeline, outcome: Outcome) -> Iterator[Timeline]:
     """Append the part of a step that concerns this turn. Yield it if it is decided or closed."""
     entries: list[Entry] = []
     if isinstance(outcome.cause, Event):
@@ -141,7 +168,7 @@ def _append(actor: SeatActor, timeline: Timeline, outcome: Outcome) -> Iterator[
             during = (outage for outage in outages if outage[1] > started)
             entries += (_outage_entry(outcome.at, *outage, effect.until) for outage in during)
     timeline = timeline.add(*entries)
-    actor.timeline = None if is_closed else timeline
+    recording.timeline = None if is_closed else timeline
     if is_complete:
         yield replace(timeline, at=outcome.at)
 
@@ -173,22 +200,22 @@ def _is_uneventful(entry: Entry) -> bool:
 # -- Late disconnects
 
 
-def _remember_timeout(actor: SeatActor, outcome: Outcome) -> None:
+def _remember_timeout(recording: SeatRecording, outcome: Outcome) -> None:
     if (timeout := find_timeout(outcome)) is None:
         return
-    recent = (item for item in actor.timeouts if outcome.at <= item.ended_at + RETENTION)
-    actor.timeouts = (*recent, timeout)[-MAX_TIMEOUTS:]
-    if actor.timeline is not None:
-        sessions = _summarize_sessions(outcome.before, actor.users, timeout.player_id)
+    recent = (item for item in recording.timeouts if outcome.at <= item.ended_at + RETENTION)
+    recording.timeouts = (*recent, timeout)[-MAX_TIMEOUTS:]
+    if recording.timeline is not None:
+        sessions = _summarize_sessions(outcome.before, recording.users, timeout.player_id)
         fields = {"at": to_rfc3339(timeout.ended_at), "sessions": [s.as_json() for s in sessions]}
-        actor.timeline = replace(actor.timeline, connected_timeout=fields)
+        recording.timeline = replace(recording.timeline, connected_timeout=fields)
 
 
-def _find_late_disconnects(actor: SeatActor, outcome: Outcome) -> Iterator[LateDisconnect]:
+def _find_late_disconnects(recording: SeatRecording, outcome: Outcome) -> Iterator[LateDisconnect]:
     """Yield a report for each timeout that a presence event shows to have been a disconnect."""
     event, seat, remaining = outcome.cause, outcome.seat, []
     assert isinstance(event, Event)  # noqa: S101 - presence is reported by events
-    for timeout in actor.timeouts:
+    for timeout in recording.timeouts:
         if outcome.at > timeout.ended_at + RETENTION:
             continue
         end = timeout.find_disconnect(seat.sessions) if outcome.date <= timeout.ended_at else None
@@ -197,18 +224,16 @@ def _find_late_disconnects(actor: SeatActor, outcome: Outcome) -> Iterator[LateD
             continue
         report = outcome.at, timeout, event.name.value, event.gateway, end.date, timeout.missed(end)
         yield LateDisconnect(seat.table_id, seat.number, *report, user_of(event))
-    actor.timeouts = tuple(remaining)
+    recording.timeouts = tuple(remaining)
 
 
 # -- Entries
 
 
-def _remember_user(actor: SeatActor, session: int, user: str | None) -> None:
+def _remember_user(recording: SeatRecording, seat: Seat, session: int, user: str | None) -> None:
     """Note who first reported a session, and forget the sessions that the seat has evicted."""
-    users = ({session: user} if user else {}) | dict(actor.users)
-    actor.users = tuple(
-        (item.id, users[item.id]) for item in actor.seat.sessions if item.id in users
-    )
+    users = ({session: user} if user else {}) | dict(recording.users)
+    recording.users = tuple((item.id, users[item.id]) for item in seat.sessions if item.id in users)
 
 
 def _summarize_sessions(

@@ -17,7 +17,7 @@ import zstandard
 
 from actors.broker.topology import AUDIT, DECISIONS, MAX_MESSAGE_BYTES
 from actors.broker.transport import Message
-from actors.shard.shard import AuditRecord
+from actors.timeline.recorder import AuditRecord
 from statecharts.messages.outputs import SOURCE
 from statecharts.policies.policy import Policy
 
@@ -80,16 +80,6 @@ def decompress(body: bytes) -> bytes:
         return zstandard.ZstdDecompressor().decompress(body, allow_extra_data=False)
     except zstandard.ZstdError as error:
         raise ValueError(f"the message is not one valid Zstandard frame: {error}") from None
-
-
-@lru_cache
-def is_policy_text(text: str, name: str, digest: str) -> bool:
-    """Return whether the text in a policy record is a policy with this name and digest."""
-    try:
-        policy = Policy.model_validate(yaml.safe_load(text))
-    except (yaml.YAMLError, ValueError, RecursionError):
-        return False
-    return (policy.name, policy.digest) == (name, digest)
 
 
 def _policy_record(policy: Policy) -> dict[str, Any]:

@@ -1,0 +1,26 @@
+"""The most time that each policy can add to a turn, from which engines time their fallbacks."""
+
+from functools import lru_cache
+
+from statecharts.base.time import SECOND
+from statecharts.messages.outputs import Allowance
+from statecharts.messages.payloads import MAX_TURN_SECONDS
+from statecharts.policies.policy import Policies
+
+
+@lru_cache(maxsize=1)
+def describe_allowances(policies: Policies) -> tuple[Allowance, ...]:
+    """Return a linear upper bound of each policy's allowance.
+
+    The allowance is a convex function of the turn time, so it stays below the line between its
+    values for the shortest and the longest turn.
+    """
+    longest = MAX_TURN_SECONDS * SECOND
+    return tuple(
+        Allowance(
+            policy=name,
+            seconds=policy.allowance(0) / SECOND,
+            turn_time_factor=(policy.allowance(longest) - policy.allowance(0)) / longest,
+        )
+        for name, policy in policies.by_name.items()
+    )

@@ -1,0 +1,48 @@
+"""Record the end of a hand with a discard, after which its cards may be shown to staff.
+
+Times are microseconds since the Unix epoch.
+"""
+
+from typing import Any, NamedTuple
+
+from statecharts.base.digests import digest128
+from statecharts.base.states import Trigger
+from statecharts.messages.events import Event
+from statecharts.messages.outputs import to_cloudevent
+from statecharts.messages.payloads import DiscardTurn, HandEnded, TurnStarted
+from statecharts.model.stored import Stored
+
+HAND_END = "seatwarden.hand.end.v1"
+
+
+class DiscardHand(Stored, frozen=True):
+    """A running hand whose audit records may name cards."""
+
+    hand_id: str
+    date: int
+    """The date of its first discard."""
+
+
+class HandEnd(NamedTuple):
+    """The audit record of the end of a `DiscardHand`."""
+
+    table_id: str
+    hand_id: str
+    at: int
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the CloudEvent, as JSON types."""
+        data = {"table_id": self.table_id, "hand_id": self.hand_id}
+        id_ = digest128(HAND_END, self.table_id, self.at, self.hand_id)
+        return to_cloudevent(HAND_END, id_, self.at, self.table_id, data)
+
+
+def follow_hand(hand: DiscardHand | None, event: Event, date: int) -> DiscardHand | None:
+    """Return a table's hand after an applied event. A turn of a later hand also ends it."""
+    data = event.data
+    if hand is not None:
+        is_over = isinstance(data, HandEnded) and data.hand_id == hand.hand_id
+        is_next = isinstance(data, TurnStarted) and data.hand_id != hand.hand_id
+        if not (is_over or ((is_next or event.name is Trigger.TABLE_CLOSED) and date > hand.date)):
+            return hand
+    return DiscardHand(data.hand_id, date) if isinstance(data, DiscardTurn) else None

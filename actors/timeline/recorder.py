@@ -1,0 +1,122 @@
+"""Turn a shard's results into audit records.
+
+The recorder keeps what is unfinished, such as the timeline of each open turn. The journal stores
+that beside the seat or table, so a new owner of the shard continues it.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+from copy import copy
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from actors.shard.result import Abandonment, Eviction, Refusal, ShardStep, TableEvent
+from actors.shard.snapshots import Key, SeatKey, ShardSnapshot
+from actors.timeline import turns
+from actors.timeline.hands import DiscardHand, HandEnd, follow_hand
+from actors.timeline.late_disconnects import LateDisconnect
+from actors.timeline.shadow import Comparison
+from actors.timeline.timeline import Timeline, empty_timeline
+from actors.timeline.turns import SeatRecording
+from statecharts.admission import Admission
+from statecharts.machine import Outcome
+from statecharts.messages.events import Event
+
+AuditRecord = Timeline | LateDisconnect | Comparison | HandEnd
+
+
+@dataclass(frozen=True, slots=True)
+class RecorderSnapshot:
+    """The unfinished records of the seats and tables in a `ShardSnapshot` that have any."""
+
+    seats: Mapping[SeatKey, SeatRecording] = field(default_factory=dict)
+    hands: Mapping[str, DiscardHand] = field(default_factory=dict)
+
+
+class Recorded(NamedTuple):
+    """What the recorder made of some steps."""
+
+    records: list[AuditRecord]
+    """The audit records that they completed, in order."""
+    changed: list[Key]
+    """The seats and tables whose unfinished records must be saved. Keys may repeat."""
+    errors: list[Exception]
+    """Internal errors. Each costs one turn its timeline, and never its decision."""
+
+
+class Recorder:
+    """Follows the steps of one shard.
+
+    Args:
+        all_turns: Whether to also record the turns that a connected player played in time.
+    """
+
+    def __init__(self, *, all_turns: bool) -> None:
+        self._all_turns = all_turns
+        self._seats: dict[SeatKey, SeatRecording] = {}
+        self._hands: dict[str, DiscardHand] = {}
+
+    def record(self, steps: Iterable[ShardStep]) -> Recorded:
+        """Record the steps of a result. Pass every result, in order."""
+        recorded = Recorded([], [], [])
+        for step in steps:
+            match step:
+                case Outcome():
+                    self._record_outcome(step, recorded)
+                case TableEvent():
+                    recorded.records.extend(self._follow_hand(step.event, step.at, step.date))
+                case Refusal() if (key := step.key) in self._seats and self._seats[key].timeline:
+                    turns.record_refusal(self._seats[key], step)
+                    recorded.changed.append(key)
+                case Abandonment() if recording := self._seats.get(step.key):
+                    recorded.records.extend(turns.record_abandonment(recording, step))
+                case Eviction():
+                    self._forget(step.keys)
+        return recorded
+
+    def snapshot(self, shard: ShardSnapshot) -> RecorderSnapshot:
+        """Return the unfinished records of the seats and tables in a snapshot of the shard."""
+        return RecorderSnapshot(
+            {key: copy(self._seats[key]) for key in shard.seats if key in self._seats},
+            {key: self._hands[key] for key in shard.tables if key in self._hands},
+        )
+
+    def restore(self, snapshot: RecorderSnapshot, shard: ShardSnapshot) -> None:
+        """Replace the recorder's state with the snapshot of a full snapshot of the shard."""
+        self._seats, self._hands = {}, dict(snapshot.hands)
+        for key, entry in shard.seats.items():
+            if entry is not None:
+                self._seats[key] = recording = copy(snapshot.seats.get(key) or SeatRecording())
+                # A timeline may have been unreadable, or belong to a turn that was dropped.
+                if entry.value.turn is None or recording.timeline is None:
+                    recording.timeline = empty_timeline(entry.value)
+
+    def _record_outcome(self, outcome: Outcome, recorded: Recorded) -> None:
+        key = outcome.seat.table_id, outcome.seat.number
+        if (recording := self._seats.get(key)) is None:
+            recording = self._seats[key] = SeatRecording()
+        # A step that leaves the seat as it was still adds to these.
+        if recording.timeline or recording.timeouts or recording.shadows:
+            recorded.changed.append(key)
+        try:
+            records = [*turns.record_step(recording, outcome, skip_uneventful=not self._all_turns)]
+        except Exception as error:  # noqa: BLE001 - recording must never prevent a decision
+            recording.timeline, recording.shadows, records = None, (), []
+            recorded.errors.append(error)
+        recorded.records.extend(records)
+        if outcome.admission is Admission.TURN_STARTED and isinstance(outcome.cause, Event):
+            recorded.records.extend(self._follow_hand(outcome.cause, outcome.at, outcome.date))
+
+    def _follow_hand(self, event: Event, at: int, date: int) -> Iterator[HandEnd]:
+        """Update the hand of an event's table, which the shard has already marked as changed."""
+        before = self._hands.pop(event.table_id, None)
+        if after := follow_hand(before, event, date):
+            self._hands[event.table_id] = after
+        if before and before != after:
+            yield HandEnd(event.table_id, before.hand_id, at)
+
+    def _forget(self, keys: Iterable[Key]) -> None:
+        for key in keys:
+            if isinstance(key, str):
+                self._hands.pop(key, None)
+            else:
+                self._seats.pop(key, None)

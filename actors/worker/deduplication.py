@@ -1,0 +1,73 @@
+"""Recognize the deliveries that a shard has already processed, and those that keep crashing it."""
+
+from collections import OrderedDict
+from collections.abc import Iterable
+from hashlib import blake2b
+
+from actors.broker.transport import Delivery
+from actors.worker import ticks
+from actors.worker.journal import Record
+
+POISON_DELIVERY_COUNT = 3
+"""A message redelivered this often is suspected of crashing workers (a poison message)."""
+MAX_SUSPECTS = 4096
+
+
+def dedup_key(delivery: Delivery) -> str:
+    """Return the digest by which a redelivery is recognized."""
+    digest = blake2b(delivery.routing_key.encode(), digest_size=8)
+    digest.update(b"\0" + delivery.body)
+    return digest.hexdigest()
+
+
+class Deduplicator:
+    """The keys of a shard's recent deliveries. The journal stores them with their effects.
+
+    Args:
+        restored: The state read from the journal.
+        prefetch: The most deliveries that this worker can leave unacknowledged.
+    """
+
+    def __init__(self, restored: Record, prefetch: int) -> None:
+        self.window = max(prefetch, restored.dedup_window)
+        """The number of keys to retain, which is the number of possible redeliveries."""
+        self.attempts = dict(restored.attempts)
+        """Unfinished attempts at suspected poison messages, by key."""
+        self.uncommitted: list[str] = []
+        """The keys that the next journal record must include."""
+        self._recent = OrderedDict.fromkeys(restored.dedup_keys)
+        """Oldest first."""
+
+    def register(self, delivery: Delivery) -> bool:
+        """Mark a delivery as processed, and return whether it had not been before.
+
+        Only a redelivery is a duplicate. A publisher's own retry is left to the statechart.
+        """
+        key = dedup_key(delivery)
+        is_duplicate = delivery.redelivered and key in self._recent
+        self._recent[key] = None
+        self._recent.move_to_end(key)
+        if len(self._recent) > self.window:
+            self._recent.popitem(last=False)
+        self.uncommitted.append(key)
+        self.attempts.pop(key, None)
+        return not is_duplicate
+
+    def is_suspect(self, delivery: Delivery) -> bool:
+        """Return whether a delivery is unprocessed and may have crashed previous owners."""
+        count = delivery.headers.get("x-delivery-count")
+        # Until the first redelivery, this header is whatever the publisher sent.
+        if not delivery.redelivered or not isinstance(count, int) or count < POISON_DELIVERY_COUNT:
+            return False
+        return not ticks.is_tick(delivery) and dedup_key(delivery) not in self._recent
+
+    def attempt_count(self, delivery: Delivery) -> int:
+        """Return the number of unfinished attempts at a suspected poison message."""
+        return self.attempts.get(dedup_key(delivery), 0) if self.attempts else 0
+
+    def record_attempts(self, deliveries: Iterable[Delivery]) -> None:
+        """Count one attempt for each distinct delivery."""
+        for key in dict.fromkeys(map(dedup_key, deliveries)):
+            self.attempts[key] = self.attempts.pop(key, 0) + 1
+        while len(self.attempts) > MAX_SUSPECTS:
+            del self.attempts[next(iter(self.attempts))]

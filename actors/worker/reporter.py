@@ -1,0 +1,130 @@
+"""Derive metrics and log lines from what a shard does. Times are Unix microseconds.
+
+Counts and decisions are reported only after their commit, so that a batch that another worker
+processes again is not counted twice.
+"""
+
+from collections import defaultdict
+
+from prometheus_client import Counter
+from structlog.typing import FilteringBoundLogger
+
+from actors.shard.result import Disposition, GatewayExpiry, Result
+from actors.timeline.late_disconnects import LateDisconnect
+from actors.timeline.recorder import Recorded
+from actors.worker.telemetry.metrics import Metrics
+from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.messages.errors import EventRefusedError
+from statecharts.messages.events import Event
+from statecharts.messages.outputs import DecisionMade, TurnUncovered
+from statecharts.model.step import Outage
+
+MAX_CLOCK_SKEW = 2 * SECOND
+"""An event dated further ahead of the worker's clock than this is reported."""
+MAX_SKEW_WARNINGS = 64
+"""The maximum number of publishers per lease whose clock skew is logged."""
+
+
+class Reporter:
+    """The metrics and logs of one lease."""
+
+    def __init__(self, log: FilteringBoundLogger, metrics: Metrics) -> None:
+        self.log = log
+        self.metrics = metrics
+        self._counts = defaultdict[tuple[Counter, tuple[str, ...]], int](int)
+        self._decisions: list[DecisionMade] = []
+        self._skewed_sources: set[str] = set()
+
+    def count(self, counter: Counter, *labels: str, amount: int = 1) -> None:
+        """Increment a counter at the next commit."""
+        self._counts[counter, labels] += amount
+
+    def result(self, result: Result, recorded: Recorded) -> None:
+        """Report what the shard did with an input, and the audit records that followed."""
+        metrics = self.metrics
+        for step in (*result.steps, *recorded.errors):
+            if isinstance(step, GatewayExpiry):
+                self.count(metrics.gateway_expiries)
+                self.log.warning("gateway_expired", gateway=step.source)
+            elif isinstance(step, Exception):
+                self.internal_error(step)
+        for output in result.outputs:
+            if isinstance(output, DecisionMade):
+                self._decisions.append(output)
+            elif isinstance(output, TurnUncovered):
+                self.count(metrics.uncovered, output.reason)
+        for record in recorded.records:
+            if isinstance(record, LateDisconnect):
+                gateway = metrics.gateway_label(record.gateway)
+                self.count(metrics.late_disconnects, gateway, record.missed)
+
+    def event(self, event: Event, result: Result, now: int) -> None:
+        """Report how an event was handled, and the first sign of each publisher's fast clock."""
+        if result.disposition is Disposition.IGNORED:
+            self.log.debug("event_ignored", type=event.name, id=event.id, reason=result.reason)
+        if result.disposition is not Disposition.REFUSED:
+            self.count(self.metrics.events, event.name, result.disposition)
+        if event.timestamp > now + MAX_CLOCK_SKEW:
+            self.count(self.metrics.future_dated)
+            sources = self._skewed_sources
+            if event.source not in sources and len(sources) < MAX_SKEW_WARNINGS:
+                sources.add(event.source)
+                seconds = round((event.timestamp - now) / SECOND, 1)
+                self.log.warning("publisher_clock_ahead", source=event.source, seconds=seconds)
+
+    def refusal(self, error: EventRefusedError, name: str, user: str | None, count: int) -> None:
+        """Report `count` refused events of the type `name`, from a broker user."""
+        self.count(self.metrics.events, name, Disposition.REFUSED, amount=count)
+        self.count(self.metrics.refusals, error.code, amount=count)
+        self.log.warning(
+            "event_refused",
+            code=error.code,
+            detail=error.detail,
+            source=error.identity.source,
+            id=error.identity.id,
+            user=user,
+        )
+
+    def outage(self, outage: Outage, threshold: int, moved: int) -> None:
+        """Report an outage. Only one that is longer than `threshold` is counted, and alerted on."""
+        length = outage.end - outage.start
+        if length < 0:
+            self.log.warning("clock_set_back", seconds=-length / SECOND, hint="check NTP")
+            return
+        if length > threshold:
+            self.count(self.metrics.outages)
+        log = self.log.warning if length > threshold else self.log.debug
+        start, end = to_rfc3339(outage.start), to_rfc3339(outage.end)
+        log("outage_detected", start=start, end=end, moved=moved)
+
+    def internal_error(self, error: Exception) -> None:
+        """Report a bug."""
+        self.count(self.metrics.internal_errors)
+        self.log.error("internal_error", exc_info=error)
+
+    def committed(self) -> None:
+        """Update the metrics and log the decisions of the record that was just committed."""
+        for (counter, labels), amount in self._counts.items():
+            (counter.labels(*labels) if labels else counter).inc(amount)
+        self._counts.clear()
+        for decision in self._decisions:
+            self._report_decision(decision)
+        self._decisions.clear()
+
+    def _report_decision(self, decision: DecisionMade) -> None:
+        # A discard's rule would tell a gateway whether the player held the card that it sent.
+        rule = decision.action if decision.card else decision.rule
+        self.metrics.decisions.labels(rule, decision.action, decision.policy.name).inc()
+        self.metrics.lateness_until_made.observe(decision.late_ms / 1000)
+        self.log.info(  # Logs include no card.
+            "decision",
+            action=decision.action.value,
+            rule=decision.rule.value,
+            table=decision.table_id,
+            seat=decision.seat,
+            hand=decision.hand_id,
+            turn=decision.turn_id,
+            player=decision.player_id,
+            connected=decision.connected,
+            late_ms=decision.late_ms,
+        )
