@@ -269,5 +269,5 @@ def test_table_that_plays_for_ever_stops_growing() -> None:
                 harness.send(ModelEvent(name, now + 1, data, seat=1, source=turn.source))
                 is Disposition.APPLIED
             )
-        sizes.append(len(json.dumps(dump(harness.shard.snapshot()))))
+        sizes.append(len(json.dumps(dump(Record(harness.shard.snapshot())))))
     assert max(sizes[140:]) < 1.02 * max(sizes[:140])

@@ -34,7 +34,7 @@ from actors.worker.journal import (
     records,
 )
 from actors.worker.journal.reader import FencingFilter, garbage_collector
-from actors.worker.journal.records import MARKER, RECORD, Key
+from actors.worker.journal.records import MARKER, RECORD
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
 from tests.support.broker import FaultyBroker
@@ -259,8 +259,8 @@ async def check_restore(batches: list[list[tuple[str, int, bool]]], rng: random.
         sent = rng.randint(sent, last_number)
         keys.append(f"k{number}")
         changed: list[Key] = [*changes.seats, *changes.tables]
-        entries = shard.entries([*journal.entries_to_rewrite(changed), *changed])
-        await journal.commit(Record(entries, outbox, sent, (keys[-1],), 20, number))
+        written = shard.entries([*journal.entries_to_rewrite(changed), *changed])
+        await journal.commit(Record(written, outbox, sent, (keys[-1],), 20, number))
         if rng.random() < 0.1:
             await journal.close()
             journal = Journal(connection, STREAM, f"{number}")
