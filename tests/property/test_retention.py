@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from actors.shard.result import Disposition
 from actors.shard.shard import Shard
+from actors.worker.journal import Record
 from statecharts.messages.outputs import DecisionMade, Output, TurnUncovered
 from tests.property.harness import END_OF_TIME, POLICIES, START, apply_event, decisions_in
 from tests.property.model import SECOND, ModelEvent
