@@ -23,8 +23,8 @@ from actors.broker.transport import (
     PublishResult,
     Topology,
 )
-from actors.shard import audit_messages
 from actors.shard.snapshots import ShardSnapshot
+from actors.timeline import audit_messages
 from actors.worker import layout
 from actors.worker.journal import JournalError, Record, reader
 from actors.worker.options import Options

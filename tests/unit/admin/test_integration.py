@@ -15,7 +15,7 @@ from actors.audit.facts import extract_facts
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.slots import BROADCAST_KEY
 from actors.broker.topology import AUDIT
-from actors.shard import audit_messages, timeline
+from actors.timeline import audit_messages, timeline
 from statecharts.base.time import SECOND
 from statecharts.policies.policy import Policies
 from tests.support.audit import audit_records
