@@ -18,7 +18,6 @@ from actors.broker.topology import (
     DEAD_LETTERS,
     EVENTS,
     GIB,
-    LAYOUT,
     PROBE_TYPE,
     Layout,
     shared_topology,
@@ -262,10 +261,9 @@ async def check_resources(connection: Connection, _: CheckContext) -> list[Findi
 async def check_disk(connection: Connection, context: CheckContext) -> list[Finding]:
     """State how far the service's data can grow. AMQP does not reveal the size of the disk."""
     active = await layout.find(connection)
-    journals = (active or Layout(1, context.options.shards)).journals()
+    journals = (active or Layout(context.options.shards)).journals()
     queues = (*shared_topology(context.options.audit).queues, *journals.queues)
-    # The layout stream holds a few small records, whatever its limit.
-    gib = sum(queue.max_bytes or 0 for queue in queues if queue.name != LAYOUT) // GIB
+    gib = sum(queue.max_bytes or 0 for queue in queues) // GIB
     message = (
         f"not checked: each node needs {gib} GiB for retention, beyond its disk_free_limit;\n"
         "a smaller disk will fill up and stop all decisions (see SEATWARDEN_AUDIT_GIB)"
@@ -280,22 +278,16 @@ async def _temporary_queue(connection: Connection) -> str:
 
 
 async def check_shards(connection: Connection, context: CheckContext) -> list[Finding]:
-    """Check that each shard's queue and journal confirm a probe.
-
-    The shards are found by their queues, since the layout is in a stream that may not respond.
-    """
-    existing = await layout.find_existing_queues(connection)
-    newest = Layout(int(existing[-1].split(".")[2]) if existing else 1, 1)
-    count = 0
-    while await connection.queue_stats(newest.queue(count)):
-        count += 1
+    """Check that each shard's queue and journal confirm a probe."""
+    if (active := await layout.find(connection)) is None:
+        return []
 
     seconds = SHARD_SHARE * context.timeout
 
     async def responds(shard: int) -> bool:
         probes = (
-            Message("", newest.queue(shard), b"", kind=PROBE_TYPE, expires=1),
-            Message("", newest.journal(shard), b"", kind=PROBE_TYPE),
+            Message("", active.queue(shard), b"", kind=PROBE_TYPE, expires=1),
+            Message("", active.journal(shard), b"", kind=PROBE_TYPE),
         )
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
@@ -303,20 +295,20 @@ async def check_shards(connection: Connection, context: CheckContext) -> list[Fi
                 return PublishResult.NACKED not in results
         return False
 
-    responses = await asyncio.gather(*map(responds, range(count)))
+    responses = await asyncio.gather(*map(responds, range(active.shards)))
     if stalled := [
         str(shard) for shard, has_responded in enumerate(responses) if not has_responded
     ]:
         message = f"the queue or journal confirmed nothing in {seconds:g} s: {', '.join(stalled)}"
         return [Finding("shards", Level.ERROR, message, _BUSY)]
-    return [Finding("shards", Level.OK, "queues and journals respond")] if count else []
+    return [Finding("shards", Level.OK, "queues and journals respond")]
 
 
 async def check_topology(connection: Connection, context: CheckContext) -> list[Finding]:
     """Check for missing or misconfigured exchanges, queues and bindings."""
     active = await layout.find(connection)
     if active is None:
-        return [await _diagnose_missing_layout(connection)]
+        return [_NOT_CREATED]
     findings = [
         Finding("topology", Level.ERROR, line, _topology_remedy(line))
         for line in await topology.differences(connection, active, context.options.audit)
@@ -327,23 +319,11 @@ async def check_topology(connection: Connection, context: CheckContext) -> list[
             f" but SEATWARDEN_SHARDS is {context.shards}"
         )
         remedy = (
-            f"Set SEATWARDEN_SHARDS={active.shards} or run `seatwarden reshard {context.shards}`."
+            f"Set SEATWARDEN_SHARDS={active.shards},"
+            f" or run `seatwarden topology recreate --shards {context.shards}`."
         )
         findings.append(Finding("topology", Level.WARNING, message, remedy))
-    return findings or [Finding("topology", Level.OK, topology.describe_layout(active))]
-
-
-async def _diagnose_missing_layout(connection: Connection) -> Finding:
-    """Distinguish a new broker from one whose layout stream was deleted."""
-    orphan = await topology.find_orphaned_queue(connection)
-    if orphan is None:
-        return _NOT_CREATED
-    message = f"the stream {LAYOUT} was deleted or is empty, but {orphan} still exists"
-    remedy = (
-        "Running workers continue, but new ones cannot start. Stop all workers, then run\n"
-        "`seatwarden topology apply --recreate-journals`. This abandons all open turns."
-    )
-    return Finding("topology", Level.ERROR, message, remedy)
+    return findings or [Finding("topology", Level.OK, pluralize(active.shards, "shard"))]
 
 
 async def check_journals(connection: Connection, context: CheckContext) -> list[Finding]:
@@ -354,7 +334,7 @@ async def check_journals(connection: Connection, context: CheckContext) -> list[
     errors = (await topology.journal_errors(connection, active, context.policies)).values()
     remedy = (
         "No worker can run this shard. If the journal cannot be recovered, run\n"
-        "`seatwarden topology apply --recreate-journals`. This abandons the shard's open turns."
+        "`seatwarden topology recreate --force`. This abandons all open turns."
     )
     return [Finding("journals", Level.ERROR, error, remedy) for error in errors] or [
         Finding("journals", Level.OK, f"{active.shards} readable")
@@ -431,8 +411,6 @@ async def check_dead_letters(connection: Connection, _: CheckContext) -> list[Fi
 
 def _topology_remedy(line: str) -> str:
     if "missing" in line:
-        if "seatwarden.journal." in line:
-            return "See the journals check below."
         return "Run `seatwarden topology apply`."
     if AUDIT in line:
         return (
@@ -441,7 +419,7 @@ def _topology_remedy(line: str) -> str:
         )
     return (
         "RabbitMQ cannot change these properties in place.\n"
-        "For a shard queue or journal, `seatwarden reshard N` creates new ones.\n"
+        "For a shard queue or journal, `seatwarden topology recreate` creates new ones.\n"
         "Otherwise save any messages you need, stop the workers, delete it and run"
         " `seatwarden topology apply`."
     )
