@@ -135,7 +135,8 @@ refused_password = refusing(f'ok = {USERS}:change_password({USER}, <<"other">>, 
 FAULTS: dict[str, Fault] = {
     "refused password": refused_password,
     "stopped virtual host": refusing(
-        f"{{ok, Pid}} = rabbit_vhost_sup_sup:get_vhost_sup({HOST}), ok = gen_server:stop(Pid),"
+        "catch rabbit_vhosts:disable_reconciliation(),"  # RabbitMQ 4 would start it again.
+        f" {{ok, Pid}} = rabbit_vhost_sup_sup:get_vhost_sup({HOST}), ok = gen_server:stop(Pid),"
         f" false = rabbit_vhost_sup_sup:is_vhost_alive({HOST})",
         f"{{ok, _}} = rabbit_vhost_sup_sup:start_vhost({HOST})",
     ),
