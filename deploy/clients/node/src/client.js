@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Connection, denial, parseUrls } from './connection.js';
 import { ClientError, deferred, describe, withTimeout } from './errors.js';
 import { decode, encode, encodeBatch, groupKey, newSource } from './messages.js';
-import { EVENTS, check, refuse } from './validation.js';
+import { EVENTS, check, checkCall, refuse } from './validation.js';
 
 const REMEMBERED_IDS = 100_000;
 const PROBE_MS = 2000;
@@ -35,14 +35,16 @@ export class Client {
   #lastError;
   #starting;
   #closing;
+  _isClosing = false;
 
   constructor(role, url, options) {
     this.#urls = parseUrls(role, url);
-    const checked = check(role, options);
+    const checked = checkCall(role, {}, options);
     this.source = newSource(role, checked.name);
     this._options = { ...DEFAULTS, ...checked, role, source: this.source };
     setMaxListeners(0, this.#stop.signal);
     this.#stop.signal.addEventListener('abort', () => {
+      this._isClosing = true;
       for (const { reject } of [this.#settled, this.#opened]) reject(this.#stop.signal.reason);
     });
   }
@@ -59,18 +61,14 @@ export class Client {
     this._checkStarted();
     const events = EVENTS[this._options.role];
     if (!Object.hasOwn(events, type)) refuse('publish', `the type must be one of ${Object.keys(events).join(', ')}`);
-    const [checked, { time }] = [check(type, fields, events[type]), check('publish', options)];
+    const [checked, { time }] = [check(type, fields, events[type]), checkCall('publish', {}, options)];
     return this._queue(type, checked, { time, force: type === 'table.resumed' }).confirmed;
   }
 
   async query(table_id, options) {
     this._checkStarted();
-    const { timeoutMs } = check('query', { ...options, table_id });
+    const { timeoutMs } = checkCall('query', { table_id }, options);
     return (await this._query(table_id, timeoutMs)).data;
-  }
-
-  get _isClosing() {
-    return Boolean(this.#closing) || this.#stop.signal.aborted;
   }
 
   /** Throw unless the client has started. Handlers may still publish while it is closing. */
@@ -82,7 +80,7 @@ export class Client {
   /** Throw unless the client can take on a turn or a session. */
   _checkOpen() {
     this._checkStarted();
-    if (this.#closing) throw new ClientError('closed', 'The client is closing');
+    if (this._isClosing) throw new ClientError('closed', 'The client is closing');
   }
 
   /**
@@ -179,6 +177,7 @@ export class Client {
       while (this.#backlogs.size) await [...this.#backlogs.values()][0].handled;
       while (this.#outgoing.size) await this._flush();
     };
+    this._isClosing = true;
     try {
       if (!this.#hasStarted) return;
       this._onClose();
@@ -198,10 +197,10 @@ export class Client {
     for (let attempt = 0, failures = 0; !this.#stop.signal.aborted; attempt++) {
       const url = this.#urls[attempt % this.#urls.length];
       const connection = (this.#connection = new Connection(url, this._options));
-      await connection.open(this.#receiveOutput, this.#receiveReply);
+      await connection.open((message) => this.#receive(message));
       if (connection.isOpen && !this.#stop.signal.aborted) {
         this.#opened.resolve();
-        this.#opened = deferred();
+        [this.#opened, this.#lastError] = [deferred(), undefined];
         if (!this.#hasStarted) this._probe().then(() => connection.isOpen && this.#settled.resolve());
       }
       const error = await connection.ended;
@@ -209,7 +208,7 @@ export class Client {
         if (denials.every(Boolean)) this.#stop.abort(denials[0]);
         else this.#settled.resolve();
       }
-      if (connection.hasWorked) [failures, this.#lastError] = [0, undefined];
+      if (connection.hasWorked) failures = 0;
       this.#warn(`The connection to ${url.host} failed, reconnecting`, error);
       await this.#backOff(failures++);
     }
@@ -247,30 +246,23 @@ export class Client {
     }
   }
 
-  #receiveReply = (message) => {
-    const reply = this.#decode(message);
-    if (!reply) return;
-    this._observe(reply);
-    this.#queries.get(message.properties.correlationId)?.(reply);
-  };
-
-  #receiveOutput = (message) => {
-    const event = this.#decode(message);
-    if (!event || this.#closing || this.#seenIds.has(event.id)) return;
+  #receive({ content, properties: { correlationId } }) {
+    let event;
+    try {
+      event = decode(content);
+    } catch (error) {
+      return this._log('error', `Discarding a malformed message: ${error.message}`);
+    }
+    if (correlationId) {
+      this._observe(event);
+      return this.#queries.get(correlationId)?.(event);
+    }
+    if (this._isClosing || this.#seenIds.has(event.id)) return undefined;
     if (this.#seenIds.add(event.id).size >= 2 * REMEMBERED_IDS) {
       this.#seenIds = new Set([...this.#seenIds].slice(-REMEMBERED_IDS));
     }
     this._observe(event);
-    if (this._options.onEvent) this.#enqueue(event);
-  };
-
-  #decode({ content }) {
-    try {
-      return decode(content);
-    } catch (error) {
-      this._log('warn', `Discarding a malformed message: ${error.message}`);
-      return undefined;
-    }
+    return this._options.onEvent && this.#enqueue(event);
   }
 
   #enqueue(event) {

@@ -65,10 +65,10 @@ export class Connection {
   }
 
   /** Connect, and subscribe to outputs and replies. A failure is reported through `ended`. */
-  async open(onOutput, onReply) {
+  async open(onMessage) {
     try {
-      await this.#guard(this.#connect(onReply), 'connection');
-      await this.#guard(this.#subscribe(onOutput), 'subscription');
+      await this.#guard(this.#connect(onMessage), 'connection');
+      await this.#guard(this.#subscribe(onMessage), 'subscription');
     } catch (error) {
       this.#destroy(error);
     }
@@ -118,7 +118,7 @@ export class Connection {
     });
   }
 
-  async #connect(onReply) {
+  async #connect(onMessage) {
     this.#model = await amqp.connect(this.#url.href, {
       noDelay: true,
       clientProperties: { connection_name: this.#options.source },
@@ -132,11 +132,11 @@ export class Connection {
     this.#publisher = await this.#model.createConfirmChannel();
     this.#publisher.on('error', this.#destroy);
     this.#publisher.on('return', (message) => this.#returned.add(message.properties.messageId));
-    await this.#publisher.consume(REPLIES, (reply) => reply && onReply(reply), { noAck: true });
+    await this.#publisher.consume(REPLIES, (reply) => reply && onMessage(reply), { noAck: true });
   }
 
   /** Declare the queue every time, because it expires during a long disconnection. */
-  async #subscribe(onOutput) {
+  async #subscribe(onMessage) {
     const { role, source } = this.#options;
     const queue = `${role}.${source}`;
     const channel = await this.#model.createChannel();
@@ -146,7 +146,7 @@ export class Connection {
     await channel.prefetch(PREFETCH);
     const receive = (message) => {
       if (!message) return this.#destroy(new Error(`The broker cancelled the consumer of ${queue}`));
-      onOutput(message);
+      onMessage(message);
       try {
         // No other process will read this queue, so there is no reason to wait for the handler.
         return channel.ack(message);

@@ -1,7 +1,7 @@
 import { Client } from './client.js';
 import { ClientError, withTimeout } from './errors.js';
 import { CANCELLED, OpenTurns, idsOf } from './turns.js';
-import { TURN, check, refuse } from './validation.js';
+import { TURN, check, checkCall, refuse } from './validation.js';
 
 const PROBE_MS = 2000;
 const SILENCE_MS = 5000;
@@ -11,7 +11,7 @@ const PAUSE_EVENTS = ['table.paused', 'table.resumed', 'table.closed'];
 /** Starts turns and ends each of them exactly once, even while the service is down. */
 export class Engine extends Client {
   #answeredAt = -Infinity;
-  #recoveries = new Set();
+  #recovering = new Set(); // The tables whose pause this engine has not changed since `recover`.
   #turns;
 
   constructor(url, options) {
@@ -26,7 +26,7 @@ export class Engine extends Client {
   startTurn(fields, options) {
     this._checkOpen();
     const event = check('startTurn', fields, TURN);
-    const { onDeadline, traceparent } = check('startTurn', options);
+    const { onDeadline, traceparent } = checkCall('startTurn', {}, options);
     if (this.#turns.find(event)) refuse('startTurn', `${event.turn_id} is already open: use a new turn_id`);
     // A broker's power cut can make the service forget a pause.
     if (this.#turns.isPaused(event.table_id)) this._queue('table.paused', { table_id: event.table_id });
@@ -38,11 +38,11 @@ export class Engine extends Client {
       get deadline() {
         return turn.deadline;
       },
-      act: (action, details) => this.#turns.end(turn, { by: 'player', ...check('act', { ...details, action }) }),
+      act: (action, more) => this.#turns.end(turn, { by: 'player', ...checkCall('act', { action }, more) }),
       cancel: () => this.#turns.end(turn, CANCELLED),
       extend: (seconds) => void this.publish('turn.extended', { ...idsOf(event), seconds }),
       choose: (card) => {
-        if (card !== null && !event.cards?.includes(card)) refuse('choose', "pass one of the turn's cards, or null");
+        if (card && event.cards?.includes(card) === false) refuse('choose', "pass one of the turn's cards, or null");
         this.publish('card.chosen', { ...idsOf(event), card });
       },
     };
@@ -50,19 +50,19 @@ export class Engine extends Client {
 
   async recover(table_id) {
     this._checkOpen();
-    check('recover', { table_id });
-    const recovery = { table_id, isOutdated: false };
-    this.#recoveries.add(recovery);
+    checkCall('recover', { table_id });
+    this.#recovering.add(table_id);
     const cancelling = this.#cancelOthers(table_id); // It continues after a timeout.
     try {
       const problem = `No state received for table ${table_id}: its old turns will be cancelled later`;
       const { paused } = await withTimeout(cancelling, RECOVER_MS, () => new ClientError('timeout', problem));
-      if (paused && !recovery.isOutdated) this.#turns.observeInput('table.paused', { table_id });
+      const type = paused ? 'table.paused' : 'table.resumed';
+      if (this.#recovering.has(table_id)) this.#turns.observeInput(type, { table_id });
     } catch (error) {
       if (error.code !== 'timeout') throw error;
       this._log('warn', error.message);
     } finally {
-      this.#recoveries.delete(recovery);
+      this.#recovering.delete(table_id);
     }
     return this.#turns.isPaused(table_id);
   }
@@ -80,9 +80,7 @@ export class Engine extends Client {
     const confirmed = super.publish(type, fields, options);
     this.#turns.observeInput(type, fields, options?.time);
     // A reply that is on its way would report the pause from before this event.
-    for (const recovery of PAUSE_EVENTS.includes(type) ? this.#recoveries : []) {
-      recovery.isOutdated ||= recovery.table_id === fields.table_id;
-    }
+    if (PAUSE_EVENTS.includes(type)) this.#recovering.delete(fields.table_id);
     return confirmed;
   }
 

@@ -1,6 +1,6 @@
 import { Client } from './client.js';
 import { Session } from './session.js';
-import { check } from './validation.js';
+import { checkCall } from './validation.js';
 
 // See "Timing limits" in the protocol reference.
 const INTERVAL_MS = 1000;
@@ -12,8 +12,7 @@ const NO_PONGS =
 
 /** Reports the presence of players and receives their countdowns. */
 export class Gateway extends Client {
-  #sessions = new Set();
-  #closedAt = new Map(); // The sessions whose disconnects a power cut could still undo.
+  #sessions = new Set(); // Those that are open, and those whose disconnects a power cut could undo.
   #isFirstPing = true;
   #intervalMs;
 
@@ -24,10 +23,9 @@ export class Gateway extends Client {
 
   watch(player_id, pingOrSocket) {
     this._checkOpen();
-    check('watch', { player_id });
+    checkCall('watch', { player_id });
     const session = new Session(player_id, pingOrSocket, this, this.#intervalMs);
     this.#sessions.add(session);
-    session._start();
     return session;
   }
 
@@ -35,10 +33,6 @@ export class Gateway extends Client {
   _onPing(isAnswered) {
     if (this.#isFirstPing && !isAnswered) this._log('error', NO_PONGS);
     this.#isFirstPing = false;
-  }
-
-  _onSessionClosed(session) {
-    if (this.#sessions.delete(session)) this.#closedAt.set(session, performance.now());
   }
 
   /** Send heartbeats. They share the event loop with the pings, so a stall stops both. */
@@ -60,7 +54,9 @@ export class Gateway extends Client {
       const isConfirmed = await this._publishOnce('gateway.heartbeat', { ttl_seconds: ttlMs / 1000 }, { routingKey });
       if (isConfirmed && !hasGap()) {
         [confirmedAt, routingKey] = [performance.now(), 'heartbeat'];
-        this.#forgetClosed(confirmedAt - SYNC_MS);
+        for (const session of this.#sessions) {
+          if (session._closedAt + SYNC_MS < confirmedAt) this.#sessions.delete(session);
+        }
       }
       await this._sleep(sentAt + this.#intervalMs - performance.now());
     }
@@ -68,25 +64,18 @@ export class Gateway extends Client {
 
   /** Report the operator's shutdown. Disconnects would be charged to the players. */
   _onClose() {
-    for (const session of this.#sessions) session._stop();
+    for (const session of this.#sessions) session.close(); // They report nothing any more.
     this.#reset();
   }
 
   /** After any gap, the broker may have lost events, or the service may have ended the sessions. */
   async #restate() {
     this.#reset();
-    for (const session of [...this.#closedAt.keys(), ...this.#sessions]) session._restate();
+    for (const session of this.#sessions) session._restate();
     await this._flush();
   }
 
   #reset() {
     this._queue('gateway.reset', { gateway: this.source }, { force: true });
-  }
-
-  #forgetClosed(before) {
-    for (const [session, closedAt] of this.#closedAt) {
-      if (closedAt > before) break;
-      this.#closedAt.delete(session);
-    }
   }
 }

@@ -1,10 +1,11 @@
 import { randomUUID } from 'node:crypto';
 import { describe } from './errors.js';
-import { check, refuse } from './validation.js';
+import { checkCall, refuse } from './validation.js';
 
 // In ping intervals. The second wait lets a process that stalled during the first read its pongs.
 const PONG_TIMEOUTS = [1.4, 0.1];
 const [WS_OPEN, ENGINE_IO_PROTOCOL] = [1, 4];
+const SHUTDOWNS = [1001, 1012, 'server shutting down', 'forced close']; // Of ws, socket.io and Engine.IO.
 
 /** Return how to `ping` a connection, the events to listen to, and whether it `isClosed` already. */
 function adapt(target, { pong, close }) {
@@ -46,7 +47,12 @@ export class Session {
     this.#playerId = playerId;
     this.#gateway = gateway;
     this.#intervalMs = intervalMs;
-    this.#transport = adapt(pingOrSocket, { pong: this.pong, close: () => this.close() });
+    // A server may close its sockets just before the gateway, which is not the players' disconnect.
+    const close = (cause) => (SHUTDOWNS.includes(cause) ? setTimeout(() => this.close(), intervalMs) : this.close());
+    this.#transport = adapt(pingOrSocket, { pong: this.pong, close });
+    for (const [emitter, event, listener] of this.#transport.listeners) emitter.on(event, listener);
+    this.#pings = setInterval(() => this.#ping(), intervalMs);
+    if (this.#transport.isClosed) this.close();
   }
 
   get isAlive() {
@@ -54,7 +60,7 @@ export class Session {
   }
 
   join(table_id, seat, options) {
-    const { sole } = check('join', { ...options, table_id, seat });
+    const { sole } = checkCall('join', { table_id, seat }, options);
     this.leave(table_id);
     this.#connect(table_id, seat, { sole: sole && this.#isAlive });
     // The socket may have died while the player was being seated.
@@ -62,7 +68,7 @@ export class Session {
   }
 
   leave(table_id) {
-    check('leave', { table_id });
+    checkCall('leave', { table_id });
     this.#disconnect(table_id, new Date());
     this.#seats.delete(table_id);
   }
@@ -79,25 +85,13 @@ export class Session {
   };
 
   close(reason) {
-    this.#lose(check('close', { reason }).reason);
-    this._stop();
-    this.#gateway._onSessionClosed(this);
-  }
-
-  _start() {
-    for (const [emitter, event, listener] of this.#transport.listeners) emitter.on(event, listener);
-    this.#pings = setInterval(() => this.#ping(), this.#intervalMs);
-    if (this.#transport.isClosed) this.close();
-  }
-
-  /** Stop pinging, and report nothing. */
-  _stop() {
+    this.#lose(checkCall('close', { reason }).reason);
     for (const [emitter, event, listener] of this.#transport?.listeners ?? []) emitter.off(event, listener);
     clearInterval(this.#pings);
     clearTimeout(this.#timeout);
     // The gateway keeps a closed session for a while, but must not keep its socket.
     this.#transport = this.#timeout = undefined;
-    this.#isAlive = false;
+    this._closedAt ??= performance.now();
   }
 
   /** Repeat what the service should know, after a reset. It would assume an unknown player present. */

@@ -2,14 +2,14 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { ClientError } from './errors.js';
-import { check } from './validation.js';
+import { checkCall } from './validation.js';
 
 // A stall on a busy machine must not count as an outage, which would move deadlines.
 const SETTINGS = { SEATWARDEN_OUTAGE_THRESHOLD_SECONDS: '60', SEATWARDEN_LOG_LEVEL: 'warning' };
 
 /** Run `seatwarden dev` for a backend's tests. `testing.d.ts` documents the options. */
 export async function startSeatwarden(options) {
-  const { command = 'seatwarden', environment, ...defaults } = check('startSeatwarden', options);
+  const { command = 'seatwarden', environment, ...defaults } = checkCall('startSeatwarden', {}, options);
   // The shell's settings may describe a real broker.
   const inherited = Object.entries(process.env).filter(([name]) => !/^(SEATWARDEN_|PYTHONPATH$)/.test(name));
   const env = { ...Object.fromEntries(inherited), ...SETTINGS, ...environment };
@@ -32,7 +32,7 @@ export async function startSeatwarden(options) {
   await readReply();
   return {
     async newService(overrides) {
-      const { policy, timeScale = 20 } = { ...defaults, ...check('newService', overrides) };
+      const { policy, timeScale = 20 } = { ...defaults, ...checkCall('newService', {}, overrides) };
       child.stdin.write(`${JSON.stringify({ policy, time_scale: timeScale })}\n`);
       const reply = await readReply();
       return { amqpUrl: reply.amqp_url, consoleUrl: reply.console_url, archiveUrl: reply.archive_url, timeScale };

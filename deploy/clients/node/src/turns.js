@@ -28,6 +28,7 @@ class OpenTurn {
   reason = 'unavailable'; // Why a fallback would apply. With any other, no decision will come.
   follows = 'service'; // What the countdown shows: `given`, the `fallback`, or another engine's `pause`.
   result = deferred();
+  notified = Promise.resolve(); // The latest call of `onDeadline`.
   isOpen = true;
   wake = () => {};
 
@@ -187,7 +188,7 @@ export class OpenTurns {
     const deadline = shown === Infinity ? null : new Date(Date.now() + shown - now());
     Object.assign(turn, { shown, deadline });
     // Call the backend later, because it may use a turn that `startTurn` has yet to return.
-    Promise.resolve()
+    turn.notified = turn.notified
       .then(() => turn.isOpen && turn.onDeadline?.(deadline))
       .catch((error) => this.#client._log('error', `onDeadline failed: ${describe(error)}`));
   }

@@ -79,7 +79,7 @@ const client = {
 const service = { policy: z.string(), timeScale: z.number().min(1).max(1000) };
 /** The arguments and options of each constructor and method. */
 const CALLS = {
-  engine: fields({}, { ...client, shadow: flag, allowanceSeconds: z.number().min(0).max(1e6) }),
+  engine: fields({}, { ...client, shadow: flag, allowanceSeconds: z.number().min(0).max(7200) }),
   gateway: fields({}, { ...client, timeScale: positive }),
   publish: fields({}, { time: z.date() }),
   query: fields(table, { timeoutMs: positive }),
@@ -99,10 +99,15 @@ export function refuse(name, problem) {
 }
 
 /** Return a checked copy of an object, without the fields that are undefined. */
-export function check(name, value = {}, schema = CALLS[name]) {
+export function check(name, value, schema) {
   const { data, error } = schema.safeParse(value);
   if (error) refuse(name, z.prettifyError(error));
   return Object.fromEntries(Object.entries(data).filter(([, item]) => item !== undefined));
+}
+
+/** Check a call's arguments and options, and return them as one object. */
+export function checkCall(name, named, options = {}) {
+  return check(name, typeof options === 'object' ? { ...options, ...named } : options, CALLS[name]);
 }
 
 function hasOneUnit({ to_call, contributed, pots, big_blind, stack, contributed_voluntarily }) {

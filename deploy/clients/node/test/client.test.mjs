@@ -89,7 +89,8 @@ async function startProxy(target) {
     // A broker that is slow to open the virtual host sends a heartbeat first.
     if (proxy.isSlow) client.on('data', (data) => data.includes(OPEN) && client.write(HEARTBEAT));
     for (const socket of [client, broker]) sockets.push(socket.on('error', () => {}));
-    return client.pipe(new Transform({ transform: (data, _, done) => done(null, edit(data)) })).pipe(broker).pipe(client);
+    const editor = new Transform({ transform: (data, _, done) => done(null, edit(data)) });
+    return client.pipe(editor).pipe(broker).pipe(client);
   });
   await once(server.listen(0, hostname), 'listening');
   url.port = server.address().port;
@@ -151,7 +152,8 @@ test('processes with one name get their own sources and decisions', async () => 
 test('recover cancels the turns of other processes, and a turn starts again in full', async () => {
   const decisions = [];
   // In shadow mode, an engine leaves decisions unapplied as if it had crashed.
-  const first = await startEngine({ shadow: true, onEvent: (type) => type === 'decision.made' && decisions.push(type) });
+  const onEvent = (type) => type === 'decision.made' && decisions.push(type);
+  const first = await startEngine({ shadow: true, onEvent });
   [0.1, 600].forEach((turn_seconds, seat) =>
     first.startTurn(turn({ seat, turn_id: `t${seat}`, turn_seconds, connected: false })),
   );
@@ -204,6 +206,13 @@ test('a planned stop cancels the open turns, and a successor honours the pause',
   assert.equal(sent('table.paused').length, 2); // A turn repeats the pause, which a power cut may have undone.
 });
 
+test('recover forgets a pause that another engine has ended', async () => {
+  const [first, second] = [await startEngine(), await startEngine()];
+  await first.publish('table.paused', { table_id });
+  await second.publish('table.resumed', { table_id });
+  assert.equal(await first.recover(table_id), false);
+});
+
 test('recover finishes in the background if the service does not answer', async () => {
   const first = await startEngine();
   first.startTurn(turn({ turn_seconds: 600 }));
@@ -236,7 +245,8 @@ test('a turn carries its traceparent, and survives a failing onDeadline', async 
   const traceparent = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01';
   const engine = await startEngine();
   const onDeadline = () => Promise.reject(new Error('no socket'));
-  assert.equal((await engine.startTurn(turn({ connected: false }), { traceparent, onDeadline }).outcome).by, 'decision');
+  const { outcome } = engine.startTurn(turn({ connected: false }), { traceparent, onDeadline });
+  assert.equal((await outcome).by, 'decision');
   assert.equal(sent('turn.started')[0].traceparent, traceparent);
   assert.ok(logged.some((line) => line.includes('no socket')));
 });
@@ -322,6 +332,7 @@ test('waiting events of a slot group form a batch, which a query follows', async
   assert.equal((await engine.query('t5')).paused, true);
   await until(() => sent('table.query').length);
   assert.deepEqual(keys.slice(0, 3), ['55.engine', '32-63.engine', '46.engine']);
+  await engine.publish('table.resumed', { table_id: 't1' }); // The guide plays at this table.
   const players = Array(300).fill('p'.repeat(256));
   assert.throws(() => engine.publish('hand.ended', { table_id, hand_id: 'h1', players }), { code: 'invalid' });
 });
@@ -392,7 +403,8 @@ const TRANSPORTS = {
     const player = new WebSocket(`ws://127.0.0.1:${server.address().port}`);
     cleanups.push(() => server.close(), () => player.terminate());
     const [socket] = await once(server, 'connection');
-    return { socket, player, ping: () => once(player, 'ping'), pong: () => once(socket, 'pong') };
+    const shutDown = () => (socket.close(1001), once(socket, 'close'));
+    return { socket, player, shutDown, ping: () => once(player, 'ping'), pong: () => once(socket, 'pong') };
   },
   'socket.io': () => connectSocketIo({}),
   'socket.io polling': () => connectSocketIo({ transports: ['polling'] }),
@@ -409,7 +421,8 @@ async function connectSocketIo(options) {
   const [socket] = await once(server, 'connection');
   const player = { pause: proxy.pause, resume: proxy.resume, close: () => client.close() };
   const ping = () => new Promise((resolve) => client.io.once('ping', resolve));
-  return { socket, player, ping, pong: () => once(socket.conn, 'heartbeat') };
+  const shutDown = () => (server.close(), once(socket.conn, 'close'));
+  return { socket, player, shutDown, ping, pong: () => once(socket.conn, 'heartbeat') };
 }
 
 for (const [name, connect] of Object.entries(TRANSPORTS)) {
@@ -465,22 +478,23 @@ test('a ping that never returns or fails does not stop heartbeats, and the lack 
   assert.ok(logged.some((line) => line.includes('no socket')));
 });
 
-test('closing a gateway reports a reset, and no disconnects', async () => {
-  const gateway = await startGateway();
-  await until(() => keys.includes('heartbeat'));
-  const { socket } = await TRANSPORTS['socket.io']();
-  const session = gateway.watch('p1', socket);
-  session.join(table_id, 0);
-  await until(() => sent('player.connected').length);
-  published = [];
-  const closing = gateway.close();
-  socket.disconnect(true);
-  session.leave(table_id);
-  await closing;
-  await (await startEngine()).publish('table.closed', { table_id });
-  await until(() => sent('table.closed').length);
-  assert.deepEqual([sent('gateway.reset').length, sent('player.disconnected')], [1, []]);
-});
+for (const name of ['ws', 'socket.io']) {
+  test(`a shutdown is reported as a reset, even if the sockets close just before: ${name}`, async () => {
+    const gateway = await startGateway({ timeScale: 0.2 });
+    const { socket, shutDown } = await TRANSPORTS[name]();
+    const sessions = [gateway.watch('p0', socket), watch(gateway, 'p1')];
+    sessions.forEach((session, seat) => session.join(table_id, seat));
+    await until(() => sent('player.connected').length >= 2);
+    published = [];
+    await shutDown();
+    const closing = gateway.close();
+    sessions[1].leave(table_id);
+    await closing;
+    await (await startEngine()).publish('table.closed', { table_id });
+    await until(() => sent('table.closed').length);
+    assert.deepEqual([sent('gateway.reset').length, sent('player.disconnected')], [1, []]);
+  });
+}
 
 test('mistakes fail at the call, and publish nothing', async () => {
   const [engine, gateway] = [await startEngine(), await startGateway()];
@@ -504,6 +518,8 @@ test('mistakes fail at the call, and publish nothing', async () => {
     () => gateway.publish('table.paused', { table_id }),
     () => open.act({ type: 'call' }),
     () => open.act('fold', { by: 'decision' }),
+    () => open.act('raise', 50),
+    () => session.join(table_id, 1, true),
     () => open.extend(30_000),
     () => gateway.watch(7, () => {}),
     () => gateway.watch(() => {}, 'p1'),

@@ -12,7 +12,8 @@ const [TURN, BUFFER, GRACE] = [6, 3, 15];
 
 async function serve(t) {
   const port = ports.pop();
-  const server = spawn('node', ['server.mjs', BACKEND_URL, port], { cwd: PROJECT, stdio: ['ignore', 'pipe', 'inherit'] });
+  const stdio = ['ignore', 'pipe', 'inherit'];
+  const server = spawn('node', ['server.mjs', BACKEND_URL, port], { cwd: PROJECT, stdio });
   t.after(() => server.kill());
   await once(server.stdout, 'data');
   return { port, server };
