@@ -26,8 +26,8 @@ from tests.support.publishers import declare_queue
 from tests.system.deployment.broker import DeployedBroker
 
 SERVICE_QUEUES = (
-    *(Layout(1, 2).journal(shard) for shard in range(2)),
-    *(Layout(1, 2).queue(shard) for shard in range(2)),
+    *(Layout(2).journal(shard) for shard in range(2)),
+    *(Layout(2).queue(shard) for shard in range(2)),
     AUDIT,
     LAYOUT,
     WORKERS,
@@ -205,7 +205,7 @@ async def test_gateway_cannot_bind_to_decisions(connection: AbstractConnection) 
         ("backend", BACKEND_QUEUES[:2]),
         ("reader", ("reader.decisions",)),
         ("archiver", (AUDIT,)),
-        ("console", (AUDIT, LAYOUT, DEAD_LETTERS, *SERVICE_QUEUES[:2])),
+        ("console", (AUDIT, DEAD_LETTERS, *SERVICE_QUEUES[:2])),
         ("seatwarden", SERVICE_QUEUES),
     ],
 )
