@@ -136,8 +136,10 @@ FAULTS: dict[str, Fault] = {
     "refused password": refused_password,
     "stopped virtual host": refusing(
         "catch rabbit_vhosts:disable_reconciliation(),"  # RabbitMQ 4 would start it again.
-        f" {{ok, Pid}} = rabbit_vhost_sup_sup:get_vhost_sup({HOST}), ok = gen_server:stop(Pid),"
-        f" false = rabbit_vhost_sup_sup:is_vhost_alive({HOST})",
+        f" {{ok, Pid}} = rabbit_vhost_sup_sup:get_vhost_sup({HOST}),"
+        " {dictionary, Values} = process_info(Pid, dictionary),"
+        " [Parent | _] = proplists:get_value('$ancestors', Values),"
+        " ok = supervisor:terminate_child(rabbit_vhost_sup_sup, Parent)",
         f"{{ok, _}} = rabbit_vhost_sup_sup:start_vhost({HOST})",
     ),
     "connection limit": limited("max-connections"),
