@@ -213,10 +213,8 @@ def encode(
         "removed_tables": [
             table_id for table_id, entry in snapshot.tables.items() if entry is None
         ],
-        "policies": {
-            digest: policy.model_dump(mode="json", exclude_defaults=True)
-            for digest, policy in policies.items()
-        },
+        # With every key, because a default can depend on other keys and on the release.
+        "policies": {digest: policy.model_dump(mode="json") for digest, policy in policies.items()},
         "outbox": [_dump_outbox_entry(entry) for entry in record.outbox],
         "sent_through": record.sent_through,
         "dedup_keys": record.dedup_keys,

@@ -12,8 +12,9 @@ from actors.broker.slots import routing_key
 from actors.broker.topology import AUDIT, DEAD_LETTERS, DECISIONS, shared_topology
 from actors.broker.transport import Binding, Queue, Topology
 from actors.worker import outbox
+from actors.worker.journal import Journal, Record
 from actors.worker.options import Options
-from actors.worker.ticks import probe_message
+from actors.worker.ticks import TICK_TYPE, probe_message
 from tests.support.workers import QUEUE, running_worker, settle, turn_started
 
 
@@ -294,3 +295,24 @@ async def test_internal_error_in_decoding_refuses_only_that_event(
         await harness.start_turn("u2", to_call=0)
         await harness.advance(24)
         assert [turn for turn, *_ in harness.decisions()] == ["u2"]
+
+
+async def test_nothing_is_published_or_acknowledged_before_its_commit(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    commit, may_commit = Journal.commit, asyncio.Event()
+
+    async def held_commit(journal: Journal, record: Record) -> int:
+        await may_commit.wait()
+        return await commit(journal, record)
+
+    async with running_worker(Options(lease_seconds=60)) as harness:
+        await harness.start_turn(to_call=0, turn_seconds=0.5, connected=False)
+        audited = harness.broker.depth(AUDIT)
+        monkeypatch.setattr(Journal, "commit", held_commit)
+        await harness.advance(0.6)
+        assert (harness.decisions(), harness.broker.depth(AUDIT)) == ([], audited)
+        assert [message.kind for message in harness.broker.messages(QUEUE)] == [None, TICK_TYPE]
+        may_commit.set()
+        await settle()
+        assert len(harness.decisions()) == 1
