@@ -33,13 +33,15 @@ from actors.broker.topology import AUDIT
 from actors.broker.transport import Connection, Delivery, StreamPosition, Transport, TransportError
 from actors.timeline import audit_messages
 from statecharts.base.digests import digest128
-from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
+from statecharts.base.time import SECOND, from_rfc3339, to_datetime, to_rfc3339
 
 T = TypeVar("T")
 
 QUIET_SECONDS = 5.0
 """After this long without a message, the archiver is at the end of the stream."""
 RETRY_SECONDS = 1.0
+CLOCK_MARGIN = 3600 * SECOND
+"""How far the broker's clock may be behind, when a stream is searched by time."""
 STALL_SECONDS = 15.0
 """The archiver is not ready while a transaction has taken longer than this."""
 
@@ -181,7 +183,7 @@ class Archiver:
     ) -> None:
         """Archive up to the offset `end` or, without one, until the stream is quiet."""
         since, gap = await self._locate(connection, position, end)
-        first = last = None if since == "first" else position.stream_offset
+        first = last = since if isinstance(since, int) else None
         if position.stream_offset is None and position.covered_until is not None:
             last = -1  # The stream was empty, so it must be read from its very first message.
         resumed_at = last
@@ -233,7 +235,12 @@ class Archiver:
         if not oldest or not (oldest := await _peek(connection, "first")):
             raise StreamTimeoutError(f"the stream {AUDIT} has been emptied or does not respond")
         step = (oldest[0].offset or 0) - offset
-        return ("first", "stream_replaced") if step <= 0 else (offset, None)
+        if step > 0:
+            return offset, None
+        # A power cut has rolled the stream back, or it was recreated. Either way the new messages
+        # are later than the archived ones, and years of those must not be read again.
+        since = to_datetime(max(0, (position.covered_until or 0) - CLOCK_MARGIN))
+        return since, "stream_rolled_back"
 
     async def _commit(
         self,
@@ -363,8 +370,8 @@ class _Decoder:
 
     def _observe(self, time: int) -> None:
         self.earliest = min(time, self.earliest or time)
-        self.latest = max(time, self.latest or time)
-        while self._open_gaps:
+        is_new, self.latest = time > (self.latest or 0), max(time, self.latest or time)
+        while is_new and self._open_gaps:
             gap = self._open_gaps.pop()
             gap["time"], gap["body"]["until"] = self.latest, to_rfc3339(self.latest)
 
@@ -372,7 +379,9 @@ class _Decoder:
         self, kind: Kind, delivery: Delivery, body: dict[str, Any], content: bytes | None = None
     ) -> dict[str, Any]:
         body["offset"] = delivery.offset
-        id_ = digest128(kind.value, delivery.offset, _digest(content or delivery.body))
+        id_ = digest128(
+            kind.value, delivery.offset, _digest(content or delivery.body), body.get("since")
+        )
         record = {"id": id_, "kind": kind.value, "time": self._now, "body": body}
         self.notices.append((record, content))
         return record

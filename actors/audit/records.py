@@ -10,7 +10,7 @@ import sqlalchemy as sa
 from actors.audit.chain import Record, find_players
 from actors.audit.facts import Event, extract_facts
 from actors.audit.schema import Kind, records
-from actors.timeline import audit_messages, hands, late_disconnects, shadow, timeline
+from actors.timeline import audit_messages, gaps, hands, late_disconnects, shadow, timeline
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
@@ -20,6 +20,7 @@ _KINDS = {
     timeline.TYPE: Kind.TURN,
     late_disconnects.TYPE: Kind.LATE_DISCONNECT,
     shadow.TYPE: Kind.COMPARISON,
+    gaps.TYPE: Kind.GAP,
     hands.HAND_END: Kind.HAND_END,
     audit_messages.POLICY_TYPE: Kind.POLICY,
     "seatwarden.decision.made.v1": Kind.DECISION,
@@ -58,6 +59,7 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
     Kind.MOVED_DEADLINE: {**_IDS, "to": str, "until": object},
     Kind.REFUSAL: {"turn_id": str, "code": str, "detail": str},
     Kind.POLICY: {"name": str, "digest": str, "text": str},
+    Kind.GAP: {"reason": str, "since": object, "until": str},
     Kind.HAND_END: {"table_id": str, "hand_id": str},
 }
 _INTEGERS = {column.name for column in records.c if isinstance(column.type, sa.Integer)}
@@ -98,6 +100,9 @@ def to_record(event: Event, now: int = 0) -> Record | None:
     for name, value in (*row.items(), *players):
         if value is not None or name == "id":
             _check_value(name, value)
+    if kind is Kind.GAP:  # It is stored like the gaps that the archiver finds.
+        from_rfc3339(data["until"])
+        event = data
     return {**row, "kind": kind.value, "body": event}
 
 

@@ -12,6 +12,7 @@ from typing import NamedTuple
 from actors.shard.result import Abandonment, Eviction, Refusal, ShardStep, TableEvent
 from actors.shard.snapshots import Key, SeatKey, ShardSnapshot
 from actors.timeline import turns
+from actors.timeline.gaps import Gap
 from actors.timeline.hands import DiscardHand, HandEnd, follow_hand
 from actors.timeline.late_disconnects import LateDisconnect
 from actors.timeline.shadow import Comparison
@@ -21,7 +22,7 @@ from statecharts.admission import Admission
 from statecharts.machine import Outcome
 from statecharts.messages.events import Event
 
-AuditRecord = Timeline | LateDisconnect | Comparison | HandEnd
+AuditRecord = Timeline | LateDisconnect | Comparison | HandEnd | Gap
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,6 +24,8 @@ from actors.broker.transport import (
     PublishResult,
 )
 from actors.timeline import audit_messages
+from actors.timeline.gaps import Gap, GapReason
+from actors.worker import recovery
 from actors.worker.heartbeats import DecodedHeartbeat, HeartbeatQueue
 from actors.worker.journal import Journal, LeaseLossReason, LeaseLostError, Owner, Record
 from actors.worker.journal.records import policies_in_use
@@ -144,12 +146,14 @@ class Lease:
         self._mailbox = mailbox
         self._is_sending_tick = False
         self._reschedule_tick = asyncio.Event()
-        self._is_queue_checked = False
         self._retained: list[Delivery] = []
         """The processed delivery that is still unacknowledged, if any."""
         self._uncommitted: list[Delivery] = []
         """The processed deliveries that await a commit."""
         options, clock = context.options, context.clock
+        lost = recovery.find_gap(restored, mailbox)
+        if lost is GapReason.JOURNAL_ROLLED_BACK:
+            restored = recovery.forget_uncertain(restored)
         self._known_policies = policies_in_use(restored)
         """Every policy that a turn may have, including those since replaced, by digest."""
         self._processor = DeliveryProcessor(
@@ -178,6 +182,15 @@ class Lease:
         self._invalid: deque[Delivery] = deque()
         self._invalid_dropped = 0
         self._owner = Owner(context.name, clock.now())
+        if lost:
+            self._report_gap(Gap(lost, queue, restored.last_tick, clock.now()), restored)
+
+    def _report_gap(self, gap: Gap, restored: Record) -> None:
+        """Make the first record report a gap, and replace the entries that it has changed."""
+        self._processor.changed = dict.fromkeys([*restored.changes.seats, *restored.changes.tables])
+        self._processor.audit.append(gap)
+        self._processor.reporter.gap(gap)
+        self._ticker.report_data_loss()
 
     async def hold(
         self,
@@ -251,6 +264,7 @@ class Lease:
         clock, mailbox, next_batch = self._context.clock, self._mailbox, 0
         interval = from_seconds(self._context.options.commit_interval_seconds)
         await self._commit([])  # Proves that this epoch is the newest.
+        await self._finish_tick()
         while not release.is_set():
             now = clock.now()
             if mailbox and (not 0 < next_batch - now <= interval or mailbox.urgent.is_set()):
@@ -294,7 +308,7 @@ class Lease:
         processor = self._processor
         processor.shard.policies = self._context.active.policies
         self._known_policies |= processor.shard.policies.by_digest
-        now, messages = self._apply_outages(batch)
+        now, messages = self._apply_outages()
         for index, delivery in enumerate(batch):
             if index and self._is_batch_full(now):
                 self._mailbox.put_back(batch[index:])
@@ -316,6 +330,15 @@ class Lease:
             await self._commit(messages)
             self._context.metrics.commit_batch_size.observe(events + ticks)
         await self._acknowledge(deliveries)
+        await self._finish_tick()
+
+    async def _finish_tick(self) -> None:
+        """Fire the rest of a tick's deadlines, even if a previous owner received it.
+
+        These commits acknowledge nothing, so their loss in a power cut would go unnoticed. With no
+        input in between, they make the same decisions again.
+        """
+        processor = self._processor
         while processor.unfinished_tick:
             await self._outbox.wait_for_capacity()
             await self._commit(processor.fire(processor.unfinished_tick, self._context.clock.now()))
@@ -338,13 +361,8 @@ class Lease:
             self._context.log.error("invalid_heartbeats_dropped", count=count)
             self._context.metrics.dropped.inc(count)
 
-    def _apply_outages(self, batch: list[Delivery]) -> tuple[int, list[Message]]:
+    def _apply_outages(self) -> tuple[int, list[Message]]:
         """Stop the clocks for any outage before a batch. Return the time and the messages."""
-        first = next((delivery for delivery in batch if not is_probe(delivery)), None)
-        if first is not None and not self._is_queue_checked:
-            self._is_queue_checked = True
-            if self._processor.detect_data_loss(first):
-                self._ticker.report_data_loss()
         now, outages = self._ticker.drain_outages()
         return now, [
             item for outage in outages for item in self._processor.apply_outage(outage, now)
@@ -367,7 +385,7 @@ class Lease:
     async def _acknowledge(self, deliveries: list[Delivery]) -> None:
         """Acknowledge everything except the latest event or tick. A probe would expire.
 
-        Its redelivery activates a standby if this worker dies, and proves that the queue is intact.
+        Its redelivery activates a standby if this worker dies, and is checked by `recovery`.
         """
         self._watchdog.check()
         pending = [*self._retained, *deliveries]
@@ -431,7 +449,7 @@ class Lease:
             processor.last_tick,
             dict(deduplicator.attempts),
             self._owner,
-            processor.expects_redelivery,
+            processor.unfinished_tick,
             recordings=processor.recorder.snapshot(changes),
         )
         processor.changed, processor.audit, processor.events = {}, [], 0

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from actors.broker.transport import Delivery
 from actors.worker.messages import sanitize
@@ -26,6 +26,9 @@ class Mailbox:
 
     def __len__(self) -> int:
         return len(self._received)
+
+    def __iter__(self) -> Iterator[Delivery]:
+        return iter(self._received)
 
     def put(self, delivery: Delivery) -> None:
         """Append a delivery."""

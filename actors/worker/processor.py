@@ -27,7 +27,7 @@ from actors.worker.reporter import Reporter
 from actors.worker.telemetry.metrics import UNDECODED, Metrics, SkipReason
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
-from statecharts.base.time import from_seconds, to_rfc3339
+from statecharts.base.time import from_seconds
 from statecharts.messages.batches import Batch, is_batch, split
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event, decode
@@ -73,9 +73,8 @@ class DeliveryProcessor:
         self.reporter = Reporter(log, metrics)
         self.last_tick = restored.last_tick
         """The send time of the last tick from any owner."""
-        self.unfinished_tick: int | None = None
+        self.unfinished_tick = restored.unfinished_tick
         """The send time of a tick with deadlines left. Pass it to `fire` before any delivery."""
-        self.expects_redelivery = restored.expects_redelivery
         self._metrics = metrics
         self._options = options
         self._slots = slots
@@ -94,6 +93,7 @@ class DeliveryProcessor:
         """Process one delivery and return the messages to publish after the commit."""
         if is_probe(delivery):
             return []
+        is_new = self.deduplicator.register(delivery)  # The next owner must know a tick too.
         if ticks.is_tick(delivery):
             if (sent := ticker.receive(delivery)) is None:
                 return []
@@ -101,7 +101,7 @@ class DeliveryProcessor:
             return self.fire(sent, now)
         if delivery.redelivered:
             self.reporter.count(self._metrics.redeliveries)
-        if not self.deduplicator.register(delivery):
+        if not is_new:
             self.events += 1
             self.reporter.count(self._metrics.events, UNDECODED, SkipReason.DUPLICATE)
             return []
@@ -227,18 +227,6 @@ class DeliveryProcessor:
         threshold = from_seconds(self._options.outage_threshold_seconds)
         self.reporter.outage(outage, threshold, len(result.outputs))
         return self._absorb(result)
-
-    def detect_data_loss(self, first: Delivery) -> bool:
-        """Return whether a lease's first event or tick reveals a recreated or purged queue.
-
-        Owners always leave a message unacknowledged, so an intact queue starts with a redelivery.
-        """
-        is_lost = self.expects_redelivery and not first.redelivered
-        self.expects_redelivery = True
-        if is_lost:
-            self.reporter.count(self._metrics.queues_lost)
-            self.reporter.log.error("shard_queue_lost", since=to_rfc3339(self.last_tick or 0))
-        return is_lost
 
     # -- Refusals
 

@@ -10,6 +10,7 @@ from prometheus_client import Counter
 from structlog.typing import FilteringBoundLogger
 
 from actors.shard.result import Disposition, GatewayExpiry, Result
+from actors.timeline.gaps import Gap
 from actors.timeline.late_disconnects import LateDisconnect
 from actors.timeline.recorder import Recorded
 from actors.worker.telemetry.metrics import Metrics
@@ -96,6 +97,11 @@ class Reporter:
         log = self.log.warning if length > threshold else self.log.debug
         start, end = to_rfc3339(outage.start), to_rfc3339(outage.end)
         log("outage_detected", start=start, end=end, moved=moved)
+
+    def gap(self, gap: Gap) -> None:
+        """Report that the broker has lost part of the shard's journal or queue."""
+        self.count(self.metrics.gaps, gap.reason)
+        self.log.error("shard_data_lost", **gap.data())
 
     def internal_error(self, error: Exception) -> None:
         """Report a bug."""

@@ -83,11 +83,11 @@ groups:
       # The loss can be found at start-up, before the first scrape, which increase() would miss.
       - alert: ShardDataLost
         expr: >-
-          increase(seatwarden_shard_queues_lost_total[10m]) > 0
-          or (seatwarden_shard_queues_lost_total > 0 and time() - process_start_time_seconds < 600)
+          increase(seatwarden_shard_gaps_total[10m]) > 0
+          or (seatwarden_shard_gaps_total > 0 and time() - process_start_time_seconds < 600)
         labels: {severity: page}
         annotations:
-          summary: A shard queue was deleted or purged, and any events in it were lost.
+          summary: "The broker has lost part of a shard: {{ $labels.reason }}."
           runbook: deploy/runbooks.md#sharddatalost
 
       # The threshold is 50 more than three times the site's average minute in the last hour.

@@ -23,7 +23,10 @@ def vary(policy: Policy) -> list[Policy]:
     for key, values in KEY_VALUES.items():
         for value in values:
             with suppress(ValidationError):
-                variants.append(Policy.model_validate(dict(policy) | nest_keys({key: value})))
+                variants.append(
+                    Policy.model_validate(policy.model_dump() | nest_keys({key: value}))
+                )
+    assert len(variants) > len(KEY_VALUES)
     return variants
 
 
@@ -51,7 +54,7 @@ def test_policy_comes_back_the_same(bundled: Policy, store: Callable[[Policy], P
         restored = store(policy)
         assert rules(restored) == rules(policy)
         # The journal keeps the digest, so compute it again from the keys.
-        assert Policy.model_validate(dict(restored)).digest == policy.digest
+        assert Policy.model_validate(restored.model_dump()).digest == policy.digest
 
 
 @pytest.mark.parametrize("bundled", BUNDLED, ids=lambda policy: policy.name)

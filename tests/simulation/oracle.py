@@ -20,6 +20,7 @@ from actors.broker.slots import BROADCAST_KEY, GROUPS, is_routed_correctly, slot
 from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DEAD_LETTERS, DECISIONS, PROBE_TYPE
 from actors.broker.transport import Delivery, Message
 from actors.shard.published import PublishedEvent
+from actors.timeline.gaps import TYPE as GAP_TYPE
 from actors.worker import messages
 from actors.worker.deduplication import dedup_key
 from actors.worker.journal import records
@@ -56,6 +57,19 @@ class JournalHistory:
     operations: list[Operation] = field(default_factory=list)
     new_key_counts: list[int] = field(default_factory=list)
     """The number of deduplication keys that each record adds."""
+
+    def extend(self, operations: Iterable[Operation]) -> None:
+        """Add operations. A tick that a later lease finishes stays together and keeps its time."""
+        for operation in operations:
+            index = len(self.operations)
+            while index and isinstance(self.operations[index - 1], LeaseBegan):
+                index -= 1
+            previous = self.operations[index - 1] if index else None
+            is_unfinished = isinstance(previous, DeadlinesFired) and previous.has_more
+            if previous and is_unfinished and isinstance(operation, DeadlinesFired):
+                self.operations.insert(index, replace(operation, real=previous.real))
+            else:
+                self.operations.append(operation)
 
     @property
     def outbox(self) -> Iterator[Message]:
@@ -145,6 +159,9 @@ class Oracle:
         }
         if audited != expected:
             self._report(f"the audit stream and the journals differ in {audited ^ expected}")
+        # Only an empty journal is ambiguous: its first owner may have crashed before committing.
+        if gaps := [gap for gap in audit if gap["type"] == GAP_TYPE and gap["data"]["since"]]:
+            self._report(f"data loss was reported without a cause: {gaps}")
         if retold := find_retold_turns(audit):
             self._report(f"the audit records of these turns differ: {retold}")
         dead = {message.body for message in outbox if message.exchange == DEAD_LETTER_EXCHANGE}
@@ -171,7 +188,7 @@ class Oracle:
                 history.records.append(records.parse(record.body))
                 first = record.number - (len(record.body) - 1) // part
                 key = journal, record.epoch, first
-                history.operations += self._world.recording.operations.get(key, ())
+                history.extend(self._world.recording.operations.get(key, ()))
                 history.new_key_counts.append(self._world.recording.new_key_counts.get(key, 0))
         return history
 
@@ -234,7 +251,7 @@ class Oracle:
     # -- Time
 
     def _check_ticks(self, queue: str, history: JournalHistory, arrivals: list[Arrival]) -> None:
-        """Check that a tick follows every earlier event, and that its lease finishes it first."""
+        """Check that a tick follows every earlier event, and that nothing interrupts it."""
         unread = [(item.at, item.event.id) for item in reversed(arrivals) if item.event]
         applied: set[str] = set()
         for operation in history.operations:
@@ -246,7 +263,7 @@ class Oracle:
                         self._report(f"{queue}: {operation}, but {event} was not read")
         for first, second in pairwise(history.operations):
             is_unfinished = isinstance(first, DeadlinesFired) and first.has_more
-            if is_unfinished and not isinstance(second, DeadlinesFired | LeaseBegan):
+            if is_unfinished and not isinstance(second, DeadlinesFired):
                 self._report(f"{queue}: {second} interrupted {first}")
 
     def _check_stops(self, queue: str, history: JournalHistory) -> None:

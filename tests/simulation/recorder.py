@@ -14,7 +14,7 @@ from typing import Any
 from unittest import mock
 
 from actors.broker.clock import ClockStep
-from actors.broker.transport import Delivery, Message
+from actors.broker.transport import Message
 from actors.shard.result import Result
 from actors.shard.shard import Shard
 from actors.worker.lease import Lease
@@ -138,10 +138,10 @@ def record_leases() -> Iterator[Recording]:
         await send_tick(lease)
         _shard(lease).confirms.append(_real_time(lease))
 
-    def recording_apply_outages(lease: Lease, batch: list[Delivery]) -> tuple[int, list[Message]]:
+    def recording_apply_outages(lease: Lease) -> tuple[int, list[Message]]:
         shard, clock = _shard(lease), _clock(lease)
         shard.offset, shard.steps = clock.offset, tuple(clock.steps)
-        return apply_outages(lease, batch)
+        return apply_outages(lease)
 
     async def recording_commit(lease: Lease, messages: list[Message]) -> None:
         shard, journal = _shard(lease), lease._journal

@@ -148,6 +148,19 @@ class FaultyBroker(MemoryBroker):
         for connection in self.connections:
             connection.set_blocked(blocked=False)
 
+    def sync(self) -> dict[str, int]:
+        """Return how many messages of each stream would survive a later power cut."""
+        streams = (item for item in self.stores.items() if isinstance(item[1], Stream))
+        return {name: self.depth(name) for name, _ in streams}
+
+    def roll_back(self, synced: dict[str, int]) -> None:
+        """Discard the streams' later messages, as a power cut does. Their offsets are reused."""
+        for name, length in synced.items():
+            kept = self.messages(name)[:length]
+            stream = self.stores[name] = Stream(self.stores[name].properties)
+            for message in kept:
+                stream.put(message)
+
     def force_failover(self, queue: str) -> None:
         """Activate a single-active queue's next consumer, as a network partition can.
 

@@ -309,6 +309,6 @@ class _StateBuilder:
             last["last_tick"],
             last["attempts"],
             records.load_owner(last["owner"]),
-            last["expects_redelivery"],
+            last["unfinished_tick"],
             recordings=RecorderSnapshot(recordings, records.load_hands(self._tables)),
         )

@@ -49,7 +49,7 @@ ALL_KEYS_INTERVAL = 256
 _FIELDS = (
     "version", "restore_offset", "owner", "last_tick", "metadata", "seats", "removed_seats",
     "tables", "removed_tables", "policies", "outbox", "sent_through", "dedup_keys", "all_keys",
-    "dedup_window", "attempts", "expects_redelivery",
+    "dedup_window", "attempts", "unfinished_tick",
 )  # fmt: skip
 _DEFAULTS: Mapping[str, object] = {}
 """The values of the last `_FIELDS` in records that were written before those were added."""
@@ -78,7 +78,7 @@ class Record:
     sent_through: int = 0
     """Outbox messages up to this number have been confirmed or dropped."""
     dedup_keys: tuple[str, ...] = ()
-    """Deduplication keys of the processed deliveries."""
+    """Deduplication keys of the processed events and ticks."""
     dedup_window: int = 0
     """The number of keys to retain, which is the number of possible redeliveries."""
     last_tick: int | None = None
@@ -86,8 +86,8 @@ class Record:
     attempts: Mapping[str, int] = field(default_factory=dict)
     """Attempt counts of suspected poison messages, by deduplication key."""
     owner: Owner | None = None
-    expects_redelivery: bool = False
-    """Whether an owner has left a message unacknowledged in the shard's queue."""
+    unfinished_tick: int | None = None
+    """The send time of a tick that has more deadlines to fire, before anything else happens."""
     recordings: RecorderSnapshot = field(default_factory=RecorderSnapshot)
     """The unfinished audit records of the seats and tables in `changes`."""
 
@@ -221,7 +221,7 @@ def encode(
         "all_keys": previous is None,
         "dedup_window": record.dedup_window,
         "attempts": record.attempts,
-        "expects_redelivery": record.expects_redelivery,
+        "unfinished_tick": record.unfinished_tick,
     }
     body = msgspec.json.encode([*data.values()], enc_hook=dump_model)
     return body if len(body) > MAX_EXPANDED_BYTES else zstandard.compress(body, level=1)

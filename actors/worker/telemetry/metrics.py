@@ -18,6 +18,7 @@ from prometheus_client import (
     disable_created_metrics,
 )
 
+from actors.timeline.gaps import GapReason
 from actors.worker.journal import LeaseLossReason
 from statecharts.base.formatting import process_name
 from statecharts.base.states import Trigger
@@ -75,7 +76,7 @@ class Metrics:
         self.leases_lost = counter("leases_lost", "Leases lost, excluding handovers", ["reason"])
         self.gateway_expiries = counter("gateway_expiries", "Gateway heartbeats that expired")
         self.outages = counter("outages", "Outages, which move deadlines")
-        self.queues_lost = counter("shard_queues_lost", "Shard queues found recreated or purged")
+        self.gaps = counter("shard_gaps", "Journals rolled back and queues lost", ["reason"])
         self.redeliveries = counter("redeliveries", "Messages redelivered by the broker")
         self.batches = counter("batches", "Batch messages accepted")
         self.unroutable = counter("unroutable_decisions", "Decisions that matched no queue")
@@ -93,6 +94,8 @@ class Metrics:
             self.refusals.labels(code)
         for reason in LeaseLossReason:
             self.leases_lost.labels(reason)
+        for gap in GapReason:
+            self.gaps.labels(gap)
 
     def _declare_histograms(self) -> None:
         histogram = partial(

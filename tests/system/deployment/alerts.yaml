@@ -105,10 +105,10 @@ tests:
       - {series: 'seatwarden_unroutable_decisions_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x38 1x2}
-      - {series: 'seatwarden_shard_queues_lost_total{instance="w1"}', values: 0x38 1x2}
-      - {series: 'seatwarden_shard_queues_lost_total{instance="new"}', values: _x38 1x2}
+      - {series: 'seatwarden_shard_gaps_total{instance="w1"}', values: 0x38 1x2}
+      - {series: 'seatwarden_shard_gaps_total{instance="new"}', values: _x38 1x2}
       - {series: 'process_start_time_seconds{instance="new"}', values: _x38 1130x2}
-      - {series: 'seatwarden_shard_queues_lost_total{instance="old"}', values: 1x40}
+      - {series: 'seatwarden_shard_gaps_total{instance="old"}', values: 1x40}
       - {series: 'process_start_time_seconds{instance="old"}', values: 0x40}
       - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_gateway_expiries_total{instance="w1"}', values: 0x38 1x2}

@@ -125,7 +125,7 @@ async def test_recreated_shard_queue_is_data_loss_and_an_outage(
             await asyncio.to_thread(invoke, "topology", "apply", "--amqp", url)
             service.start()
         await service.wait_for("ready", after=mark)
-        for event in ("shard_queue_lost", "outage_detected"):
+        for event in ("shard_data_lost", "outage_detected"):
             assert [line["shard"] for line in service.logged(event)] == [1]
 
 
@@ -140,7 +140,7 @@ async def test_broker_crash_is_not_data_loss(deployed: DeployedBroker, service: 
     deployed.node.kill()
     deployed.node.start()
     await service.wait_for("ready", after=mark)
-    assert not service.logged("shard_queue_lost")
+    assert not service.logged("shard_data_lost")
 
 
 async def test_broker_rejects_only_oversized_messages(

@@ -11,11 +11,13 @@ import sqlalchemy as sa
 from actors.audit.archiver import Archiver
 from actors.audit.chain import load_bodies
 from actors.audit.database import Archive, ArchiveError
+from actors.audit.queries import coverage
 from actors.audit.schema import records, unreadable
 from actors.broker.memory import MemoryTransport
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Message, Queue, Topology
 from actors.timeline import audit_messages, late_disconnects
+from actors.timeline.gaps import Gap, GapReason
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.broker import FaultyBroker
 from tests.support.clock import VirtualClock
@@ -108,7 +110,36 @@ async def test_a_recreated_stream_is_read_from_its_start(setup: Setup, last: int
     await setup.publish(*range(4, last + 1))
     async with setup.running():
         await until(lambda: setup.stored() == [*range(1, last + 1)])
-    assert [gap["reason"] for gap in setup.bodies("gap")] == ["stream_replaced"]
+    assert [gap["reason"] for gap in setup.bodies("gap")] == ["stream_rolled_back"]
+
+
+@pytest.mark.parametrize("kept", [0, 2])
+@pytest.mark.parametrize("added", [1, 9], ids=["shorter", "longer"])
+async def test_each_rollback_of_the_stream_is_a_gap(setup: Setup, kept: int, added: int) -> None:
+    await setup.create_stream()
+    expected = [1, 2, 3, 4]
+    await setup.catch_up(*expected)
+    async with setup.running():
+        for first in (101, 201):
+            setup.broker.stop()
+            setup.broker.roll_back({AUDIT: kept})
+            setup.clock.advance(100 * SECOND)
+            setup.broker.start()
+            await setup.create_stream()
+            await setup.publish(*range(first, first + added))
+            expected.extend(range(first, first + added))
+            await until(lambda: setup.stored() == expected)
+    periods = [(gap["reason"], gap["until"]) for gap in setup.bodies("gap")]
+    assert periods == [("stream_rolled_back", report(first)["time"]) for first in (101, 201)]
+
+
+async def test_a_workers_gap_is_a_gap_in_the_coverage(setup: Setup) -> None:
+    await setup.create_stream()
+    gap = Gap(GapReason.JOURNAL_ROLLED_BACK, "shard", None, 50 * SECOND)
+    await setup.connection.publish(*audit_messages.encode([gap.as_json()], {}))
+    await setup.catch_up()
+    with setup.archive.read() as db:
+        assert coverage(db).gaps == [gap.data()]
 
 
 async def test_another_broker_needs_confirmation_but_a_new_address_does_not(setup: Setup) -> None:

@@ -226,7 +226,7 @@ async def test_only_a_recreated_queue_is_data_loss(is_deleted: bool) -> None:
         await harness.advance(2)
         harness.start()
         await harness.advance(5)
-        assert harness.worker.counts["shard_queues_lost"] == is_deleted
+        assert harness.worker.counts["shard_gaps"] == is_deleted
         assert bool(harness.decisions()) != is_deleted
 
 

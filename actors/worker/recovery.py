@@ -1,0 +1,78 @@
+"""Noticing that the broker has lost part of a shard, and continuing without it.
+
+RabbitMQ syncs quorum queues to disk, but not streams. A power cut can therefore roll a journal back
+by half a minute, while the queue remembers every acknowledgement. The two check each other: an
+owner leaves its latest committed delivery unacknowledged, so the next owner's first delivery is one
+that the journal has processed. If it is an unknown redelivery instead, an owner has moved on with a
+commit that no longer exists. If it is not a redelivery, the queue was purged or recreated.
+"""
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from msgspec import structs
+
+from actors.broker.topology import is_probe
+from actors.broker.transport import Delivery
+from actors.shard.snapshots import SnapshotEntry
+from actors.timeline.gaps import GapReason
+from actors.timeline.recorder import RecorderSnapshot
+from actors.worker.deduplication import dedup_key
+from actors.worker.journal import Record
+from statecharts.base.states import State
+from statecharts.model.seat import Seat
+from statecharts.model.table import Table
+
+LOST_OUTPUTS = 10_000
+"""More than a seat can have published in the lost commits. Readers ignore a `seq` that is old."""
+
+
+def find_gap(restored: Record, deliveries: Iterable[Delivery]) -> GapReason | None:
+    """Compare a shard's restored state with the first deliveries that its new owner received."""
+    first = next((delivery for delivery in deliveries if not is_probe(delivery)), None)
+    if first is None or not first.redelivered:
+        return GapReason.QUEUE_LOST if restored.dedup_keys else None
+    if restored.dedup_keys:
+        return None if dedup_key(first) in restored.dedup_keys else GapReason.JOURNAL_ROLLED_BACK
+    # An owner that has committed no delivery has acknowledged none. An empty journal may mean that
+    # too, but it is also what a power cut leaves of a new installation.
+    return None if restored.owner else GapReason.JOURNAL_ROLLED_BACK
+
+
+def forget_uncertain(restored: Record) -> Record:
+    """Return a rolled-back state without the parts that could harm a player if they are outdated.
+
+    - A turn may since have been decided, extended or paused. It is dropped without a message, so
+      that the engine's fallback waits for the policy's whole allowance.
+    - A pause may have ended, and would otherwise stop every later turn at its table.
+    - A budget may have been refilled, or a protection restored.
+
+    Sessions are kept, because a player without one counts as connected. Gateways restate them.
+    """
+    shard = restored.changes
+    if not restored.dedup_keys:
+        return restored
+    seats = {
+        key: SnapshotEntry(_without_turn(entry.value), entry.last_arrival)
+        for key, entry in shard.seats.items()
+        if entry
+    }
+    tables = {
+        key: SnapshotEntry(_without_limits(entry.value), entry.last_arrival)
+        for key, entry in shard.tables.items()
+        if entry
+    }
+    changes = replace(shard, seats=seats, tables=tables, seq_floor=shard.seq_floor + LOST_OUTPUTS)
+    recordings = RecorderSnapshot(hands=restored.recordings.hands)
+    return replace(restored, changes=changes, recordings=recordings, unfinished_tick=None)
+
+
+def _without_turn(seat: Seat) -> Seat:
+    idle = structs.replace(seat, state=State.IDLE, turn=None, seq=seat.seq + LOST_OUTPUTS)
+    if seat.turn:  # A repeated start must not get a second decision either.
+        idle.remember_closed(seat.turn.turn_id, seat.turn.fingerprint)
+    return idle
+
+
+def _without_limits(table: Table) -> Table:
+    return structs.replace(table, accounts=(), paused_at=None, pause_events=())
