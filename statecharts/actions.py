@@ -7,10 +7,10 @@ from msgspec.structs import replace
 from statecharts.admission import choice_at_start, start_hashes, sync_pauses
 from statecharts.base import money
 from statecharts.base.digests import digest64
+from statecharts.base.states import Impairment, Trigger
 from statecharts.base.time import MILLISECOND, Reading, from_seconds
 from statecharts.decision_table import find_basis, find_row
-from statecharts.guards import is_unknown, uncovered_reason
-from statecharts.messages.events import Event
+from statecharts.guards import uncovered_reason
 from statecharts.messages.outputs import DecisionMade, PolicyRef, SeatAdvice, TurnUncovered
 from statecharts.messages.payloads import (
     BettingTurn,
@@ -20,7 +20,7 @@ from statecharts.messages.payloads import (
     TurnExtended,
     TurnStarted,
 )
-from statecharts.model import entitlements
+from statecharts.model import entitlements, impairment
 from statecharts.model.accounts import MAX_PROTECTION_USES, Account
 from statecharts.model.clock import START, TurnClock
 from statecharts.model.presence import Presence
@@ -61,8 +61,9 @@ def open_turn(step: Step) -> None:
         is_shadow=bool(start.shadow),
         trace=event.trace,
     )
-    if outages := [outage for outage in context.outages if outage[1] > clock.started]:
-        turn.clock, turn.had_outage = clock.stop(outages), True
+    outages = [outage for outage in context.outages if outage[1] > clock.started]
+    if outages:
+        turn.clock = clock.stop(outages)
     sync_pauses(step)
     for extension in seat.extensions:  # an extension may arrive before the start
         if extension.turn == digest64(start.turn_id):
@@ -74,6 +75,12 @@ def open_turn(step: Step) -> None:
         turn.disconnects = 1
     elif step.policy.consecutive_grace_seconds:  # only the engine may have reported the reconnect
         step.store(step.account.after_reconnect())
+    if outages or step.date < earliest:
+        # The player may have left and returned while this event was on its way.
+        own = (session for session in seat.sessions if session.player == seat.player)
+        turn.reconnects = sum((session.connected_at or 0) > step.date for session in own)
+        impairment.record_clock_fault(step, Impairment.OUTAGE if outages else Impairment.LATE_START)
+    impairment.update(step)
 
 
 def announce_uncovered(step: Step) -> None:
@@ -89,13 +96,15 @@ def announce_uncovered(step: Step) -> None:
 
 
 def close_turn(step: Step) -> None:
-    """Forget the turn, except for its id. After a fallback, undo what it was charged."""
-    turn, cause = step.turn, step.cause
-    data = cause.data if isinstance(cause, Event) else None
-    if turn.refund and isinstance(data, TurnActed) and data.by == "fallback":
-        # A `protection.reset` since the decision still applies.
-        uses = (use for use in step.account.protection_uses if use in turn.refund.protection_uses)
-        step.store(replace(turn.refund, protection_uses=tuple(uses)))
+    """Forget the turn, except for its id. A decision that was not applied costs nothing."""
+    turn, event = step.turn, step.event
+    by = event.data.by if isinstance(event.data, TurnActed) else None
+    if by == "fallback":  # The service did not answer, so even the grace time is free.
+        _refund(step)
+    elif turn.decision and (by in ("player", "engine") or event.name is Trigger.TURN_CANCELLED):
+        _refund(step)
+        if turn.grace:  # The action may be dated before the deadline.
+            charge_grace(step)
     step.seat.remember_closed(turn.turn_id, turn.fingerprint)
     step.seat.turn = None
 
@@ -151,23 +160,15 @@ def extend_turn(step: Step) -> None:
 
 
 def start_bank(step: Step) -> None:
-    """Start the time bank. It is free if the player gets it only through the benefit of doubt."""
+    """Start the time bank. The turn has then not ended, whatever was recorded about its end."""
     turn = step.turn
-    if turn.in_bank:
-        return
-    # A reconnect that was ahead of a delayed tick has recorded a disconnect at the timer's end.
-    if entitlements.has_bank_if_disconnected(turn):
-        turn.presence_at_end = Presence.CONNECTED  # That was not the end of the turn.
-    else:
-        turn.had_outage |= turn.presence_at_end is Presence.DISCONNECTED
-        turn.is_bank_free = entitlements.is_in_doubt(step)
-    turn.in_bank = True
+    turn.in_bank, turn.presence_at_end, turn.buffer = True, Presence.CONNECTED, 0
 
 
 def charge_bank(step: Step) -> None:
     """Record how much of the time bank the player has used."""
     turn = step.turn
-    if turn.in_bank and not turn.is_bank_free:
+    if turn.in_bank and not turn.impairment:
         turn.bank_used = min(turn.bank, max(0, step.used - turn.timer_end))
 
 
@@ -210,8 +211,9 @@ def grant_time_to_act(step: Step) -> None:
     turn, grace = step.turn, step.grace
     if grace.is_settled:
         return
-    end = turn.policy.deadline_after_reconnect(step.now, grace.end)
-    end = max(end, turn.buffer_end, grace.return_end or START)
+    end = turn.policy.deadline_after_reconnect(max(step.now, grace.extended_until), grace.end)
+    earliest = grace.end if turn.impairment else turn.buffer_end + grace.extension
+    end = max(end, earliest, grace.return_end or START)
     # A session from before the end of the turn may already be dead, so it forfeits no grace time.
     if end < grace.end and step.used <= turn.end:
         turn.grace = replace(grace, return_end=end)
@@ -225,27 +227,39 @@ def resume_grace(step: Step) -> None:
 
 
 def extend_grace(step: Step) -> None:
-    """Apply a delayed extension without taking away the grace period that has already started."""
+    """Apply an extension: the grace period stands still for that long, and so ends later."""
     grace, duration = step.grace, from_seconds(step.payload(TurnExtended).seconds)
     step.turn.grace = replace(
         grace,
         end=grace.end + duration,
         charged=grace.charged and (grace.charged[0] + duration, grace.charged[1] + duration),
         return_end=grace.return_end and grace.return_end + duration,
+        extension=grace.extension + duration,
+        extended_until=max(step.used, grace.extended_until) + duration,
     )
+
+
+def restore_grace(step: Step) -> None:
+    """Give a turn that is impaired during its extra time what it would have had from the start."""
+    turn, grace = step.turn, step.grace
+    turn.in_bank = turn.bank > 0
+    end = max(grace.end, entitlements.grace_period(step)[1] + grace.extension)
+    turn.grace = replace(grace, end=end, charged=None, return_end=None)
 
 
 def charge_grace(step: Step) -> None:
     """Charge the grace time that the player has used to their account."""
-    if step.grace.charged and step.used >= step.turn.end:
-        _charge(step, *step.grace.charged)
+    turn, grace = step.turn, step.grace
+    used = min(max(step.used, grace.extended_until), return_end(turn))
+    if grace.charged and used >= turn.end + grace.extension:
+        _charge(step, *grace.charged, used)
 
 
 def _chargeable_period(step: Step) -> tuple[Reading, Reading] | None:
-    """Return the grace period, unless the player has none or the operator caused the disconnect."""
+    """Return the grace period, unless the player has none or the turn is impaired."""
     if (
         entitlements.presence_at_end(step) is not Presence.DISCONNECTED
-        or entitlements.is_operator_at_fault(step)
+        or step.turn.impairment
         or entitlements.forfeits_grace(step)
         or not entitlements.grace_length(step)
     ):
@@ -253,9 +267,9 @@ def _chargeable_period(step: Step) -> tuple[Reading, Reading] | None:
     return entitlements.grace_period(step)
 
 
-def _charge(step: Step, start: Reading, period_end: Reading) -> None:
+def _charge(step: Step, start: Reading, period_end: Reading, used: Reading) -> None:
     turn, policy, account = step.turn, step.turn.policy, step.account
-    hand, end = digest64(turn.hand_id), min(step.used, period_end)
+    hand, end = digest64(turn.hand_id), min(used, period_end)
     if policy.grace_uses_per_hand is not None and period_end > turn.end:
         account = account.for_hand(hand)
         account = replace(account, hand_uses=account.hand_uses + 1)
@@ -266,10 +280,23 @@ def _charge(step: Step, start: Reading, period_end: Reading) -> None:
 
 
 def _spend(step: Step, account: Account) -> None:
-    """Update the player's account in a way that a fallback undoes."""
+    """Update the player's account in a way that `_refund` can undo."""
     if account != step.account:
         step.turn.refund = step.turn.refund or step.account
         step.store(account)
+
+
+def _refund(step: Step) -> None:
+    """Undo the turn's charges, but keep the resets that have happened since."""
+    refund, account = step.turn.refund, step.account
+    if refund is None:
+        return
+    uses = tuple(use for use in account.protection_uses if use in refund.protection_uses)
+    if not account.decisions:
+        refund = refund.without_advice()
+    if not account.disconnected_turns:
+        refund = refund.after_reconnect()
+    step.store(replace(refund, protection_uses=uses))
 
 
 # -- The decision
@@ -282,10 +309,11 @@ def decide(step: Step) -> None:
     basis = find_basis(step, row)
     # A grace period that counts from the disconnect may have run out within the turn.
     if not turn.grace and (period := _chargeable_period(step)):
-        _charge(step, *period)
-    if row.action is Action.ALL_IN and not (is_unknown(step) or entitlements.is_in_doubt(step)):
+        _charge(step, *period, step.used)
+    if row.action is Action.ALL_IN and not turn.impairment:
         _use_protection(step)
-    if policy.consecutive_grace_seconds and presence is Presence.DISCONNECTED:
+    is_absent = presence is Presence.DISCONNECTED and not turn.impairment
+    if policy.consecutive_grace_seconds and is_absent:
         _spend(step, step.account.after_disconnected_turn(step.at))
     budget_left = entitlements.budget_left(step, turn)
     chosen = turn.choice.card if turn.choice else None
@@ -305,7 +333,7 @@ def decide(step: Step) -> None:
     )
     step.effects.append(turn.decision)
     seat.remember_closed(turn.turn_id, turn.fingerprint)
-    if policy.advice and presence is Presence.DISCONNECTED:
+    if policy.advice and is_absent:
         _advise(step)
 
 

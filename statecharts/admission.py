@@ -18,10 +18,10 @@ from msgspec.structs import replace
 from statecharts.base import money
 from statecharts.base.digests import digest64
 from statecharts.base.states import (
-    GRACE_STATES,
     OPEN_STATES,
     PRESENCE_TRIGGERS,
     TURN_TIME_STATES,
+    Impairment,
     Signal,
     State,
     Trigger,
@@ -30,7 +30,7 @@ from statecharts.base.time import Instant, from_seconds
 from statecharts.messages import payloads
 from statecharts.messages.errors import STALE_AFTER, EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
-from statecharts.model import accounts, presence
+from statecharts.model import accounts, impairment, presence
 from statecharts.model.entitlements import turn_end_date
 from statecharts.model.presence import Presence, Session, SessionEnd, SessionReset, Sessions
 from statecharts.model.seat import (
@@ -42,7 +42,7 @@ from statecharts.model.seat import (
 )
 from statecharts.model.step import Outage, Step, TimerFired
 from statecharts.model.table import PlayerEvent, add_if_newer
-from statecharts.model.turn import Choice
+from statecharts.model.turn import Choice, Turn
 from statecharts.policies.fields import DISCONNECT_REASONS
 
 _IGNORE = "ignore"
@@ -68,6 +68,7 @@ class Admission(Enum):
     CARD_CHOSEN_IN_ADVANCE = "the choice is stored until that hand's discard starts", None
     EXTENSION_BEFORE_START = "the extension is stored until its turn starts", None
     CLOSED_BEFORE_START = "that turn has not started, and will not be opened", None
+    GATEWAY_FAILED = "the player's gateway could not report their return", None
     ADVICE_RESET = "that turn is not open, but the action resets the counts for seat advice", None
     DEPARTURE_RECORDED = "the departure ends no turn; earlier sessions are removed", None
     TABLE_CLAIMED = "an engine took over the turns that started before its claim", None
@@ -78,7 +79,6 @@ class Admission(Enum):
     DUPLICATE = "the same or a newer event was already received", _IGNORE
     TURN_CLOSED = "the turn is closed", _IGNORE
     HAND_CLOSED = "the hand has ended", _IGNORE
-    TOO_LATE = "the turn timer is no longer running", _IGNORE
     NOT_AFFECTED = "the seat has no turn that this affects", _IGNORE
 
     def __init__(self, description: str, effect: str | None) -> None:
@@ -190,32 +190,40 @@ def _is_superseded(step: Step) -> bool:
     return False
 
 
+def resolve_action(event: Event, turn: Turn | None) -> Event:
+    """Return an event, with the meaning of an omitted `by` filled in if it is `turn.acted`."""
+    acted = event.data
+    if not isinstance(acted, payloads.TurnActed) or acted.by:
+        return event
+    is_decided = turn is not None and turn.turn_id == acted.turn_id and turn.decision
+    by = "decision" if is_decided else "player"
+    return replace(event, data=acted.model_copy(update={"by": by}))
+
+
 def _admit_action(step: Step) -> Admission:
     """Admit `turn.acted`. The player's own action also shows that they are present."""
     acted = step.payload(payloads.TurnActed)
     admission = _admit_close(step, acted.turn_id, Admission.ACTED)
+    is_current = admission is Admission.ACTED
+    # Remember every closing: if it omits `by`, its duplicate would look like the player's action.
+    is_counted = step.account.decisions or (is_current and step.turn.policy.advice)
+    is_new = is_counted and _remember_action(step)
     if acted.by != "player":
         return admission
-    if admission is not Admission.ACTED:
-        return (
-            Admission.ADVICE_RESET if step.account.decisions and _reset_advice(step) else admission
-        )
-    policy = step.turn.policy
-    if step.account.decisions or policy.advice:
-        _reset_advice(step)
-    if policy.consecutive_grace_seconds:
+    if is_new:
+        step.store(step.account.without_advice())
+    if not is_current:
+        return Admission.ADVICE_RESET if is_new else admission
+    if step.turn.policy.consecutive_grace_seconds:
         step.store(step.account.after_reconnect())
     return admission
 
 
-def _reset_advice(step: Step) -> bool:
-    """Clear the player's missed turns. Return False if the action is a duplicate or outdated."""
+def _remember_action(step: Step) -> bool:
+    """Store an action's date. Return False if it is a duplicate or outdated."""
     seat, known = step.seat, step.seat.actions
     seat.actions = add_if_newer(known, PlayerEvent(seat.player, step.source, step.date))
-    if seat.actions is known:
-        return False
-    step.store(step.account.without_advice())
-    return True
+    return seat.actions is not known
 
 
 def _admit_cancellation(step: Step) -> Admission:
@@ -247,17 +255,8 @@ def _admit_extension(step: Step) -> Admission:
     if seat.has_closed(data.turn_id):
         return Admission.TURN_CLOSED
     is_current = seat.turn is not None and seat.turn.turn_id == data.turn_id
-    if is_current and seat.state in GRACE_STATES and not _is_within_buffer(step):
-        return Admission.TOO_LATE
     seat.extensions = (*seat.extensions, extension)[-MAX_EXTENSIONS:]
     return Admission.EXTENDED if is_current else Admission.EXTENSION_BEFORE_START
-
-
-def _is_within_buffer(step: Step) -> bool:
-    """Return whether an event would have arrived in the buffer, had grace not started first."""
-    turn, last_tick = step.turn, step.context.last_tick
-    reached = turn.clock.reading(step.at if last_tick is None else Instant(last_tick))
-    return reached <= turn.end + max(turn.policy.buffer, turn.policy.report_wait)
 
 
 def _admit_departure(step: Step) -> Admission:
@@ -334,7 +333,8 @@ def _admit_pause(step: Step) -> Admission:
     if turn.skew and step.event.name is Trigger.TABLE_PAUSED and step.table.paused_at is not None:
         # The table can date the pause only by its arrival, but the turn knows the engine's clock.
         turn.clock = turn.clock.stop([(min(step.event.timestamp - turn.skew, step.at), step.at)])
-    turn.had_outage |= step.is_backlogged  # A delayed resume moves the end of the turn.
+    if step.is_backlogged:  # A delayed resume moves the end of the turn.
+        impairment.record_clock_fault(step, Impairment.BACKLOG)
     return Admission.PAUSE_RECORDED
 
 
@@ -347,7 +347,8 @@ def _admit_outage(step: Step, outage: Outage) -> Admission:
         turn.skew += outage.start - outage.end
     elif outage.end > turn.clock.started:
         turn.clock = turn.clock.stop([(outage.start, outage.end)])
-    turn.had_outage = True  # a new owner's slow clock can hide the length of a handover
+    # Even if nothing was stopped: a new owner's slow clock can hide the length of a handover.
+    impairment.record_clock_fault(step, outage.reason)
     return Admission.OUTAGE
 
 
@@ -355,7 +356,18 @@ def _admit_outage(step: Step, outage: Outage) -> Admission:
 
 
 def _admit_presence(step: Step) -> Admission:
-    """Apply a report to the seat's sessions, and reduce it to a change of the player's presence."""
+    """Apply a report to the seat's sessions, and to the impairment of an open turn."""
+    seat, before = step.seat, step.seat.sessions
+    admission = _change_presence(step)
+    if seat.state in OPEN_STATES and not step.turn.impairment:
+        impairment.update(step, before)
+        if admission.is_ignored and step.turn.impairment:
+            return Admission.GATEWAY_FAILED
+    return admission
+
+
+def _change_presence(step: Step) -> Admission:
+    """Update the sessions, and reduce that to a change of the player's presence."""
     seat, before = step.seat, step.seat.sessions
     was_connected = seat.presence() is Presence.CONNECTED
     seat.sessions = _update_sessions(step)
@@ -383,7 +395,12 @@ def _record_reconnect(step: Step, before: Sessions) -> None:
     seat, turn = step.seat, step.turn
     turn.reconnects += 1
     if _is_after_turn_end(step) and turn.presence_at_end is Presence.CONNECTED:
-        turn.presence_at_end = Presence.DISCONNECTED
+        # If this has overtaken the tick that starts the time bank, it must not deny the bank.
+        known = presence.find_presence(
+            before, seat.player, turn.engine_connected, turn_end_date(turn)
+        )
+        is_bank_due = seat.state is State.ACTING and turn.bank > 0
+        turn.presence_at_end = known if is_bank_due else Presence.DISCONNECTED
     had_session = any(session.player == seat.player for session in before)
     is_return = had_session or turn.engine_connected is not None
     if seat.state in TURN_TIME_STATES and is_return and turn.policy.min_after_reconnect:
@@ -418,13 +435,17 @@ def _update_sessions(step: Step) -> Sessions:
         case Trigger.GATEWAY_RESET:
             # The shard dates the loss of the sessions by the gateway's last heartbeat.
             known = step.context.resets.get(source, ())
-            same = (reset for reset in known if reset.timestamp == event.timestamp)
-            reset = next(same, None) or SessionReset.of(event, step.at, step.date, step.date)
+            reset = next((item for item in known if item.timestamp == event.timestamp), None)
+            if reset is None:  # There is no shard.
+                reset = SessionReset.of(event, step.at, step.date, step.date)
+                step.context = replace(step.context, resets={source: (*known, reset)})
             step.date = Instant(reset.end.date)
             return tuple(presence.reset(session, reset) for session in sessions)
         case Trigger.GATEWAY_EXPIRED:
             end = SessionEnd(step.date, step.at)
             return tuple(presence.suspend(session, source, end) for session in sessions)
+        case Trigger.GATEWAY_FORGOTTEN:
+            return tuple(presence.forget(session, source) for session in sessions)
         case Trigger.GATEWAY_HEARTBEAT:
             return tuple(presence.resume(session, source) for session in sessions)
     return _update_session(step, step.payload(payloads.SessionPayload))

@@ -2,6 +2,7 @@
 
 Before an event reaches the chart, `admission` reduces it to a signal. When the time has ended,
 `decision_table` chooses the action. Timers run on the turn's clock, which pauses and outages stop.
+A turn that a failure of the operator has impaired gets all the time there is (`model.impairment`).
 
 Of a signal's branches, the first whose guards hold is taken. If none does, the enclosing state
 handles the signal. `policies/adda52.md` lists the clauses and assumptions that are cited.
@@ -19,7 +20,7 @@ EXTRA_TIME = Choice(
     [
         Branch(
             "grace-begins-connected",
-            "the player may have been disconnected when the turn ended, and is connected now",
+            "the player is connected, but the turn is impaired or they may have missed its end",
             when=[guards.grace_owed, guards.connected],
             target=State.RETURNED,
             clause="assumption 2",
@@ -27,7 +28,7 @@ EXTRA_TIME = Choice(
         ),
         Branch(
             "grace-begins",
-            "the player was not connected when the turn ended",
+            "the player was not connected when the turn ended, or the turn is impaired",
             when=[guards.grace_owed],
             target=State.DISCONNECTION_GRACE,
             clause="I.ii.B",
@@ -152,6 +153,21 @@ BUFFER = Node(
                 recovery=True,
             ),
         ],
+        Signal.IMPAIR: [
+            Branch(
+                "time-bank-restored",
+                "the turn is impaired, so the time bank runs after all",
+                when=[guards.has_bank],
+                target=State.TIME_BANK,
+                recovery=True,
+            ),
+            Branch(
+                "buffer-restored",
+                "the turn is impaired, so the buffer runs in full",
+                do=actions.start_buffer,
+                recovery=True,
+            ),
+        ],
         Signal.EXTEND: [
             Branch(
                 "late-discard-extension",
@@ -238,10 +254,13 @@ GRACE = Node(
             ),
         ],
         Signal.EXTEND: [
+            Branch("grace-extended", "the engine extended the turn", do=actions.extend_grace),
+        ],
+        Signal.IMPAIR: [
             Branch(
-                "grace-extended",
-                "the engine had extended the turn",
-                do=actions.extend_grace,
+                "grace-restored",
+                "the turn is impaired, so the time bank and the grace period run in full",
+                do=actions.restore_grace,
                 recovery=True,
             ),
         ],
@@ -281,8 +300,8 @@ OPEN = Node(
     children=[ACTING, TIME_BANK, DISCARDING, BUFFER, GRACE],
     entry=actions.open_turn,
     exit=actions.charge_bank,
-    # Presence is data, which matters only when a timer expires or extra time is running.
-    ignores=[Signal.DISCONNECT, Signal.RECONNECT, Signal.RECOVER],
+    # Presence and impairment are data, which matter only once the turn time has ended.
+    ignores=[Signal.DISCONNECT, Signal.RECONNECT, Signal.RECOVER, Signal.IMPAIR],
     on={Signal.CLOSE: [Branch("closed", "the engine closed the turn", target=State.IDLE)]},
 )
 

@@ -71,7 +71,7 @@ def find_basis(step: Step, row: DecisionRow) -> Basis:
         presence is Presence.CONNECTED
         or (turn.choice is not None and turn.choice.card and turn.choice.date > turn.clock.started)
     )
-    # No room says what applies when a gateway is silent.
-    if is_unpublished_discard or when.is_unknown(step) or is_assumed(turn.policy, keys):
+    # No room says what applies after the operator's failure.
+    if is_unpublished_discard or turn.impairment or is_assumed(turn.policy, keys):
         return Basis.ASSUMPTION
     return Basis.TEXT

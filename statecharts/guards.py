@@ -4,9 +4,9 @@
 """
 
 from statecharts.messages.payloads import DiscardTurn, TurnStarted
-from statecharts.model import entitlements
+from statecharts.model import entitlements, impairment
 from statecharts.model.entitlements import presence_at_end
-from statecharts.model.presence import Presence
+from statecharts.model.presence import Presence, current_sessions
 from statecharts.model.step import Step
 from statecharts.notation import Guard, guard
 from statecharts.policies.policy import Policy
@@ -101,12 +101,13 @@ def present(step: Step) -> bool:
     return presence is not Presence.DISCONNECTED or presence_at_end(step) is Presence.CONNECTED
 
 
-def is_unknown(step: Step) -> bool:
-    """Return whether the player's gateway is silent, or was at the end of the turn."""
-    return Presence.UNKNOWN in (step.seat.presence(), presence_at_end(step))
+@guard("gateway silent")
+def unknown(step: Step) -> bool:
+    """Return whether a silent gateway hides the player's presence, or did when the turn ended."""
+    sessions = current_sessions(step.seat.sessions, step.seat.player)
+    is_hidden = any(impairment.is_silent(step, session) for session in sessions)
+    return is_hidden or presence_at_end(step) is Presence.UNKNOWN
 
-
-unknown = Guard("gateway silent", is_unknown)
 
 # -- The time bank and the buffer
 
@@ -184,4 +185,4 @@ def protected(step: Step) -> bool:
     if (step.seat.presence() if turn.grace else presence_at_end(step)) is Presence.CONNECTED:
         return False
     reason = entitlements.disconnect_reason(step)
-    return is_unknown(step) or reason not in protection.not_for_reasons
+    return reason not in protection.not_for_reasons or bool(unknown.test(step))

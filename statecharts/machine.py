@@ -14,8 +14,8 @@ from msgspec.structs import replace
 from transitions.extensions.nesting import HierarchicalMachine, NestedState
 
 from statecharts.actions import header
-from statecharts.admission import Admission, admit, forget_departed
-from statecharts.base.states import OPEN_STATES, Signal, State, Trigger
+from statecharts.admission import Admission, admit, forget_departed, resolve_action
+from statecharts.base.states import OPEN_STATES, Impairment, Signal, State, Trigger
 from statecharts.base.time import MILLISECOND, Instant, date_event
 from statecharts.chart import CHART, PATHS, TRANSITIONS
 from statecharts.messages.events import Event
@@ -78,6 +78,14 @@ class Outcome(Struct, frozen=True):
         if isinstance(self.cause, Event):
             return self.cause.name
         return Trigger.DEADLINE if isinstance(self.cause, TimerFired) else Trigger.OUTAGE
+
+    @property
+    def impairment(self) -> Impairment | None:
+        """The cause, if this step impaired a turn."""
+        old, new = self.before.turn, self.seat.turn
+        if new is None or (old and old.impairment and old.turn_id == new.turn_id):
+            return None
+        return new.impairment
 
     def is_routine(self, effect: Change | TurnOutput) -> bool:
         """Return whether an effect is a turn's punctual start, or its closing within the turn time.
@@ -156,13 +164,17 @@ def step(seat: Seat, cause: Cause, at: int, policy: Policy, context: ShardContex
     Raises:
         EventRefusedError: If the event cannot be applied.
     """
-    at = Instant(at)
-    date = date_event(cause.timestamp, at, context.latest_date) if isinstance(cause, Event) else at
+    date = at = Instant(at)
+    if isinstance(cause, Event):
+        cause = resolve_action(cause, seat.turn)
+        date = date_event(cause.timestamp, at, context.latest_date)
     draft = Step(copy(seat), cause, at, date, policy, context, context.table)
     draft.seat.turn = seat.turn and copy(seat.turn)
     admission = admit(draft)
     if admission.is_ignored:
         return Outcome(seat, seat, context, cause, at, date, admission)
+    if seat.turn and draft.turn.impairment is not seat.turn.impairment:
+        _send(draft, Signal.IMPAIR)
     if admission.signal is Signal.START and seat.turn:  # the engine never closed the previous turn
         _send(draft, Signal.CLOSE)
     if admission.signal:

@@ -3,11 +3,15 @@
 A heartbeat's TTL runs on a clock that outages stop, like a turn's. It starts at the heartbeat's
 date, but not before the last tick (or `stored_after`, if that is earlier), so a wrong clock
 on the gateway hardly affects it.
+
+A gateway whose heartbeat has expired is *silent*. After `FORGET_AFTER` of silence its sessions end
+and it is forgotten. One that stops cleanly takes the same path, but its expiry is expected.
 """
 
 import math
 from collections.abc import Iterable
 from enum import IntEnum
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -22,6 +26,7 @@ from statecharts.model.stored import Stored
 
 MAX_GATEWAYS = 1024
 """The number of gateways whose resets or heartbeats are remembered."""
+FORGET_AFTER = 300 * SECOND
 CLOCK_STEP_EVIDENCE = 5 * SECOND
 """Outdated heartbeats that keep pace with time for this long mean that a clock was set back."""
 
@@ -30,8 +35,9 @@ class GatewayStatus(IntEnum):
     """The status of a gateway. Unless it is live, it may have suspended sessions."""
 
     LIVE = 1
-    RESET = 2  # not monitored until its next heartbeat
-    EXPIRED = 3
+    RESET = 2  # it has stopped, or will send a heartbeat within its TTL
+    SILENT = 3
+    ACTIVE = 4  # it was reset or silent, and has since opened a session without a heartbeat
 
 
 class Gateway(Stored, frozen=True):
@@ -43,7 +49,8 @@ class Gateway(Stored, frozen=True):
     seen_at: int
     """The heartbeat's date, but at most one TTL before its TTL started."""
     ttl: int
-    expires_at: int | None
+    expires_at: int
+    """When the gateway falls silent or, if it is silent, when it is forgotten."""
     previous_seen_at: int | None = None
     """`seen_at` of the preceding heartbeat, for a reset that this one has overtaken."""
     status: GatewayStatus = GatewayStatus.LIVE
@@ -51,6 +58,15 @@ class Gateway(Stored, frozen=True):
     """The timestamp and delay of the first in a series of equally delayed, outdated heartbeats."""
     published: int | None = None
     """The timestamp as published, which differs from `timestamp` if it was in the future."""
+
+
+class Expiry(NamedTuple):
+    """A gateway has fallen silent, or has been forgotten."""
+
+    event: Event
+    """The input for its seats, dated at its last heartbeat."""
+    is_unexpected: bool
+    """Whether it fell silent without having reported its shutdown."""
 
 
 def _add_running_time(start: int, duration: int, outages: tuple[Interval, ...]) -> Instant:
@@ -63,6 +79,8 @@ class GatewayMonitor:
     def __init__(self, gateways: Iterable[Gateway] = ()) -> None:
         """Create a monitor, optionally from a snapshot."""
         self._gateways = {gateway.source: gateway for gateway in gateways}
+        self.silent = find_silent(self.snapshot())
+        """The sources of the silent gateways."""
         self._no_expiry_before: float = 0
         """A lower bound, so that the gateways are searched about once per TTL."""
 
@@ -105,14 +123,16 @@ class GatewayMonitor:
         return True
 
     def record_connect(self, source: str, arrival: int, outages: tuple[Interval, ...]) -> None:
-        """Schedule another expiry if an expired gateway has opened a session."""
+        """Give a gateway that was reset or silent one TTL, because it has opened a session."""
         gateway = self._gateways.get(source)
-        if gateway and gateway.status is GatewayStatus.EXPIRED and gateway.expires_at is None:
+        if gateway and gateway.status in (GatewayStatus.RESET, GatewayStatus.SILENT):
             expires_at = _add_running_time(arrival, gateway.ttl, outages)
-            self._store(replace(gateway, expires_at=expires_at))
+            self._store(replace(gateway, status=GatewayStatus.ACTIVE, expires_at=expires_at))
 
-    def record_reset(self, event: Event, date: int) -> int:
-        """Stop monitoring a gateway that was reset, and return when its sessions ended.
+    def record_reset(
+        self, event: Event, arrival: int, date: int, outages: tuple[Interval, ...]
+    ) -> int:
+        """Give a gateway that was reset one TTL to come back, and return when its sessions ended.
 
         A gateway that restarts within its TTL lost its sessions at the crash, not at the reset.
         """
@@ -122,54 +142,65 @@ class GatewayMonitor:
         if date <= gateway.timestamp:
             return min(date, gateway.previous_seen_at or date)
         outdated_until = date - 1  # the old process's heartbeats may be in transit
+        expires_at = _add_running_time(arrival, gateway.ttl, outages)
+        status = GatewayStatus.RESET
         self._store(
-            replace(gateway, timestamp=outdated_until, status=GatewayStatus.RESET, expires_at=None)
+            replace(gateway, timestamp=outdated_until, status=status, expires_at=expires_at)
         )
         return gateway.seen_at if gateway.status is GatewayStatus.LIVE else date
 
     def change_clock(self, old: TurnClock, new: TurnClock) -> None:
         """Move every expiry to where the new clock has the reading that the old one had."""
         for gateway in self.snapshot():
-            if gateway.expires_at is not None:
-                expires_at = new.instant(old.reading(Instant(gateway.expires_at)))
-                self._store(replace(gateway, expires_at=expires_at))
+            expires_at = new.instant(old.reading(Instant(gateway.expires_at)))
+            self._store(replace(gateway, expires_at=expires_at))
 
     def next_expiry(self, before: float = math.inf) -> tuple[int, str] | None:
         """Return the earliest expiry strictly before a time, with its gateway, or None."""
         if before <= self._no_expiry_before:
             return None
-        expiries = (
-            (gateway.expires_at, source)
-            for source, gateway in self._gateways.items()
-            if gateway.expires_at is not None
-        )
+        expiries = ((gateway.expires_at, source) for source, gateway in self._gateways.items())
         earliest = min(expiries, default=None)
         self._no_expiry_before = math.inf if earliest is None else earliest[0]
         return earliest if self._no_expiry_before < before else None
 
-    def expire(self, source: str) -> Event:
-        """Mark a gateway as expired. Return the input for its seats, dated at its heartbeat."""
+    def expire(self, source: str, outages: tuple[Interval, ...]) -> Expiry:
+        """Mark a gateway as silent or, if it already is, forget it."""
         gateway = self._gateways[source]
-        self._store(replace(gateway, status=GatewayStatus.EXPIRED, expires_at=None))
+        if gateway.status is GatewayStatus.SILENT:
+            name = Trigger.GATEWAY_FORGOTTEN
+            self._forget(source)
+        else:
+            name = Trigger.GATEWAY_EXPIRED
+            expires_at = _add_running_time(gateway.expires_at, FORGET_AFTER, outages)
+            self._store(replace(gateway, status=GatewayStatus.SILENT, expires_at=expires_at))
         data = GatewayHeartbeat.model_construct(ttl_seconds=gateway.ttl / SECOND)
-        return Event(
-            gateway.event_id, source, Trigger.GATEWAY_EXPIRED, gateway.seen_at, "", None, data
-        )
+        event = Event(gateway.event_id, source, name, gateway.seen_at, "", None, data)
+        return Expiry(event, gateway.status in (GatewayStatus.LIVE, GatewayStatus.ACTIVE))
 
     def _store(self, gateway: Gateway) -> None:
         self._gateways[gateway.source] = gateway
-        if gateway.expires_at is not None:
-            self._no_expiry_before = min(self._no_expiry_before, gateway.expires_at)
+        self._no_expiry_before = min(self._no_expiry_before, gateway.expires_at)
+        if (gateway.status is GatewayStatus.SILENT) != (gateway.source in self.silent):
+            self.silent ^= {gateway.source}
+
+    def _forget(self, source: str) -> None:
+        del self._gateways[source]
+        self.silent -= {source}
 
     def _make_room(self, event: Event) -> None:
-        """Forget the gateway that has been down the longest, if there are too many."""
+        """Forget the gateway that has been silent the longest, if there are too many."""
         if len(self._gateways) < MAX_GATEWAYS:
             return
-        down = [(item.seen_at, item.source) for item in self.snapshot() if item.expires_at is None]
-        if not down:
+        if not self.silent:
             detail = f"source: {MAX_GATEWAYS} gateways are already live; use one source per gateway"
             raise EventRefusedError(RefusalCode.INVALID, detail, event.identity)
-        del self._gateways[min(down)[1]]
+        self._forget(min((self._gateways[source].seen_at, source) for source in self.silent)[1])
+
+
+def find_silent(gateways: Iterable[Gateway]) -> frozenset[str]:
+    """Return the sources of the silent gateways."""
+    return frozenset(item.source for item in gateways if item.status is GatewayStatus.SILENT)
 
 
 def merge_gateways(gateways: Iterable[Gateway]) -> tuple[Gateway, ...]:

@@ -11,7 +11,7 @@ from actors.shard import shadow
 from actors.shard.late_disconnects import MAX_TIMEOUTS, RETENTION, LateDisconnect, find_timeout
 from actors.shard.published import user_of
 from actors.shard.seat_actor import SeatActor
-from actors.shard.tally import find_facts, start_tally, update_tally, used_time
+from actors.shard.tally import find_facts, used_time
 from actors.shard.timeline import (
     Entry,
     EventEntry,
@@ -97,7 +97,7 @@ def record_abandoned(actor: SeatActor, before: Seat, notice: TurnUncovered) -> T
     change = at, before.state, State.IDLE, Trigger.DEADLINE, None, ABANDONED, before.presence()
     timeline = timeline.add(_output_entry(notice), TransitionEntry(*change, None))
     if before.turn:
-        facts = find_facts(timeline.tally, before, before.turn.clock.reading(Instant(at)))
+        facts = find_facts(before, before.turn.clock.reading(Instant(at)))
         timeline = replace(timeline, facts=facts)
     return replace(timeline, at=at)
 
@@ -113,8 +113,7 @@ def _new_timeline(actor: SeatActor, outcome: Outcome) -> Timeline:
     started = turn.clock.started if turn else max(outcome.date, earliest)
     sessions = _summarize_sessions(outcome.seat, actor.users, data.player_id)
     ids = outcome.seat.table_id, outcome.seat.number, data.turn_id, data.hand_id, data.player_id
-    tally = start_tally(outcome.seat)
-    return Timeline(*ids, started, (policy.name, policy.digest), sessions, tally=tally)
+    return Timeline(*ids, started, (policy.name, policy.digest), sessions)
 
 
 def _append(actor: SeatActor, timeline: Timeline, outcome: Outcome) -> Iterator[Timeline]:
@@ -122,8 +121,6 @@ def _append(actor: SeatActor, timeline: Timeline, outcome: Outcome) -> Iterator[
     entries: list[Entry] = []
     if isinstance(outcome.cause, Event):
         entries.append(_event_entry(outcome.cause, outcome, timeline))
-    if (tally := update_tally(timeline.tally, outcome)) is not timeline.tally:
-        timeline = replace(timeline, tally=tally)
     is_closed = is_complete = False
     for effect in outcome.effects:
         if (effect.turn if isinstance(effect, Change) else effect).turn_id != timeline.turn_id:
@@ -134,7 +131,7 @@ def _append(actor: SeatActor, timeline: Timeline, outcome: Outcome) -> Iterator[
             is_closed = is_complete = True
         elif isinstance(effect, Change) and effect.target not in OPEN_STATES:
             is_closed, is_complete = effect.target is State.IDLE, True
-            facts = timeline.facts or find_facts(tally, outcome.before, used_time(outcome))
+            facts = timeline.facts or find_facts(outcome.before, used_time(outcome))
             timeline = replace(timeline, facts=facts)
         elif isinstance(effect, Change) and effect.source is State.IDLE:
             started, outages = timeline.started_at, outcome.context.outages
@@ -153,7 +150,7 @@ def _ends_uneventfully(timeline: Timeline, outcome: Outcome) -> bool:
         outcome.admission is Admission.ACTED
         and isinstance(cause, Event)
         and cause.payload(TurnActed).by == "player"
-        and not (turn is None or turn.had_outage or timeline.omitted)
+        and not (turn is None or turn.impairment or timeline.omitted)
         and any(isinstance(e, TransitionEntry) and e.source == State.IDLE for e in timeline.entries)
         and all(map(_is_uneventful, timeline.entries))
     )

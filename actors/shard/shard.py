@@ -232,8 +232,11 @@ class Shard:
                 self._step(self._store.tables[table_id].seats[number], timer, due, outputs)
             elif expiry:
                 due, source = expiry
-                self.observer(GatewayExpired(source))
-                event = self.gateways.expire(source)
+                event, is_unexpected = self.gateways.expire(source, self.outages)
+                if is_unexpected:
+                    self.observer(GatewayExpired(source))
+                if event.name is Trigger.GATEWAY_FORGOTTEN:
+                    self._resets.pop(source, None)
                 self._step_all(self._store.affected_actors(event), event, due, outputs)
             else:
                 break
@@ -353,7 +356,9 @@ class Shard:
         if any(reset.timestamp == event.timestamp for reset in known):
             return False
         date = self._date(event, arrival)
-        reset = SessionReset.of(event, arrival, date, self.gateways.record_reset(event, date))
+        reset = SessionReset.of(
+            event, arrival, date, self.gateways.record_reset(event, arrival, date, self.outages)
+        )
         self._resets.pop(reset.source, None)
         recent = sorted([*known, reset], key=lambda item: item.date)
         self._resets[reset.source] = tuple(recent[-MAX_RESETS:])
@@ -475,6 +480,7 @@ class Shard:
             self._last_tick,
             self.max_clock_lag,
             self._latest_date,
+            self.gateways.silent,
         )
 
     def _actors(self, states: Collection[State] = tuple(State)) -> Iterable[SeatActor]:

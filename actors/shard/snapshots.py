@@ -11,7 +11,7 @@ from typing import Any, Generic, TypeVar
 from msgspec import Struct, convert
 
 from actors.shard import shadow, timeline
-from actors.shard.gateways import Gateway
+from actors.shard.gateways import Gateway, find_silent
 from actors.shard.late_disconnects import Timeout
 from actors.shard.shadow import Shadow
 from actors.shard.timeline import SessionUsers, Timeline
@@ -161,4 +161,5 @@ def build_context(snapshot: ShardSnapshot, table: Table) -> ShardContext:
         snapshot.outages,
         snapshot.last_tick,
         latest_date=snapshot.latest_date,
+        silent_gateways=find_silent(snapshot.gateways),
     )

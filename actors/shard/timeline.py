@@ -179,28 +179,14 @@ class Facts(TypedDict):
     """When the player's last session ended, if they were not connected throughout."""
     lost_to_gateway: bool
     """Whether that session ended because its gateway was reset or fell silent."""
-    gateway_failed: bool
-    """Whether such a failure left the player without a connection at any time in the turn."""
     turn_time_ms: int
     """The turn timer, the engine's extensions, and the time bank if it started."""
     elapsed_ms: int
     """How long the turn's clock ran."""
     extra_time_ms: int
-    """The time used after the turn time through a disconnect or reconnect, unless it is excused."""
-    excused: bool
-    """Whether a gateway's failure or an outage affected the time after the turn."""
-
-
-class Tally(Stored, frozen=True):
-    """What `Facts` need to know about the earlier steps of a turn."""
-
-    gateway_failed: bool = False
-    is_cut_off: bool = False
-    """Whether a gateway's failure caused the latest disconnect or reconnect."""
-    excused_from: int | None = None
-    """The reading of the turn's clock after which extra time is the operator's doing."""
-    late_extension: int = 0
-    """The time that the engine added after the extra time had started."""
+    """The time used after the turn time through a disconnect or reconnect. 0 if impaired."""
+    impairment: str | None
+    """The operator's failure that impaired the turn, if any: a value of `Impairment`."""
 
 
 class Timeline(Stored, frozen=True):
@@ -221,7 +207,6 @@ class Timeline(Stored, frozen=True):
     connected_timeout: dict[str, Any] | None = None
     """If the player counted as connected when their time ran out: `at`, and their `sessions`."""
     facts: Facts | None = None
-    tally: Tally = Tally()
     at: int = 0
     """When the turn was decided or closed, once it is."""
 

@@ -16,6 +16,7 @@ from collections import OrderedDict
 from actors.broker.clock import Clock
 from actors.broker.topology import PROBE_TYPE
 from actors.broker.transport import Delivery, Message
+from statecharts.base.states import Impairment
 from statecharts.base.time import MILLISECOND
 from statecharts.model.context import TICK_INTERVAL
 from statecharts.model.step import Outage
@@ -76,7 +77,7 @@ class Ticker:
         now = self._clock.now()
         for start, size in self._clock.steps[self._steps_followed :]:
             self._steps_followed += 1
-            self._outages.append(Outage(start, start + size))
+            self._outages.append(Outage(start, start + size, Impairment.CLOCK_STEP))
             self._last_confirm += size
             if size < 0:  # Only a backward step moves the times before it, and so their deadlines.
                 self._last_sent += size
@@ -129,12 +130,12 @@ class Ticker:
 
     def _hand_over(self, last_tick: int, watermark: int, now: int) -> None:
         if watermark > now:  # The previous owner's clock was ahead of this one.
-            self._outages.append(Outage(watermark, now))
+            self._outages.append(Outage(watermark, now, Impairment.HANDOVER))
             last_tick -= watermark - now
         self._handed_over_at = last_tick
         if last_tick < now:
             recovery = self._threshold if now - last_tick > self._threshold else 0
-            self._outages.append(Outage(last_tick, now + recovery))
+            self._outages.append(Outage(last_tick, now + recovery, Impairment.HANDOVER))
 
     def _check_gap(self, now: int) -> None:
         if now - self._last_confirm > self._threshold:

@@ -118,8 +118,19 @@ groups:
         expr: sum(increase(seatwarden_gateway_expiries_total[10m])) > 0
         labels: {severity: ticket}
         annotations:
-          summary: A gateway stopped sending heartbeats, and its players were counted as disconnected.
+          summary: A gateway stopped sending heartbeats, so its players' turns are impaired.
           runbook: deploy/runbooks.md#gatewayexpired
+
+      # One failure impairs turns for at most five minutes, which leave the window in five more.
+      - alert: TurnsImpaired
+        expr: >-
+          sum by (cause) (rate(seatwarden_impaired_turns_total[5m])) > 0.02 *
+          scalar(sum(rate(seatwarden_events_total{type="turn.started"}[5m])))
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Over 2% of turns are getting free extra time, with the cause {{ $labels.cause }}."
+          runbook: deploy/runbooks.md#turnsimpaired
 
       - alert: EventsRefused
         expr: sum by (code) (rate(seatwarden_refused_events_total[10m])) > 0.1

@@ -19,8 +19,9 @@ class State(StrEnum):
 class Trigger(StrEnum):
     """An input to a seat: an incoming event type, a timer or an outage.
 
-    `deadline` is an expired timer, `outage` is a failure of the service or broker, and
-    `gateway.expired` is the expiry of a gateway's heartbeat.
+    `deadline` is an expired timer, `outage` is a failure of the service or broker,
+    `gateway.expired` is the expiry of a gateway's heartbeat, and `gateway.forgotten` follows after
+    five more minutes of silence.
     """
 
     TURN_STARTED = "turn.started"
@@ -33,6 +34,7 @@ class Trigger(StrEnum):
     GATEWAY_RESET = "gateway.reset"
     GATEWAY_HEARTBEAT = "gateway.heartbeat"
     GATEWAY_EXPIRED = "gateway.expired"
+    GATEWAY_FORGOTTEN = "gateway.forgotten"
     SEAT_VACATED = "seat.vacated"
     HAND_ENDED = "hand.ended"
     TABLE_PAUSED = "table.paused"
@@ -59,6 +61,23 @@ class Signal(StrEnum):
     """The player opened a new session."""
     RECOVER = "recover"
     """The heartbeats of the player's gateway resumed."""
+    IMPAIR = "impair"
+    """The turn has become impaired. This precedes any other signal for the same input."""
+
+
+class Impairment(StrEnum):
+    """The operator's failure that impaired a turn. See `statecharts.model.impairment`."""
+
+    GATEWAY_SILENT = "gateway-silent"
+    GATEWAY_RESET = "gateway-reset"
+    OUTAGE = "outage"
+    HANDOVER = "handover"
+    CLOCK_STEP = "clock-step"
+    LOST_JOURNAL = "lost-journal"
+    LATE_START = "late-start"
+    """`turn.started` arrived too late to keep its date."""
+    BACKLOG = "backlog"
+    """A pause or resume waited in the shard's queue."""
 
 
 TURN_TIME_STATES = (State.ACTING, State.TIME_BANK, State.DISCARDING)
@@ -74,5 +93,6 @@ PRESENCE_TRIGGERS = (
     Trigger.GATEWAY_RESET,
     Trigger.GATEWAY_HEARTBEAT,
     Trigger.GATEWAY_EXPIRED,
+    Trigger.GATEWAY_FORGOTTEN,
 )
 """The events that report changes to a player's connection."""

@@ -87,7 +87,7 @@ class Event(Struct, frozen=True, gc=False):
     @property
     def type(self) -> EventType:
         """The declaration of this event's type. An expiry has that of the expired heartbeat."""
-        is_expiry = self.name is Trigger.GATEWAY_EXPIRED
+        is_expiry = self.name in (Trigger.GATEWAY_EXPIRED, Trigger.GATEWAY_FORGOTTEN)
         return EVENT_TYPES[Trigger.GATEWAY_HEARTBEAT if is_expiry else self.name]
 
     @property

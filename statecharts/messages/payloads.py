@@ -328,9 +328,10 @@ class TurnActed(TurnPayload, HandPayload):
     action: Id | None = None
     """The engine's name for the action."""
 
-    by: Literal["player", "decision", "engine", "fallback"] = "player"
+    by: Literal["player", "decision", "engine", "fallback"] | None = None
     """The origin of the action: the player, a `decision.made` message, the engine itself, or the
-    engine's `fallback` when no decision reached it. A fallback uses no grace budget or protection.
+    engine's `fallback` when no decision reached it. If it is omitted, an undecided turn counts
+    as played by the player, and a decided one as closed by its decision.
     """
 
 

@@ -29,6 +29,8 @@ class ShardContext(Struct, frozen=True):
     max_clock_lag: int = MAX_CLOCK_LAG
     latest_date: int = 0
     """The latest date of any event so far."""
+    silent_gateways: frozenset[str] = frozenset()
+    """The sources of the gateways whose heartbeats have expired."""
 
     def shard_time(self, arrival: Instant) -> Instant:
         """Return an event's arrival time, less any wait in a backlog: it precedes the next tick."""

@@ -7,7 +7,7 @@ clauses and assumptions are listed in `policies/adda52.md`.
 from statecharts.base.digests import digest64
 from statecharts.base.time import Instant, Reading, from_seconds
 from statecharts.model.clock import START, TurnClock
-from statecharts.model.presence import GATEWAY_RESET, Presence, last_ended_session
+from statecharts.model.presence import Presence, last_ended_session
 from statecharts.model.step import Step
 from statecharts.model.turn import Turn
 
@@ -27,29 +27,13 @@ def presence_at_end(step: Step) -> Presence:
     return step.seat.presence(turn_end_date(turn))
 
 
-def is_in_doubt(step: Step) -> bool:
-    """Return whether an operator's failure hides whether the player would have been connected.
-
-    An outage moves the end of the turn, which matters unless the player was connected throughout.
-    """
-    turn = step.turn
-    if turn.had_outage and (turn.disconnects or turn.reconnects):
-        return True
-    return presence_at_end(step) is Presence.UNKNOWN
-
-
 def is_disconnected(step: Step) -> bool:
-    """Return whether the player is known to have been disconnected since the end of the turn."""
+    """Return whether the player has been disconnected since the end of an unimpaired turn."""
     return (
-        step.seat.presence() is Presence.DISCONNECTED
+        not step.turn.impairment
+        and step.seat.presence() is Presence.DISCONNECTED
         and presence_at_end(step) is Presence.DISCONNECTED
-        and not is_in_doubt(step)
     )
-
-
-def may_have_missed_end(step: Step) -> bool:
-    """Return whether the player gets the time that a disconnect at the end of the turn earns."""
-    return presence_at_end(step) is not Presence.CONNECTED or is_in_doubt(step)
 
 
 def disconnect_reason(step: Step) -> str | None:
@@ -62,13 +46,7 @@ def disconnect_reason(step: Step) -> str | None:
     if session is None or session.end is None or any(item.is_live for item in earlier):
         return None  # only the engine or a reconnect revealed the disconnect
     # A reason that arose afterwards does not count against the player.
-    is_relevant = session.since <= until or session.end.reason == GATEWAY_RESET
-    return session.end.reason if is_relevant else None
-
-
-def is_operator_at_fault(step: Step) -> bool:
-    """Return whether extra time results from an outage or a gateway's failure, and so is free."""
-    return is_in_doubt(step) or disconnect_reason(step) == GATEWAY_RESET
+    return session.end.reason if session.since <= until else None
 
 
 # -- Time bank and buffer
@@ -85,8 +63,12 @@ def has_bank_if_disconnected(turn: Turn) -> bool:
 
 
 def has_bank(step: Step) -> bool:
-    """Return whether the time bank starts when the turn timer expires."""
-    return step.turn.bank > 0 and (has_bank_if_disconnected(step.turn) or not is_disconnected(step))
+    """Return whether the player is owed a time bank that has not started."""
+    turn = step.turn
+    if turn.in_bank or not turn.bank:
+        return False
+    is_present = presence_at_end(step) is Presence.CONNECTED
+    return is_present or turn.impairment is not None or has_bank_if_disconnected(turn)
 
 
 def buffer_length(step: Step) -> int:
@@ -95,7 +77,8 @@ def buffer_length(step: Step) -> int:
     if is_disconnected(step):
         return policy.buffer if is_owed_grace(step) else 0
     would_benefit = grace_length(step) or has_protection(step)
-    return policy.report_wait if would_benefit else policy.buffer_if_connected
+    wait = policy.report_wait if would_benefit else policy.buffer_if_connected
+    return max(wait, policy.buffer) if step.turn.impairment else wait
 
 
 # -- Grace period
@@ -125,7 +108,11 @@ def forfeits_grace(step: Step) -> bool:
 def is_owed_grace(step: Step) -> bool:
     """Return whether a grace period follows the buffer."""
     turn = step.turn
-    if not (qualifies_for_grace(turn) and may_have_missed_end(step)) or forfeits_grace(step):
+    if not qualifies_for_grace(turn):
+        return False
+    if turn.impairment:
+        return True
+    if presence_at_end(step) is Presence.CONNECTED or forfeits_grace(step):
         return False
     if turn.policy.grace_starts_at == "disconnect":
         return grace_period(step)[1] > turn.end
@@ -143,7 +130,7 @@ def grace_length(step: Step) -> int:
 def grace_period(step: Step) -> tuple[Reading, Reading]:
     """Return the start and end of the grace period. It may be empty, or over before the turn is."""
     turn = step.turn
-    if turn.policy.grace_starts_at == "turn_end":
+    if turn.policy.grace_starts_at == "turn_end" or turn.impairment:
         start = turn.end + turn.policy.buffer
         return start, start + grace_length(step)
     disconnect = _disconnect_reading(step)
@@ -170,6 +157,8 @@ def _tier_length(turn: Turn) -> int:
 def _grace_limit(step: Step) -> int | None:
     """Return the most grace time that the player's earlier turns leave, or None for no limit."""
     turn, policy = step.turn, step.turn.policy
+    if turn.impairment:  # Its grace period is free, so it does not draw on what is left.
+        return None
     per_hand = policy.grace_uses_per_hand
     if per_hand and step.account.for_hand(digest64(turn.hand_id)).hand_uses >= per_hand:
         return 0
@@ -187,8 +176,7 @@ def _disconnect_reading(step: Step) -> Reading:
     session = last_ended_session(step.seat.sessions, step.seat.player)
     if session is None or session.end is None:  # only the engine reported it
         return START
-    # After a handover or a step of the shard's clock, the gateway's dates may not be comparable.
-    date = session.end.counts_from(0 if turn.had_outage else turn.policy.report_wait)
+    date = session.end.counts_from(turn.policy.report_wait)
     return min(turn.end, _full_clock(step).reading(date))
 
 

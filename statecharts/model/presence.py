@@ -11,7 +11,7 @@ and times are microseconds since the Unix epoch.
 """
 
 import math
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from enum import IntEnum, StrEnum
 from typing import Self
 
@@ -23,8 +23,8 @@ from statecharts.model.stored import Stored
 
 MAX_SESSIONS = 16
 MAX_DISCONNECTS = 8
-GATEWAY_RESET = "gateway-reset"
-"""The `reason` of a session that a `gateway.reset` ended."""
+GATEWAY_FAILED = "gateway-failed"
+"""The `reason` of a session that ended because its gateway was reset or forgotten."""
 _NEVER = -(2**63)
 
 
@@ -42,7 +42,7 @@ class SessionStatus(IntEnum):
 
     LIVE = 1
     SUSPENDED = 2  # its gateway's heartbeat expired, but may resume
-    DEAD = 3  # disconnected, or its gateway was reset
+    DEAD = 3  # disconnected, or its gateway was reset or forgotten
     KILLED = 4  # replaced by a connection that declared itself the only one (`sole`)
     GONE = 5  # the player left the seat; kept only to detect duplicates
 
@@ -53,7 +53,7 @@ class SessionEnd(Stored, frozen=True):
     date: int
     arrival: int
     reason: str | None = None
-    """The gateway's reason if it is a recognized one, or `GATEWAY_RESET`."""
+    """The gateway's reason if it is a recognized one, or `GATEWAY_FAILED`."""
 
     def counts_from(self, max_delay: int) -> Instant:
         """Return the date, but at most `max_delay` before the report.
@@ -75,7 +75,7 @@ class SessionReset(Stored, frozen=True):
     @classmethod
     def of(cls, event: Event, arrival: int, date: int, lost_at: int) -> Self:
         """Convert an event, given when the gateway lost its sessions."""
-        end = SessionEnd(lost_at, arrival, GATEWAY_RESET)
+        end = SessionEnd(lost_at, arrival, GATEWAY_FAILED)
         return cls(event.gateway, event.timestamp, date, end)
 
 
@@ -123,7 +123,7 @@ SessionResets = Mapping[str, tuple[SessionReset, ...]]
 
 
 def find_presence(
-    sessions: Iterable[Session], player: int, engine_connected: bool | None, at: float = math.inf
+    sessions: Sequence[Session], player: int, engine_connected: bool | None, at: float = math.inf
 ) -> Presence:
     """Return a player's presence.
 
@@ -141,11 +141,37 @@ def find_presence(
         if session.end is None or session.end.date > at:
             if session.connected_at is not None:
                 return Presence.CONNECTED
-        elif session.status is SessionStatus.SUSPENDED:
+        elif session.status is SessionStatus.SUSPENDED and not _has_moved(session, sessions):
             presence = Presence.UNKNOWN
         else:
             presence = presence or Presence.DISCONNECTED
     return presence or (Presence.DISCONNECTED if engine_connected is False else Presence.CONNECTED)
+
+
+def current_sessions(sessions: Sessions, player: int) -> list[Session]:
+    """Return the sessions on whose gateways a player depends.
+
+    These are the open ones or, without any, the latest, whose gateway would report their return.
+    """
+    own = [session for session in sessions if session.player == player]
+    if current := [item for item in own if item.is_open and not _has_moved(item, own)]:
+        return current
+    latest = last_ended_session(own, player)
+    return [latest] if latest else []
+
+
+def _has_moved(session: Session, sessions: Iterable[Session]) -> bool:
+    """Return whether a suspended session's player has since connected to another gateway.
+
+    The session then stops counting, or it would hide their later disconnects. It does not end,
+    because it counts again if its gateway was only cut off from the broker, and recovers.
+    """
+    return session.status is SessionStatus.SUSPENDED and any(
+        other.player == session.player
+        and other.source != session.source
+        and other.opened > session.since
+        for other in sessions
+    )
 
 
 def last_ended_session(sessions: Iterable[Session], player: int) -> Session | None:
@@ -231,6 +257,14 @@ def resume(session: Session, source: str) -> Session:
     if session.source != source or session.status is not SessionStatus.SUSPENDED:
         return session
     return replace(session, status=SessionStatus.LIVE, end=None)
+
+
+def forget(session: Session, source: str) -> Session:
+    """End a session if it is suspended on a gateway that has been silent for too long."""
+    if session.source != source or session.status is not SessionStatus.SUSPENDED:
+        return session
+    end = session.end and replace(session.end, reason=GATEWAY_FAILED)
+    return replace(session, status=SessionStatus.DEAD, end=end)
 
 
 def add_session(others: Iterable[Session], session: Session, acting_player: int) -> Sessions:

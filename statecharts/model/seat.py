@@ -68,7 +68,7 @@ class Seat(Struct, array_like=True, gc=False):
     extensions: tuple[Extension, ...] = ()
     """Recent turn extensions in arrival order, whether applied or not."""
     actions: tuple[PlayerEvent, ...] = ()
-    """The latest actions that reset advice, so that a duplicate cannot reset it again."""
+    """The latest `turn.acted` events, so that a duplicate cannot reset the counts for advice."""
 
     @property
     def deadline(self) -> Instant | None:

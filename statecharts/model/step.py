@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from statecharts.base.states import State
+from statecharts.base.states import Impairment, State
 from statecharts.base.time import Instant, Reading
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import TurnOutput
@@ -38,6 +38,8 @@ class Outage:
 
     start: int
     end: int
+    reason: Impairment = Impairment.OUTAGE
+    """The cause to record in the turns that this impairs."""
 
 
 Cause = Event | TimerFired | Outage

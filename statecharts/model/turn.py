@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from statecharts.base.states import Impairment
 from statecharts.base.time import Instant, Reading
 from statecharts.messages.outputs import DecisionMade
 from statecharts.messages.traces import TraceContext
@@ -53,6 +54,10 @@ class Grace(Stored, frozen=True):
     """The deadline after a reconnect, if the policy has set one."""
     is_settled: bool = False
     """Whether a reconnect has fixed `end`. Later ones do not move it."""
+    extension: int = 0
+    """The time that the engine has added since the extra time started."""
+    extended_until: Reading = START
+    """When that time runs out. It is used first, and meanwhile the grace period stands still."""
 
 
 class Turn(Struct, array_like=True, gc=False):
@@ -91,7 +96,6 @@ class Turn(Struct, array_like=True, gc=False):
     """The time bank, including what the engine has added to it."""
     in_bank: bool = False
     """Whether the time bank has started."""
-    is_bank_free: bool = False
     buffer: int = 0
     """The length of this turn's buffer, once it has started."""
     minimum_end: Reading = START
@@ -101,12 +105,16 @@ class Turn(Struct, array_like=True, gc=False):
     # Presence
     presence_at_end: Presence = Presence.CONNECTED
     """What has been reported about the end of the turn. It changes only in the player's favour."""
-    had_outage: bool = False
-    """Whether an outage, a change of the shard's time or a backlog may have moved the end."""
     disconnects: int = 0
     """How often the player ceased to be connected, including at the start of the turn."""
     reconnects: int = 0
     """The number of sessions that the player opened."""
+
+    # The operator's failures, which `model.impairment` records
+    clock_fault: Impairment | None = None
+    """Why the service first stopped or moved the turn's clock, if it has."""
+    impairment: Impairment | None = None
+    """The failure that impaired the turn, if any. It is set once and never cleared."""
 
     cards: tuple[str, ...] = ()
     choice: Choice | None = None

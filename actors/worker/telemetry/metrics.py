@@ -19,7 +19,7 @@ from prometheus_client import (
 )
 
 from actors.worker.journal import LeaseLossReason
-from statecharts.base.states import Trigger
+from statecharts.base.states import Impairment, Trigger
 from statecharts.messages.errors import RefusalCode
 
 NAMESPACE = "seatwarden"
@@ -72,7 +72,8 @@ class Metrics:
             ["gateway", "missed"],
         )
         self.leases_lost = counter("leases_lost", "Leases lost, excluding handovers", ["reason"])
-        self.gateway_expiries = counter("gateway_expiries", "Gateway heartbeats that expired")
+        self.impaired = counter("impaired_turns", "Turns that a failure impaired", ["cause"])
+        self.gateway_expiries = counter("gateway_expiries", "Gateways that fell silent unannounced")
         self.outages = counter("outages", "Outages, which move deadlines")
         self.queues_lost = counter("shard_queues_lost", "Shard queues found recreated or purged")
         self.redeliveries = counter("redeliveries", "Messages redelivered by the broker")
@@ -88,6 +89,8 @@ class Metrics:
         # An alert on increase() misses the first increment unless the series starts at zero.
         self.events.labels(Trigger.PLAYER_DISCONNECTED, "applied")
         self.late_disconnects.labels(OTHER_GATEWAYS, "nothing")
+        for cause in Impairment:
+            self.impaired.labels(cause)
         for code in RefusalCode:
             self.refusals.labels(code)
         for reason in LeaseLossReason:

@@ -32,7 +32,7 @@ scenarios:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [20, turn.extended, {seconds: 10}]
     states: [[0, acting, 20], [20, acting, 30], [30, buffer, 33], [33, auto_action]]
-  - name: extensions after the buffer are ignored
+  - name: extensions in the grace period count
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -43,9 +43,11 @@ scenarios:
       - [0, acting, 20]
       - [20, buffer, 23]
       - [23, disconnection_grace, 38]
-      - [31, returned, 38]
-      - [38, auto_action]
-    decisions: [[38, fold, {rule: turn-timeout}]]
+      - [30, disconnection_grace, 68]
+      - [31, returned, 68]
+      - [32, returned, 98]
+      - [98, auto_action]
+    decisions: [[98, fold, {rule: turn-timeout}]]
   - name: extension that is granted in the buffer counts
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
@@ -165,12 +167,12 @@ scenarios:
       - [21, player.connected, {session_id: s2}]
       - [19, turn.extended, {seconds: 5, arrives: 22}]
     decisions: [[43, fold, {rule: turn-timeout}]]
-  - name: extension that arrives after the buffer is ignored
+  - name: extension that arrives after the buffer counts
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {session_id: s1}]
       - [19, turn.extended, {seconds: 5, arrives: 23.5}]
-    decisions: [[38, fold, {rule: grace-expired}]]
+    decisions: [[43, fold, {rule: grace-expired}]]
   - name: extension that arrives in the buffer continues a discard
     events:
       - [0, turn.started, {kind: discard, cards: [As, Kd, 7c]}]

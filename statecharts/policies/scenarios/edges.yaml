@@ -42,7 +42,7 @@ scenarios:
       - [5, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
       - [9, gateway.reset, {gateway: /gateways/a}]
       - [8, player.connected, {session_id: c1, source: /gateways/a, arrives: 10}]
-    decisions: [[25, check, {rule: check-available}]]
+    decisions: [[28, check, {rule: check-available}]]
   - name: duplicate connect marked sole does not close newer sessions
     events:
       - [0, player.connected, {session_id: c1, sole: true}]

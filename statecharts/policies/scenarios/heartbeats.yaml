@@ -7,6 +7,7 @@ x-values:
   - &ttl {ttl_seconds: 2.5}
   - &lasting {ttl_seconds: 60}
   - &connected [[23, fold, {rule: turn-timeout}]]
+  - &recovered [[38, fold, {rule: turn-timeout}]]
   - &grace [[38, fold, {rule: grace-expired}]]
 scenarios:
   - name: an expiry after the turn ends counts from the last heartbeat
@@ -23,7 +24,7 @@ scenarios:
     decisions: *connected
   - name: a future-dated heartbeat does not hide later ones
     events: [*connect, *bet, [9000, gateway.heartbeat, {ttl_seconds: 2.5, arrives: 5}], [19, gateway.heartbeat, *lasting]]
-    decisions: *connected
+    decisions: *recovered
   - name: a gateway recovers after its clock is set back
     events:
       - *connect
@@ -31,7 +32,7 @@ scenarios:
       - [13, gateway.heartbeat, *ttl]
       - [-86, gateway.heartbeat, {ttl_seconds: 2.5, arrives: 14}]
       - [-81, gateway.heartbeat, {ttl_seconds: 60, arrives: 19}]
-    decisions: *connected
+    decisions: *recovered
   - name: duplicate and reordered heartbeats restore nothing
     events:
       - *connect
@@ -57,9 +58,9 @@ scenarios:
       - [10, gateway.reset, {gateway: /scenario}]
       - [19, gateway.heartbeat, *lasting]
     decisions: *grace
-  - name: a gateway that restarts without heartbeats is no longer monitored
+  - name: a gateway that restarts without heartbeats stays monitored
     events: [*bet, [5, gateway.heartbeat, *ttl], [6, gateway.reset, {gateway: /scenario}], [7, player.connected]]
-    decisions: *connected
+    decisions: *grace
   - name: a restart within the TTL counts from the last heartbeat
     events: [*connect, *bet, [19, gateway.heartbeat, *ttl], [20.5, gateway.reset, {gateway: /scenario}]]
     decisions: *grace
@@ -74,9 +75,9 @@ scenarios:
   - name: unknown presence earns the buffer, and no rule claims that the player was disconnected
     events: [*connect, *free, [5, gateway.heartbeat, *ttl]]
     decisions: [[23, check, {rule: turn-timeout}]]
-  - name: a recovery before the turn ends earns nothing
+  - name: a recovery before the turn ends keeps the grace period
     events: [*connect, *bet, [5, gateway.heartbeat, *ttl], [19, gateway.heartbeat, *lasting]]
-    decisions: *connected
+    decisions: *recovered
   - name: a recovery in the buffer keeps the grace period
     events: [*connect, *bet, [5, gateway.heartbeat, *ttl], [21, gateway.heartbeat, *lasting]]
     states: [[0, acting, 20], [20, buffer, 23], [23, returned, 38], [38, auto_action]]

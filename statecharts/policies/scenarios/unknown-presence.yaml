@@ -22,6 +22,7 @@ scenarios:
       - [0, turn.started, {policy: partypoker-classic, to_call: 100, contributed: 50, pots: [450]}]
       - *silent
       - [30, player.disconnected]
+      - [31, gateway.heartbeat, {ttl_seconds: 60}]
       - [40, turn.started, {policy: partypoker-classic, hand_id: h2, to_call: 100, contributed: 50, pots: [450]}]
     decisions: [[23, all_in], [60, all_in]]
   - name: a recovery does not start the shorter time that follows a reconnect

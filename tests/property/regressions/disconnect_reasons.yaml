@@ -28,7 +28,7 @@ scenarios:
       - [1, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [12, player.disconnected, {reason: ping-timeout}]
       - [5, player.disconnected, {reason: background, arrives: 13}]
-    decisions: [[21, fold, {rule: no-grace}]]
+    decisions: [[24, fold, {rule: no-grace}]]
   - name: second reason applies if the player reconnected in between
     events:
       - [0, player.connected, {}]
@@ -36,18 +36,18 @@ scenarios:
       - [5, player.disconnected, {reason: background}]
       - [12, player.disconnected, {reason: ping-timeout}]
       - [8, player.connected, {arrives: 13}]
-    decisions: [[21, all_in, {rule: all-in-protected}]]
+    decisions: [[24, all_in, {rule: all-in-protected}]]
   - name: later gateway reset does not replace the reason
     events:
       - [0, player.connected, {source: /gateway}]
       - [1, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {reason: background, source: /gateway}]
       - [12, gateway.reset, {gateway: /gateway}]
-    decisions: [[21, fold, {rule: no-grace}]]
+    decisions: [[24, fold, {rule: no-grace}]]
   - name: disconnect dated before a gateway reset arrives after it
     events:
       - [0, player.connected, {source: /gateway}]
       - [1, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [12, gateway.reset, {gateway: /gateway}]
       - [5, player.disconnected, {reason: background, source: /gateway, arrives: 13}]
-    decisions: [[21, fold, {rule: no-grace}]]
+    decisions: [[24, fold, {rule: no-grace}]]

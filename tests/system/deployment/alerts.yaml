@@ -239,6 +239,20 @@ tests:
       - {eval_time: 10m, alertname: DisconnectRateHigh}
       - {eval_time: 12m, alertname: DisconnectRateHigh}
 
+  - name: an engine's slow clock impairs turns for good, and a gateway's shutdown for five minutes
+    interval: 1m
+    input_series:
+      - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: 0+1000x30}
+      - {series: 'seatwarden_impaired_turns_total{instance="w1", cause="late-start"}', values: 0+30x30}
+      - {series: 'seatwarden_impaired_turns_total{instance="w1", cause="gateway-silent"}', values: 0+500x5 2500x24}
+      - {series: 'seatwarden_impaired_turns_total{instance="w1", cause="handover"}', values: 0+10x30}
+    promql_expr_test:
+      - expr: count by (cause) (ALERTS{alertstate="firing", alertname="TurnsImpaired"})
+        eval_time: 22m
+        exp_samples: [{labels: '{cause="late-start"}', value: 1}]
+    alert_rule_test:
+      - {eval_time: 14m, alertname: TurnsImpaired}
+
   - name: an archiver starts with a gap, later finds an unreadable record, and is replaced
     interval: 1m
     input_series:

@@ -18,7 +18,12 @@ from tests.support.messages import event
 
 
 def test_every_external_trigger_is_declared() -> None:
-    internal = {Trigger.DEADLINE, Trigger.OUTAGE, Trigger.GATEWAY_EXPIRED}
+    internal = {
+        Trigger.DEADLINE,
+        Trigger.OUTAGE,
+        Trigger.GATEWAY_EXPIRED,
+        Trigger.GATEWAY_FORGOTTEN,
+    }
     assert set(EVENT_TYPES) == set(Trigger) - internal
 
 
