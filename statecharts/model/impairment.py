@@ -54,7 +54,8 @@ def _find_gateway_failure(step: Step, before: Sessions) -> Impairment | None:
             continue
         if is_silent(step, session):
             return Impairment.GATEWAY_SILENT
-        resets = step.context.resets.get(session.source, ())
-        if any(session.opened < reset.date and reset.end.arrival >= started for reset in resets):
-            return Impairment.GATEWAY_RESET
+        for reset in step.context.resets.get(session.source, ()):
+            # After the shard's time has been set back, dates are later than arrival times.
+            if session.opened < reset.date and max(reset.date, reset.end.arrival) >= started:
+                return Impairment.GATEWAY_RESET
     return None

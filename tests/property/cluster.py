@@ -14,6 +14,7 @@ from actors.shard.shard import Shard
 from actors.worker.ticks import Ticker
 from statecharts.base.time import MILLISECOND
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
+from statecharts.model.context import TICK_INTERVAL
 from statecharts.model.step import Outage
 from statecharts.policies.policy import Policies
 from tests.property.harness import START, apply_event, restore_from_snapshot
@@ -95,6 +96,8 @@ class Result(NamedTuple):
     start_arrival: int
     start_error: int
     """When the worker processed the start of the turn, and how far its clock was then ahead."""
+    start_shard_time: int
+    """The shard's time at the start of the turn. It is before the arrival if that was delayed."""
     outages: list[Outage]
 
 
@@ -162,7 +165,7 @@ class Cluster:
         self.unconfirmed: Message | None = None
         self.last_tick: int | None = None
         self.owned_from = 0
-        self.start = 0, 0
+        self.start = 0, 0, 0
         self.outages: list[Outage] = []
 
     def run(self) -> Result:
@@ -232,7 +235,8 @@ class Cluster:
         result = apply_event(self.shard, event, arrival)
         assert result.refusal is None, item
         if event.type == "turn.started" and result.outputs:
-            self.start = self.now, self.clock.offset
+            next_tick = self.clock.real_time((self.last_tick or now) + TICK_INTERVAL)
+            self.start = self.now, self.clock.offset, min(self.now, next_tick)
         return result.outputs
 
     def _result(self, outputs: list[Output]) -> Result | None:

@@ -7,6 +7,7 @@ time. Times are in milliseconds.
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import pairwise
 from random import Random
 from typing import Any
 
@@ -161,13 +162,9 @@ def uses_protection(policy: Policy, result: Result) -> bool:
     return bool(protection and decision and decision.protection_left != protection.uses)
 
 
-def without_counter_examples(policy: Policy, play: Play, faults: Sequence[Fault]) -> Play:
+def without_counter_examples(play: Play, faults: Sequence[Fault]) -> Play:
     """Remove from a play what the counter-examples at the end of this file rely on."""
     causes = set[str]()
-    if policy.grace_starts_at == "disconnect":
-        play = replace(play, extended=None)
-        if any(isinstance(fault, HeartbeatGap) for fault in faults):
-            causes |= {"crash", "restart"}
     for fault in faults:
         if isinstance(fault, Overload) or (
             isinstance(fault, BrokerDown) and fault.length < THRESHOLD
@@ -185,9 +182,15 @@ def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> Result:
     faulty, tolerance = run(policy, play, *faults), 0
     if faulty.start_error:
         # Under a wrong clock, the turn is as good as one that really started a little earlier.
-        starts = max(TURN_START - faulty.start_error, faulty.start_arrival - MAX_CLOCK_LAG)
+        starts = max(TURN_START - faulty.start_error, faulty.start_shard_time - MAX_CLOCK_LAG)
         starts = min(starts, faulty.start_arrival)
         play = replace(play, starts=starts) if starts < (play.acts or NEVER) else play
+        # A gateway's failure that was over before the real start must not impair that turn.
+        sockets = [
+            old._replace(cause="closed") if new.opened < TURN_START else old
+            for old, new in pairwise(play.sockets)
+        ]
+        play = replace(play, sockets=[*sockets, play.sockets[-1]])
         if policy.grace_starts_at == "disconnect":
             tolerance = min(max(0, faulty.start_error), policy.report_wait // MILLISECOND)
     normal = run(policy, play)
@@ -208,8 +211,8 @@ def longest_stop(play: Play, faults: Sequence[Fault]) -> int:
         if isinstance(fault, BrokerDown | Handover):
             stopped += TICK_INTERVAL + fault.length + THRESHOLD
         if play.pause and isinstance(fault, Handover | Step):
-            # To a worker whose clock is ahead, the pause looks backdated.
-            stopped += max(0, fault.offset if isinstance(fault, Handover) else fault.size)
+            # Once the clock has moved forward, even to the right time, the pause looks backdated.
+            stopped += abs(fault.offset if isinstance(fault, Handover) else fault.size)
     return stopped
 
 
@@ -224,7 +227,7 @@ def check_bound(policy: Policy, play: Play, faults: Sequence[Fault], result: Res
 
 
 def check_faults(policy: Policy, play: Play, *faults: Fault) -> Result:
-    play = without_counter_examples(policy, play, faults)
+    play = without_counter_examples(play, faults)
     result = check_no_loss(policy, play, *faults)
     check_bound(policy, play, faults, result)
     return result
@@ -361,6 +364,24 @@ def test_forward_step_does_not_hold_the_table() -> None:
             [BrokerDown(22_000, 30_000)],
             id="action waits for the broker in the time bank",
         ),
+        pytest.param(
+            GGPOKER,
+            Play(online(18_500, cause="crash")),
+            [HeartbeatGap(12_500, 30_000)],
+            id="crash during a gap in the heartbeats",
+        ),
+        pytest.param(
+            GGPOKER,
+            Play(online(15_000), extended=20_500),
+            [Handover(19_500, 1000)],
+            id="handover makes an extension punctual",
+        ),
+        pytest.param(
+            RELAX,
+            Play(online(8250, 11_000, cause="restart")),
+            [Step(7000, -10_000)],
+            id="gateway reset in a turn that starts after the clock was set back",
+        ),
     ],
 )
 def test_known_hard_case(policy: Policy, play: Play, faults: list[Fault]) -> None:
@@ -372,6 +393,22 @@ def test_reconnect_that_overtakes_the_start_of_the_time_bank_earns_no_grace_peri
     assert run(ADDA52, play, Overload(15_000, 10_000, 500)).ended == run(ADDA52, play).ended
 
 
+@pytest.mark.parametrize("policy", [GGPOKER, RELAX], ids=["ggpoker", "relax"])
+def test_reconnect_that_overtakes_a_tick_makes_no_time_free(policy: Policy) -> None:
+    play = Play(online(15_000, 20_250), bank=5000, acts=24_000)
+    result = run(policy, play, Overload(15_000, 10_000, 500))
+    assert (result.by_player, result.bank_used) == (True, 0)
+    assert result.budget_left == (120_000 - 4000 if policy.budget else 0)
+    assert run(policy, replace(play, acts=None), Overload(15_000, 10_000, 500)).ended == (
+        20_000 + policy.grace_period(0, 0, 0) // MILLISECOND
+    )
+
+
+def test_second_session_that_overtakes_a_tick_keeps_the_time_bank() -> None:
+    play = Play([*online(), Socket(20_250, NEVER, "closed", sole=False)], bank=5000)
+    assert run(RELAX, play, Overload(15_000, 10_000, 500)).bank_used == 5000
+
+
 # -- Counter-examples to the first property without its exceptions
 
 
@@ -379,14 +416,14 @@ def test_turn_that_starts_early_also_ends_at_a_different_moment() -> None:
     """Losing 2 seconds can cost more: only at the earlier end is the player disconnected."""
     play = Play(online(17_000, 19_000), CAN_CHECK)
     assert run(ADDA52, play).ended == 23_000
-    assert run(ADDA52, play, Step(3000, 10_000)).ended == 18_000
+    assert run(ADDA52, play, Step(3000, 2000)).ended == 18_000
 
 
-def test_fast_clock_starts_a_grace_period_up_to_the_report_wait_early() -> None:
+def test_fast_clock_starts_a_grace_period_early() -> None:
     """To such a worker, a punctual disconnect looks like one that was reported late."""
     play = Play(online(15_000))
     assert run(GGPOKER, play).ended == 15_000 + 120_000
-    assert run(GGPOKER, play, Step(3000, 60_000)).ended == 12_000 + 120_000
+    assert run(GGPOKER, play, Step(3000, 2000)).ended == 13_000 + 120_000
 
 
 def test_wrong_clock_charges_for_the_protection_that_it_grants() -> None:
@@ -396,22 +433,10 @@ def test_wrong_clock_charges_for_the_protection_that_it_grants() -> None:
     assert uses_protection(PARTYPOKER, run(PARTYPOKER, play, Step(3000, -10_000)))
 
 
-def test_crash_during_a_heartbeat_gap_counts_from_the_last_heartbeat() -> None:
-    play = Play(online(18_500, cause="crash"))
-    assert run(GGPOKER, play).ended == 18_000 + 120_000
-    assert run(GGPOKER, play, HeartbeatGap(12_500, 30_000)).ended == 12_000 + 120_000
-
-
 def test_extension_that_an_outage_makes_punctual_is_charged_as_time_bank() -> None:
     play = Play(online(), bank=5000, extended=29_000)
     assert run(ADDA52, play).bank_used == 5000
     assert run(ADDA52, play, BrokerDown(22_000, 8000)).bank_used == 5000 + EXTENSION
-
-
-def test_only_a_late_extension_moves_a_grace_period_that_counts_from_the_disconnect() -> None:
-    play = Play(online(15_000), extended=20_500)
-    assert run(GGPOKER, play).ended == 15_000 + 120_000 + EXTENSION
-    assert run(GGPOKER, play, Handover(19_500, 1000)).ended < 15_000 + 120_000 + EXTENSION
 
 
 def test_report_that_overtakes_a_delayed_tick_is_not_waited_for() -> None:

@@ -214,10 +214,22 @@ def is_clearly_connected(policy: Policy, turn: Turn, sockets: list[Socket]) -> b
     return settled < turn.end and socket.died > turn.end + REPORT_BOUND
 
 
+def may_be_impaired(turn: Turn, sockets: list[Socket]) -> bool:
+    """Return whether a gateway failed while the player depended on it, in or near the turn."""
+    start = turn.end - turn.bank - TURN_TIME
+    replaced = [*(socket.opened for socket in sockets[1:]), NEVER]
+    return any(
+        socket.cause in ("crash", "restart")
+        and socket.died <= turn.end + REPORT_BOUND
+        and until >= start - REPORT_BOUND
+        for socket, until in zip(sockets, replaced, strict=True)
+    )
+
+
 def latest_decision(policy: Policy, turn: Turn, sockets: list[Socket]) -> int:
     """Return the end of one grace period, or of the wait for reports if none can be owed."""
     extra = milliseconds(policy.buffer_seconds)
-    if not is_clearly_connected(policy, turn, sockets):
+    if may_be_impaired(turn, sockets) or not is_clearly_connected(policy, turn, sockets):
         extra += grace_period(policy, turn) + milliseconds(policy.min_seconds_after_return)
     return turn.end + max(extra, REPORT_BOUND)
 
@@ -237,7 +249,7 @@ def test_player_gets_their_time_and_at_most_one_grace_period(
         note(f"{turn}: {decision.action} at {decided} by {decision.rule}")
         assert decided >= earliest_decision(policy, turn, sockets)
         assert decided <= latest_decision(policy, turn, sockets)
-        if is_clearly_connected(policy, turn, sockets):
+        if is_clearly_connected(policy, turn, sockets) and not may_be_impaired(turn, sockets):
             assert decision.rule == "turn-timeout"
         elif policy.all_in_protection and last_socket(turn.end, sockets).died <= turn.end:
             assert (decision.action == "all_in") == bool(turn.to_call and turn.contributed)

@@ -135,9 +135,9 @@ class World:
             outbox = lease._outbox
             if waiting:
                 pending.append(f"shard {shard}: {len(waiting)} messages in the queue")
-            if (
-                lease._processor.shard.deadlines.next()
-                or lease._processor.shard.gateways.next_expiry()
+            state = lease._processor.shard
+            if state.deadlines.next() or len(state.gateways.snapshot()) > len(
+                state.gateways.silent
             ):
                 pending.append(f"shard {shard}: open deadlines")
             if outbox.sent_through != outbox._last:

@@ -28,7 +28,7 @@ scenarios:
       - [1, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [12, player.disconnected, {reason: ping-timeout}]
       - [5, player.disconnected, {reason: background, arrives: 13}]
-    decisions: [[24, fold, {rule: no-grace}]]
+    decisions: [[21, fold, {rule: no-grace}]]
   - name: second reason applies if the player reconnected in between
     events:
       - [0, player.connected, {}]
@@ -36,7 +36,7 @@ scenarios:
       - [5, player.disconnected, {reason: background}]
       - [12, player.disconnected, {reason: ping-timeout}]
       - [8, player.connected, {arrives: 13}]
-    decisions: [[24, all_in, {rule: all-in-protected}]]
+    decisions: [[21, all_in, {rule: all-in-protected}]]
   - name: later gateway reset does not replace the reason
     events:
       - [0, player.connected, {source: /gateway}]

@@ -8,6 +8,7 @@ from msgspec import structs
 from actors.broker.clock import SystemClock
 from actors.broker.transport import Delivery
 from actors.worker.ticks import AFTER_DEADLINE, Ticker, is_tick
+from statecharts.base.states import Impairment
 from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.model.context import TICK_INTERVAL
 from statecharts.model.step import Outage
@@ -83,7 +84,7 @@ def test_handover_stops_the_clock_at_the_last_tick(
     last_tick: int, watermark: int, outages: list[tuple[int, int]]
 ) -> None:
     ticker = Ticker("me", VirtualClock(0), THRESHOLD, last_tick * SECOND, watermark * SECOND)
-    expected = [Outage(start * SECOND, end * SECOND) for start, end in outages]
+    expected = [Outage(start * SECOND, end * SECOND, Impairment.HANDOVER) for start, end in outages]
     assert ticker.drain_outages() == (0, expected)
 
 
@@ -95,7 +96,9 @@ def test_step_does_not_move_a_tick_in_flight_past_any_deadline(size: int) -> Non
     tick = send(ticker)
     correct.advance(2 * SECOND)
     clock.step(size)
-    assert ticker.drain_outages()[1] == [Outage(NOW + 2 * SECOND, NOW + 2 * SECOND + size)]
+    assert ticker.drain_outages()[1] == [
+        Outage(NOW + 2 * SECOND, NOW + 2 * SECOND + size, Impairment.CLOCK_STEP)
+    ]
     # A backward step moves every deadline, but a forward step only those that follow it.
     assert ticker.receive(tick) == NOW + min(size, 0)
 
