@@ -22,10 +22,13 @@ from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
 from statecharts.messages.payloads import GatewayHeartbeat
 from statecharts.model.clock import Interval, TurnClock
+from statecharts.model.presence import SessionReset, SessionResets
 from statecharts.model.stored import Stored
 
 MAX_GATEWAYS = 1024
 """The number of gateways whose resets or heartbeats are remembered."""
+MAX_RESETS = 4
+"""The number of resets remembered per gateway."""
 FORGET_AFTER = 300 * SECOND
 CLOCK_STEP_EVIDENCE = 5 * SECOND
 """Outdated heartbeats that keep pace with time for this long mean that a clock was set back."""
@@ -74,11 +77,15 @@ def _add_running_time(start: int, duration: int, outages: tuple[Interval, ...]) 
 
 
 class GatewayMonitor:
-    """Tracks the gateways that send heartbeats. It has no access to seats."""
+    """Tracks the gateways' heartbeats and resets. It has no access to seats."""
 
-    def __init__(self, gateways: Iterable[Gateway] = ()) -> None:
+    def __init__(
+        self, gateways: Iterable[Gateway] = (), resets: SessionResets | None = None
+    ) -> None:
         """Create a monitor, optionally from a snapshot."""
         self._gateways = {gateway.source: gateway for gateway in gateways}
+        self.resets = dict(resets or {})
+        """The recent resets by gateway, which also end sessions that are reported later."""
         self.silent = find_silent(self.snapshot())
         """The sources of the silent gateways."""
         self._no_expiry_before: float = 0
@@ -131,12 +138,26 @@ class GatewayMonitor:
 
     def record_reset(
         self, event: Event, arrival: int, date: int, outages: tuple[Interval, ...]
-    ) -> int:
+    ) -> bool:
+        """Remember a `gateway.reset`. Return False if it is a duplicate."""
+        source, known = event.gateway, self.resets.get(event.gateway, ())
+        if any(reset.timestamp == event.timestamp for reset in known):
+            return False
+        reset = SessionReset.of(event, arrival, date, self._restart(source, arrival, date, outages))
+        self.resets.pop(source, None)
+        self.resets[source] = tuple(
+            sorted([*known, reset], key=lambda item: item.date)[-MAX_RESETS:]
+        )
+        if len(self.resets) > MAX_GATEWAYS:
+            self.resets.pop(next(iter(self.resets)))
+        return True
+
+    def _restart(self, source: str, arrival: int, date: int, outages: tuple[Interval, ...]) -> int:
         """Give a gateway that was reset one TTL to come back, and return when its sessions ended.
 
         A gateway that restarts within its TTL lost its sessions at the crash, not at the reset.
         """
-        gateway = self._gateways.get(event.gateway)
+        gateway = self._gateways.get(source)
         if gateway is None:
             return date
         if date <= gateway.timestamp:
@@ -186,6 +207,7 @@ class GatewayMonitor:
 
     def _forget(self, source: str) -> None:
         del self._gateways[source]
+        self.resets.pop(source, None)
         self.silent -= {source}
 
     def _make_room(self, event: Event) -> None:

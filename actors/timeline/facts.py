@@ -1,6 +1,6 @@
 """Work out a turn's `Facts`. They come from the seat, because a timeline may omit entries."""
 
-from actors.shard.timeline import Facts
+from actors.timeline.timeline import Facts
 from statecharts.base.time import MILLISECOND, Reading, to_rfc3339
 from statecharts.machine import Outcome
 from statecharts.model.presence import (
