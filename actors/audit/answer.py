@@ -358,8 +358,8 @@ def _describe_postponements(entries: list[Entry]) -> Iterator[str]:
 
 
 def _describe_totals(facts: Entry | None) -> Iterator[str]:
-    if facts and facts["gateway_failed"]:
-        yield "The operator was at fault: a gateway's failure cut the player off."
+    if facts and facts["impairment"]:
+        yield "The operator was at fault: the turn was impaired, so its extra time was free."
     if facts and facts["extra_time_ms"]:
         extra = format_duration(facts["extra_time_ms"] * MILLISECOND)
         yield f"The report counts {extra} of extra time for this turn."

@@ -116,7 +116,8 @@ def extract_facts(event: Event) -> dict[str, Any]:
     presence, extra_ms = facts.get("presence"), facts.get("extra_time_ms", 0)
     is_protected = (
         decision.get("action") == Action.ALL_IN
-        and facts.get("excused") is False
+        and bool(facts)
+        and not facts["impairment"]
         and (is_applied(decision, ending) or not (ending and ending.is_action))
     )
     # A silent gateway alone is not a disconnect.

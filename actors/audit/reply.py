@@ -8,6 +8,7 @@ from actors.audit.answer import Entry, TurnData, elapsed
 from actors.audit.facts import Ending, find_decision, find_ending, is_applied, was_paused
 from actors.timeline.late_disconnects import ENTRY_KIND, TOO_LATE
 from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day
+from statecharts.base.states import Impairment
 from statecharts.base.time import MILLISECOND
 from statecharts.model.presence import Presence
 from statecharts.policies.rules import RATIONALES, Action, Rule, explain_to_player
@@ -74,7 +75,7 @@ def _describe_outcome(decision: Entry | None, ending: Ending | None) -> Iterator
 
 def _describe_faults(data: TurnData, ending: Ending | None) -> Iterator[str]:
     facts, entries = data["facts"], data["entries"]
-    if facts["gateway_failed"]:
+    if facts["impairment"] in (Impairment.GATEWAY_SILENT, Impairment.GATEWAY_RESET):
         yield "A server that you were connected to failed. That was our fault, not yours."
     if any(e["kind"] == "outage" and elapsed(e["start"], e["end"]) > 0 for e in entries):
         yield "An outage on our side stopped your clock, so that time did not count."

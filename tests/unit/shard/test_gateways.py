@@ -10,10 +10,12 @@ from actors.admin.resharding import repartition
 from actors.broker.topology import Layout
 from actors.policy import load_bundled
 from actors.policy.scenarios import START, encode_event
-from actors.shard.result import Disposition, Result
+from actors.shard.result import Disposition, GatewayExpiry, Result
 from actors.shard.shard import Shard
 from actors.worker.journal import Record
+from statecharts.base.states import Impairment
 from statecharts.base.time import SECOND
+from statecharts.machine import Outcome
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade
 from statecharts.model.step import Outage
@@ -106,3 +108,30 @@ def test_resharding_merges_shards_that_disagree(shard: Shard, recovers: bool) ->
     if recovers:
         apply(shard, 19, "gateway.heartbeat", ttl_seconds=60)
     assert decided_as_connected(shard) == [recovers]
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_gateway_is_forgotten_and_only_a_crash_is_reported(shard: Shard, restarts: bool) -> None:
+    heartbeat(shard, 0)
+    apply(shard, 1, "gateway.reset", gateway="/scenario")
+    if restarts:  # It crashes before its next heartbeat.
+        apply(shard, 2, "player.connected", session_id="s2")
+    steps = shard.fire(START + 300 * SECOND).steps
+    assert sum(isinstance(step, GatewayExpiry) for step in steps) == restarts
+    assert shard.gateways.silent == {"/scenario"}
+
+    steps = shard.fire(START + 305 * SECOND).steps
+    assert not any(isinstance(step, GatewayExpiry) for step in steps)
+    assert (shard.snapshot().gateways, shard.snapshot().resets) == ((), ())
+
+
+@pytest.mark.parametrize("reconnects", [False, True])
+def test_turn_keeps_its_first_impairment(shard: Shard, reconnects: bool) -> None:
+    lost = Outage(START + SECOND, START + 2 * SECOND, Impairment.LOST_JOURNAL)
+    steps = shard.apply_outage(lost, lost.end).steps
+    if reconnects:
+        steps += apply(shard, 3, "player.connected", session_id="s2").steps
+    steps += apply(shard, 4, "gateway.reset", gateway="/scenario").steps
+    steps += shard.fire(START + 99 * SECOND).steps
+    causes = [step.impairment for step in steps if isinstance(step, Outcome) and step.impairment]
+    assert causes == [Impairment.LOST_JOURNAL if reconnects else Impairment.GATEWAY_RESET]
