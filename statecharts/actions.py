@@ -76,11 +76,18 @@ def open_turn(step: Step) -> None:
     elif step.policy.consecutive_grace_seconds:  # only the engine may have reported the reconnect
         step.store(step.account.after_reconnect())
     if outages or step.date < earliest:
-        # The player may have left and returned while this event was on its way.
-        own = (session for session in seat.sessions if session.player == seat.player)
-        turn.reconnects = sum((session.connected_at or 0) > step.date for session in own)
+        turn.reconnects = _count_returns(step)
         impairment.record_clock_fault(step, Impairment.OUTAGE if outages else Impairment.LATE_START)
     impairment.update(step)
+
+
+def _count_returns(step: Step) -> int:
+    """Return how often the player reconnected while the start of their turn was on its way."""
+    own = [session for session in step.seat.sessions if session.player == step.seat.player]
+    was_lost = len(own) > 1 or any(session.disconnects for session in own)
+    if was_lost or step.turn.engine_connected is False:
+        return sum((session.connected_at or 0) > step.date for session in own)
+    return 0
 
 
 def announce_uncovered(step: Step) -> None:

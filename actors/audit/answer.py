@@ -359,7 +359,7 @@ def _describe_postponements(entries: list[Entry]) -> Iterator[str]:
 
 def _describe_totals(facts: Entry | None) -> Iterator[str]:
     if facts and facts["impairment"]:
-        yield "The operator was at fault: the turn was impaired, so its extra time was free."
+        yield "The operator was at fault: a failure impaired this turn, so nothing was charged."
     if facts and facts["extra_time_ms"]:
         extra = format_duration(facts["extra_time_ms"] * MILLISECOND)
         yield f"The report counts {extra} of extra time for this turn."

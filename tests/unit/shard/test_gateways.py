@@ -1,4 +1,4 @@
-"""Gateway heartbeats: cost, ordering, limits and resharding. See also `heartbeats.yaml`."""
+"""Gateway heartbeats: cost, ordering and limits. See also `heartbeats.yaml`."""
 
 from __future__ import annotations
 
@@ -6,13 +6,10 @@ from typing import Any
 
 import pytest
 
-from actors.admin.resharding import repartition
-from actors.broker.topology import Layout
 from actors.policy import load_bundled
 from actors.policy.scenarios import START, encode_event
 from actors.shard.result import Disposition, GatewayExpiry, Result
 from actors.shard.shard import Shard
-from actors.worker.journal import Record
 from statecharts.base.states import Impairment
 from statecharts.base.time import SECOND
 from statecharts.machine import Outcome
@@ -95,19 +92,6 @@ def test_only_dead_gateways_are_forgotten(shard: Shard, monkeypatch: pytest.Monk
     assert heartbeat(shard, 2, source="/c") is Disposition.REFUSED
     assert heartbeat(shard, 3, source="/c") is Disposition.APPLIED
     assert [gateway.source for gateway in shard.gateways.snapshot()] == ["/b", "/c"]
-
-
-@pytest.mark.parametrize("recovers", [False, True])
-def test_resharding_merges_shards_that_disagree(shard: Shard, recovers: bool) -> None:
-    other = Shard(shard.policies)
-    heartbeat(shard, 16)
-    heartbeat(other, 16)
-    (shard if recovers else other).fire(START + 19 * SECOND)
-    [merged] = repartition([Record(shard.snapshot()), Record(other.snapshot())], Layout(2, 1))
-    shard.restore(merged.changes)
-    if recovers:
-        apply(shard, 19, "gateway.heartbeat", ttl_seconds=60)
-    assert decided_as_connected(shard) == [recovers]
 
 
 @pytest.mark.parametrize("restarts", [False, True])

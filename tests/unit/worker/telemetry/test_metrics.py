@@ -207,6 +207,18 @@ async def test_fenced_lease() -> None:
         await stop_standby()
 
 
+async def test_impaired_turns_are_counted_once_by_cause() -> None:
+    async with running_worker() as harness:
+        await harness.advance(1)
+        await harness.start_turn("u1", connected=False)
+        await harness.start_turn("u2", subject="t2/1")
+        await harness.stop()
+        await harness.advance(10)
+        harness.restart()
+        await harness.advance(60)
+        assert +counts(harness.worker.metrics.impaired) == {("handover",): 1}
+
+
 async def test_outages_and_redeliveries() -> None:
     async with running_worker(Options(commit_batch_size=1)) as harness:
         await harness.advance(1)
@@ -230,7 +242,7 @@ async def test_startup_gap_is_an_outage_unless_shard_is_unused(before: str, outa
     harness = WorkerHarness()
     await harness.connect_backend()
     connection = await MemoryTransport(harness.broker).connect()
-    await layout.find_or_create(connection, 1, harness.options.audit, harness.clock.now())
+    await layout.find_or_create(connection, 1, harness.options.audit)
     await connection.close()
     if before == "event":
         await harness.start_turn()
