@@ -216,7 +216,7 @@ async def test_impaired_turns_are_counted_once_by_cause() -> None:
         await harness.advance(10)
         harness.restart()
         await harness.advance(60)
-        assert +counts(harness.worker.metrics.impaired) == {("handover",): 1}
+        assert +counts(harness.worker.metrics.impaired) == {"handover": 1}
 
 
 async def test_outages_and_redeliveries() -> None:
