@@ -14,7 +14,8 @@ from functools import partial
 from actors.admin import topology
 from actors.admin.dead_letters import get_remedy
 from actors.admin.findings import CheckContext, Finding, Level
-from actors.audit.facts import Event, find_decision, find_ending, has_no_session
+from actors.audit.ending import find_ending
+from actors.audit.facts import Event, has_no_session
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection
 from actors.shard import late_disconnects, timeline
@@ -150,8 +151,8 @@ class Traffic:
         self.recorded_policies[policy["digest"]] = policy["name"]
         if start and "policy" not in start["payload"]:
             self.defaults.add(policy["digest"])
-        decision, ending = find_decision(entries), find_ending(entries)
-        if ending is None:
+        ending = find_ending(entries)
+        if ending.by is None:
             return  # A decided turn is written again when it closes.
         for event in events:
             if event["type"]:  # An undecodable message has no type or time.
@@ -162,8 +163,10 @@ class Traffic:
         presence = [entry["presence"] for entry in entries if "presence" in entry][-1]
         if ending.by == "player" and presence == Presence.DISCONNECTED:
             self.acted_while_disconnected.append(seat)
-        if decision and start and ending.by != "decision" and not start["payload"].get("shadow"):
-            waited = from_rfc3339(ending.at) - from_rfc3339(decision["processed_at"])
+        if ending.decision and start and ending.by != "decision" and not ending.is_shadow:
+            waited = from_rfc3339(ending.reported_at) - from_rfc3339(
+                ending.decision["processed_at"]
+            )
             if waited > MAX_DELAY:
                 self.ignored[start["source"]].append(seat)
 

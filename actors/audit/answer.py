@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from actors.audit.ending import Ending, Entry, How, find_ending
 from actors.audit.facts import (
-    Ending,
-    find_decision,
-    find_ending,
+    count_extra_ms,
+    find_earlier_disconnect,
+    find_start,
     has_no_session,
-    is_applied,
     was_paused,
 )
 from actors.shard.late_disconnects import ENTRY_KIND, TOO_LATE
@@ -30,7 +30,6 @@ from statecharts.policies.rules import Action, Rule
 
 TurnData = Mapping[str, Any]
 """The `data` of a turn's audit record."""
-Entry = Mapping[str, Any]
 
 _NOTABLE_EVENT_DELAY = 10 * MILLISECOND
 _NOTABLE_DECISION_DELAY = SECOND
@@ -66,18 +65,13 @@ _REASONS: Mapping[str, str] = {
     Rule.CHOSEN_CARD: "time ran out, and the player had selected this card",
     Rule.RIGHTMOST_CARD: "time ran out with no card selected, and this was the rightmost card",
 }
-_UNDECIDED_ENDINGS = {
-    "player": "The player acted in time{action} at {time}, so no decision was needed.",
-    "engine": "The engine acted for the player{action} at {time}, before any decision.",
-    "fallback": "The engine had received no decision, and applied its fallback{action} at {time}.",
-    "decision": "The engine reported applying a decision{action} at {time}, but none was made.",
+_ORIGINS = {
+    How.PLAYER: "the player's action",
+    How.ENGINE: "its own action",
+    How.FALLBACK: "its fallback",
+    How.OTHER_ACTION: "an action",
 }
-_REPLACEMENTS = {
-    "decision": "another action",
-    "player": "the player's action",
-    "engine": "its own action",
-    "fallback": "its fallback",
-}
+_FATES = {How.OTHER_ACTION: "", How.NO_ACTION: ", and no engine confirmed it"}
 _GRACE_RULES = (Rule.GRACE_EXPIRED, Rule.CHECK_AFTER_GRACE)
 _MINIMUM_TIME = ":minimum-time"
 """The end of the ids of the transitions that grant the minimum time after a reconnect."""
@@ -110,80 +104,97 @@ def explain_sentences(data: TurnData) -> list[str]:
         not the service's decision if the engine closed the turn in another way.
     """
     entries = data["entries"]
-    decision, ending = find_decision(entries), find_ending(entries)
-    late = [*_describe_late_disconnect(entries)]
-    if decision is None:
-        sentences = [
-            _describe_undecided(entries, ending),
-            *_describe_backlog(entries, ending),
-            *late,
-            *_describe_postponements(entries),
-            *_describe_totals(data["facts"]),
-        ]
+    ending = find_ending(entries)
+    decision, late = ending.decision, [*_describe_late_disconnect(entries)]
+    sentences = [*_describe_ending(entries, ending)]
+    if ending.is_engine_timed:
+        sentences += _describe_engine_timer(data, ending)
+    elif decision is None:
+        sentences += [*_describe_backlog(entries, ending), *late, *_describe_postponements(data)]
     else:
-        sentences = [
-            *_describe_decision(entries, decision, ending),
-            *(late or _describe_connection(data, decision)),
-            *_describe_wait(data, decision),
-            *_describe_postponements(entries),
-            *_describe_totals(data["facts"]),
-            *_describe_delivery(decision, ending),
-        ]
-    if has_no_session(data) and (decision or (ending and ending.by in {"engine", "fallback"})):
+        sentences += late or _describe_connection(data, decision)
+        sentences += [*_describe_wait(data, decision), *_describe_postponements(data)]
+    sentences += _describe_totals(data, ending)
+    if decision and not ending.is_engine_timed:
+        sentences += _describe_delivery(decision, ending)
+    if has_no_session(data) and (decision or ending.how in {How.ENGINE, How.FALLBACK}):
         sentences.append("No gateway had reported a connection for this player at this seat.")
     others = data.get("same_ids", ())
     sentences[1:1] = (f"Another turn with the same ids started at {start}." for start in others)
     return [escape_unprintable(sentence) for sentence in sentences]
 
 
-def _describe_undecided(entries: list[Entry], ending: Ending | None) -> str:
-    uncovered = next((entry["reason"] for entry in entries if entry["kind"] == "uncovered"), None)
-    if uncovered is not None:
-        return f"The turn was left to the engine: {UNCOVERED_REASONS.get(uncovered, uncovered)}."
-    if ending is None:
-        return "The record does not show how the turn ended."
-    time, action = format_time_of_day(ending.time), _action_suffix(ending)
-    if sentence := _UNDECIDED_ENDINGS.get(ending.by):
-        return sentence.format(action=action, time=time)
-    reason = "the next turn started" if ending.by == Trigger.TURN_STARTED else ending.reason
-    return f"The turn closed at {time} without a decision: {reason or ending.by}."
-
-
-def _describe_backlog(entries: list[Entry], ending: Ending | None) -> Iterator[str]:
-    """Explain why an action counted although the worker took it from the queue late."""
-    timers = [entry["until"] for entry in entries if "until" in entry]
-    deadline = timers[-2] if len(timers) > 1 else None  # the last is that of the closing
-    if ending and ending.by == "player" and deadline and elapsed(deadline, ending.at) > 0:
-        yield (
-            f"The timer was due at {format_time_of_day(deadline)}, but the action was ahead of"
-            " the timeout in the service's queue."
-        )
-
-
-def _describe_decision(
-    entries: list[Entry], decision: Entry, ending: Ending | None
-) -> Iterator[str]:
+def _describe_ending(entries: list[Entry], ending: Ending) -> Iterator[str]:
+    """State what happened at the table, and then any decision that it differs from."""
+    decision = ending.decision
+    if decision is None:
+        yield _describe_closing(ending)
+        return
     action, rule = decision["action"], decision["rule"]
     card = f" {decision['card']}" if "card" in decision else ""
     deadline = format_time_of_day(decision["deadline"])
     reason = _REASONS.get(rule, f"rule {rule} applied")
     if rule in _GRACE_RULES and not _had_grace_period(entries):
         reason = "the extra time ran out"
-    if ending is None:
-        yield f"Decided to {_INFINITIVES.get(action, action)}{card} at {deadline}: {reason}."
-        return
-    if is_applied(decision, ending):
+    if ending.how is How.APPLIED:
         yield f"{_HEADLINES.get(action, action)}{card} at {deadline}: {reason}."
-        return
-    if origin := _REPLACEMENTS.get(ending.by):
-        yield f"The engine applied {origin}{_action_suffix(ending)} instead of the decision."
-        yield f"Its report arrived {_format_late_arrival(ending.at, decision)}."
+    elif ending.is_shadow:
+        yield _describe_closing(ending)
+        yield f"The policy would have decided ({action}{card}) at {deadline} because {reason}."
+    elif ending.how is How.UNCONFIRMED:
+        yield f"Decided to {_INFINITIVES.get(action, action)}{card} at {deadline}: {reason}."
     else:
+        yield _describe_closing(ending)
+        if ending.is_action:
+            yield f"Its report arrived {_format_late_arrival(ending.reported_at, decision)}."
+        fate = _FATES.get(ending.how, ", and was not applied")
+        yield f"The decision ({action}{card}) was made at {deadline} because {reason}{fate}."
+
+
+def _describe_closing(ending: Ending) -> str:
+    """State how a turn ended, unless that was by the decision."""
+    time, action = format_time_of_day(ending.at), _action_suffix(ending)
+    match ending.how:
+        case How.UNCOVERED:
+            reason = UNCOVERED_REASONS.get(ending.reason or "", ending.reason)
+            return f"The turn was left to the engine: {reason}."
+        case How.UNCONFIRMED:
+            return "The record does not show how the turn ended."
+        case How.NO_ACTION:
+            reason = "the next turn started" if ending.by == Trigger.TURN_STARTED else ending.reason
+            return f"The turn closed at {time} without a reported action: {reason or ending.by}."
+        case How.PLAYER if ending.decision is None:
+            return f"The player acted in time{action} at {time}, so no decision was needed."
+        case How.OTHER_ACTION if ending.decision is None:
+            return f"The engine reported applying a decision{action} at {time}, but none was made."
+    return f"The engine applied {_ORIGINS[ending.how]}{action} at {time}."
+
+
+def _describe_engine_timer(data: TurnData, ending: Ending) -> Iterator[str]:
+    """Describe a turn that the engine timed, without the deadlines that it did not use."""
+    if ending.is_shadow:
+        yield "This was a shadow turn: the engine's own timer applied, and not the policy's."
+    elif ending.how is How.FALLBACK:
+        yield "No decision had reached the engine, so its own timer applied, and not the policy's."
+    if find_earlier_disconnect(data, ending):
+        is_known = data["facts"]["presence"] == Presence.DISCONNECTED
+        yield _describe_disconnect(data, data["entries"]) if is_known else _describe_silence(data)
+    for entry in data["entries"]:
+        if entry["kind"] == "outage" and entry["start"] < min(entry["end"], ending.at):
+            start, end = (format_time_of_day(entry[name]) for name in ("start", "end"))
+            yield f"A service outage or handover lasted from {start} to {end}."
+
+
+def _describe_backlog(entries: list[Entry], ending: Ending) -> Iterator[str]:
+    """Explain why an action counted although the worker took it from the queue late."""
+    timers = [entry["until"] for entry in entries if "until" in entry]
+    deadline = timers[-2] if len(timers) > 1 else None  # the last is that of the closing
+    if ending.how is How.PLAYER and deadline and elapsed(deadline, ending.reported_at) > 0:
         yield (
-            f"The turn closed at {format_time_of_day(ending.at)} ({ending.by}), with no record"
-            " that the engine applied the decision."
+            f"The timer was due at {format_time_of_day(deadline)}, and the action arrived at"
+            f" {format_time_of_day(ending.reported_at)}, ahead of the timeout in the service's"
+            " queue."
         )
-    yield f"The decision ({action}{card}) was made at {deadline} because {reason}."
 
 
 def describe_late_disconnect(entry: Entry) -> str:
@@ -313,7 +324,7 @@ def _describe_disconnect(data: TurnData, entries: list[Entry]) -> str:
 
 def _format_disconnect_time(data: TurnData) -> str:
     time = data["facts"]["disconnected_at"]
-    is_earlier = elapsed(time, data["started_at"]) > 0
+    is_earlier = elapsed(time, find_start(data)) > 0
     return format_time_of_day(time) + (", before the turn" if is_earlier else "")
 
 
@@ -344,7 +355,13 @@ def session_name(data: TurnData, session: Entry) -> str:
     return session_ids(data).get(session["session"], f"#{session['session'][:8]}")
 
 
-def _describe_postponements(entries: list[Entry]) -> Iterator[str]:
+def _describe_postponements(data: TurnData) -> Iterator[str]:
+    entries = data["entries"]
+    if (start := find_start(data)) != data["started_at"]:
+        yield (
+            f"The turn started at {format_time_of_day(start)}, but was reported so late that its"
+            f" clock started at {format_time_of_day(data['started_at'])}."
+        )
     extra = _find_extra_time(entries)
     if extra and extra["transition_id"].endswith(_MINIMUM_TIME) and extra["until"]:
         until = format_time_of_day(extra["until"])
@@ -357,12 +374,11 @@ def _describe_postponements(entries: list[Entry]) -> Iterator[str]:
             yield f"The deadline moved to {until}, because {describe_outage(entry)}."
 
 
-def _describe_totals(facts: Entry | None) -> Iterator[str]:
-    if facts and facts["gateway_failed"]:
+def _describe_totals(data: TurnData, ending: Ending) -> Iterator[str]:
+    if data["facts"] and data["facts"]["gateway_failed"] and not ending.is_engine_timed:
         yield "The operator was at fault: a gateway's failure cut the player off."
-    if facts and facts["extra_time_ms"]:
-        extra = format_duration(facts["extra_time_ms"] * MILLISECOND)
-        yield f"The report counts {extra} of extra time for this turn."
+    if extra := count_extra_ms(data, ending) * MILLISECOND:
+        yield f"The report counts {format_duration(extra)} of extra time for this turn."
 
 
 def describe_outage(entry: Entry) -> str:
@@ -386,14 +402,14 @@ def _had_grace_period(entries: list[Entry]) -> bool:
     return not extra["transition_id"].endswith(_MINIMUM_TIME)
 
 
-def _describe_delivery(decision: Entry, ending: Ending | None) -> Iterator[str]:
+def _describe_delivery(decision: Entry, ending: Ending) -> Iterator[str]:
     delay = decision["late_ms"] * MILLISECOND
     if delay >= _NOTABLE_DECISION_DELAY:
         yield f"The service issued the decision {format_duration(delay)} late."
-    if ending is None:
+    if ending.how is How.UNCONFIRMED:
         yield "No engine has confirmed that it applied the decision."
-    elif is_applied(decision, ending):
-        time = format_time_of_day(ending.at)
+    elif ending.how is How.APPLIED:
+        time = format_time_of_day(ending.reported_at)
         yield f"The engine confirmed the decision{_action_suffix(ending)} at {time}."
 
 

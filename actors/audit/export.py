@@ -64,7 +64,7 @@ def _to_fields(db: sa.Connection, row: sa.RowMapping, body: dict[str, Any]) -> d
             "body": body,
             "hash": row["hash"].hex(),
         }
-    except (*MALFORMED, OverflowError) as error:
+    except MALFORMED as error:
         raise ArchiveError(
             "archive_damaged", f"record {row['seq']} is damaged; run `seatwarden archive verify`"
         ) from error

@@ -3,85 +3,51 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from itertools import pairwise
 from typing import Any, NamedTuple
 
-from statecharts.base.states import OPEN_STATES, State
+from actors.audit.ending import REPLACED, Ending, How, find_ending, find_opening
+from statecharts.base.states import OPEN_STATES
 from statecharts.base.time import from_rfc3339
 from statecharts.model.presence import Presence
 from statecharts.policies.rules import Action
 
 Event = Mapping[str, Any]
 
-ACKNOWLEDGED = ("decision", "player", "engine", "fallback")
-"""The values of `Ending.by` for which the engine has reported an action."""
-_POKER_ACTIONS = {*Action, "call", "bet", "raise"}
-
-
-class Ending(NamedTuple):
-    """How a turn was closed, and when (RFC 3339)."""
-
-    by: str
-    """The `by` field of `turn.acted`, or whichever other trigger closed the turn."""
-    at: str
-    reason: str | None = None
-    action: str | None = None
-    """The action that the engine reported, if any."""
-    applied_at: str | None = None
-    """When the engine applied it, by its own clock."""
-
-    @property
-    def is_action(self) -> bool:
-        """Whether the engine reported an action."""
-        return self.by in ACKNOWLEDGED
-
-    @property
-    def time(self) -> str:
-        """The time to show. A fallback may be reported long after it was applied."""
-        return self.applied_at if self.by == "fallback" and self.applied_at else self.at
-
 
 class Decision(NamedTuple):
     """A published decision and its outcome."""
 
     event: Event
-    ending: Ending | None
-    """None if the turn is not known to have closed."""
+    ending: Ending
     late_disconnect: Event | None = None
     """A disconnect that was reported only after the decision."""
 
     @property
-    def is_acknowledged(self) -> bool:
-        """Whether the engine has reported an action for the turn: this decision or another."""
-        return self.ending is not None and self.ending.is_action
+    def is_unapplied(self) -> bool:
+        """Whether the engine should have responded with an action, and has reported none."""
+        return not (self.ending.is_action or self.ending.is_shadow)
 
 
-def find_decision(entries: list[Event]) -> Event | None:
-    """Return the decision entry of a turn's record, if it has one."""
-    return next((entry for entry in entries if entry["kind"] == "decision"), None)
+def find_start(data: Event) -> str:
+    """Return when a turn started at the table. If reported late, its clock started afterwards."""
+    opening = find_opening(data["entries"])
+    return str(min(data["started_at"], opening["time"]) if opening else data["started_at"])
 
 
-def find_ending(entries: list[Event]) -> Ending | None:
-    """Return how a turn was closed, or None if its record ends before that."""
-    for cause, entry in pairwise([{}, *entries]):
-        if entry["kind"] == "transition" and entry["to"] == State.IDLE:
-            if cause.get("type") != entry["trigger"]:
-                return Ending(entry["trigger"], entry["at"], entry["reason"])
-            payload, reason = cause["payload"], cause["reason"]
-            by = payload["by"] if cause["type"] == "turn.acted" else cause["type"]
-            return Ending(by, entry["at"], reason, payload.get("action"), cause["time"])
-    return None
+def find_earlier_disconnect(data: Event, ending: Ending) -> str | None:
+    """Return since when a player had no connection as their turn ended, if that is known."""
+    facts = data["facts"]
+    if not facts or facts["presence"] == Presence.CONNECTED or not facts["disconnected_at"]:
+        return None
+    # The service followed the connection until it learned of the engine's action.
+    is_later = ending.is_engine_timed and ending.is_action and facts["disconnected_at"] > ending.at
+    return None if is_later else str(facts["disconnected_at"])
 
 
-def is_applied(decision: Event, ending: Ending | None) -> bool:
-    """Return whether the engine confirmed a decision, and did not name a different action.
-
-    Engines have their own names for actions, so an unknown name is taken to mean the decided one.
-    """
-    if ending is None or ending.by != "decision":
-        return False
-    name = (ending.action or "").lower().replace("-", "_").replace(" ", "_")
-    return name == decision["action"] or name not in _POKER_ACTIONS
+def count_extra_ms(data: Event, ending: Ending) -> int:
+    """Return the extra time for which the report holds the player responsible."""
+    is_excused = ending.is_shadow or ending.how is How.FALLBACK or not data.get("facts")
+    return 0 if is_excused else int(data["facts"]["extra_time_ms"])
 
 
 def was_paused(entries: list[Event]) -> bool:
@@ -110,24 +76,26 @@ def extract_facts(event: Event) -> dict[str, Any]:
     """
     data = event["data"]
     entries = data.get("entries", [])
-    decision, ending = find_decision(entries) or data, find_ending(entries)
+    ending = find_ending(entries)
+    decision = ending.decision or data
     facts = data.get("facts") or {}  # only the timeline of a covered turn has them
-    presence, extra_ms = facts.get("presence"), facts.get("extra_time_ms", 0)
+    presence, extra_ms = facts.get("presence"), count_extra_ms(data, ending)
     is_protected = (
         decision.get("action") == Action.ALL_IN
         and facts.get("excused") is False
-        and (is_applied(decision, ending) or not (ending and ending.is_action))
+        and ending.by not in REPLACED
     )
     # A silent gateway alone is not a disconnect.
     is_known = presence == Presence.DISCONNECTED or facts.get("reconnects")
     # A second session can earn what a disconnect earns, while the first appears to stay open.
     disconnects = max(facts["disconnects"] if is_known else 0, int(extra_ms > 0 or is_protected))
-    acted = "rule" not in decision and ending is not None and ending.by == "player"
+    acted = ending.decision is None and ending.how is How.PLAYER
     return {
         "started_at": from_rfc3339(data["started_at"]) if "started_at" in data else None,
         "entry_count": len(entries) + data.get("omitted_entries", 0),
         "decided_at": from_rfc3339(decision["deadline"]) if "deadline" in decision else None,
-        "ended_by": ending.by if ending else None,
+        "ended_by": ending.by,
+        "shadow": int(ending.is_shadow),
         "rule": decision.get("rule"),
         "action": decision.get("action"),
         "gateway": data.get("gateway"),

@@ -12,7 +12,6 @@ from typing import NamedTuple
 
 from actors.audit.answer import (
     UNCOVERED_REASONS,
-    Entry,
     TurnData,
     describe_late_disconnect,
     describe_outage,
@@ -20,7 +19,8 @@ from actors.audit.answer import (
     explain_sentences,
     session_name,
 )
-from actors.audit.facts import Decision, Event, find_decision, is_applied
+from actors.audit.ending import Ending, Entry, How, find_ending
+from actors.audit.facts import Decision, Event, find_start
 from actors.audit.reply import write_reply
 from actors.shard import late_disconnects
 from actors.shard.timeline import Payload
@@ -56,6 +56,11 @@ _ACTION_ORIGINS = {
     "player": "chosen by the player",
     "engine": "chosen by the engine",
     "fallback": "the engine's fallback",
+}
+_REPLACEMENTS = {
+    How.PLAYER: "the player's action",
+    How.ENGINE: "the engine's action",
+    How.FALLBACK: "the engine's fallback",
 }
 
 
@@ -104,8 +109,8 @@ def _summary_fields(record: Event, *, verbose: bool) -> Iterator[tuple[str, str]
     yield "Player", f"{data['player_id']} at table {data['table_id']}, seat {data['seat']}"
     yield "Turn", f"{data['turn_id']} of hand {data['hand_id']}, {record['time'][:10]}"
     yield "Policy", f"{policy} (digest {data['policy']['digest']})" if verbose else policy
-    if decision := find_decision(data["entries"]):
-        yield "Rule", _format_rule(decision)
+    if (ending := find_ending(data["entries"])).decision and not ending.is_engine_timed:
+        yield "Rule", _format_rule(ending.decision)
     if reply := write_reply(data):
         yield "Reply", f'"{reply}"'
     if verbose:
@@ -128,8 +133,7 @@ def _format_rule(decision: Entry) -> str:
 def _format_timeline(record: Event, *, verbose: bool) -> Iterator[Line]:
     data = record["data"]
     entries = data["entries"]
-    # A timeline that began in the middle of a turn has no `turn.started`.
-    start = entries[0].get("effective_time") if entries else None
+    start = find_start(data)
     yield Line(_ROW.format("TIME (UTC)", "ELAPSED", "EVENT", "DETAILS"), "bold")
     for entry in entries:
         if not verbose and _is_routine(entry):
@@ -138,7 +142,6 @@ def _format_timeline(record: Event, *, verbose: bool) -> Iterator[Line]:
             yield Line(f"Unknown entry {entry['kind']!r}. Upgrade seatwarden to read it.", "dim")
             continue
         time = entry.get("arrival") or entry.get("at") or entry["deadline"]
-        start = start or time
         offset = f"{elapsed(start, time) / SECOND:.1f} s"
         text = _ROW.format(format_time_of_day(time), offset, row.label, row.details)
         yield Line(text.rstrip(), row.style, _DETAILS_COLUMN)
@@ -177,7 +180,8 @@ def _build_row(entry: Entry, data: TurnData) -> _Row | None:
             label = _STATE_LABELS.get(entry["to"], _humanize(entry["to"]))
             row = _Row(label, _add_allowances(_format_transition(entry), entry), "cyan")
         case "decision":
-            row = _Row("Decision", _add_allowances(_format_action(entry), entry), "bold red")
+            label = "Shadow decision" if find_ending(data["entries"]).is_shadow else "Decision"
+            row = _Row(label, _add_allowances(_format_action(entry), entry), "bold red")
         case "outage":
             details = f"{describe_outage(entry)}, {_format_new_deadline(entry['until'])}"
             row = _Row("Clock adjusted", details, "magenta")
@@ -279,31 +283,32 @@ def _format_advice(entry: Entry) -> str:
 def format_decision(decision: Decision) -> str:
     """Format a decision and the engine's response on one line."""
     data = decision.event["data"]
-    summary = f"{_format_action(data)} ({data['rule']})  {_format_response(decision)}"
+    summary = f"{_format_action(data)} ({data['rule']})  {_format_response(decision.ending)}"
     notes = [f"policy {data['policy']['name']}", f"decided {format_lateness(data['late_ms'])}"]
     if decision.late_disconnect is not None:
         notes.append(describe_late_disconnect(decision.late_disconnect))
     return _format_list_item(data["deadline"], data, summary, *notes)
 
 
-def _format_response(decision: Decision) -> str:
-    if decision.ending is None:
-        return "unapplied"
-    by, time = decision.ending.by, format_time_of_day(decision.ending.time)
-    if is_applied(decision.event["data"], decision.ending):
-        return f"applied at {time}"
-    if by == "decision":
-        return f"replaced by another action ({decision.ending.action}) at {time}"
-    if by == "fallback":
-        return f"replaced by the engine's fallback at {time}"
-    if decision.is_acknowledged:
-        return f"replaced by the {by}'s action at {time}"
-    return f"unapplied, closed by {by} at {time}"
+def _format_response(ending: Ending) -> str:
+    action = f" ({ending.action})" if ending.action else ""
+    time, unapplied = format_time_of_day(ending.at), "shadow" if ending.is_shadow else "unapplied"
+    match ending.how:
+        case How.APPLIED:
+            return f"applied at {format_time_of_day(ending.reported_at)}"
+        case How.OTHER_ACTION:
+            return f"answered with an action{action} at {time}"
+        case How.PLAYER | How.ENGINE | How.FALLBACK:
+            shadow = "shadow, " if ending.is_shadow else ""
+            return f"{shadow}replaced by {_REPLACEMENTS[ending.how]}{action} at {time}"
+        case How.NO_ACTION:
+            return f"{unapplied}, closed by {ending.by} at {time}"
+    return unapplied
 
 
 def summarize_decisions(decisions: list[Decision]) -> str:
     """Format the number of decisions, and how many no engine has responded to."""
-    unapplied = sum(not decision.is_acknowledged for decision in decisions)
+    unapplied = sum(decision.is_unapplied for decision in decisions)
     return f"{pluralize(len(decisions), 'decision')}, {unapplied} unapplied"
 
 

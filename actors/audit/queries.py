@@ -13,7 +13,8 @@ from typing import Any, NamedTuple
 import sqlalchemy as sa
 
 from actors.audit.chain import load_bodies
-from actors.audit.facts import ACKNOWLEDGED, Decision, Event, find_decision, find_ending
+from actors.audit.ending import ACKNOWLEDGED, find_decision, find_ending
+from actors.audit.facts import Decision, Event
 from actors.audit.schema import Kind, players, records, state
 from actors.audit.turns import load_turns
 from actors.shard.late_disconnects import ENTRY_KIND
@@ -170,12 +171,13 @@ def find_decisions(
         db: The transaction.
         turns: The filter. A decision's time is its deadline.
         limit: The most decisions to return.
-        unapplied: Whether to omit decisions for whose turn an engine has reported an action.
+        unapplied: Whether to omit shadow turns, and those for which an engine reported an action.
     """
     query = _select(Kind.DECISION).where(_HAS_KEY)
     if unapplied:
         decided = _SAME_IDS & (_other.c.decided_at == records.c.time)
-        query = query.where(~sa.exists().where(decided, _other.c.ended_by.in_(ACKNOWLEDGED)))
+        is_settled = _other.c.ended_by.in_(ACKNOWLEDGED) | (_other.c.shadow > 0)
+        query = query.where(~sa.exists().where(decided, is_settled))
     rows = db.execute(query.where(*turns.conditions()).limit(limit)).all()
     loaded, decisions = load_turns(db, {row.turn_key for row in rows}), []
     for row, event in zip(rows, load_bodies(db, (row.body for row in rows)), strict=True):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from fractions import Fraction
 from typing import Any
 
 import pydantic_core
@@ -68,8 +69,10 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
     Kind.TAKEOVER: {"table_id": str, "user": str, "previous_user": str, "source": str},
     Kind.HAND_END: {"table_id": str, "hand_id": str},
 }
+_MAX_POT = 10**9
+"""In hundredths of a big blind. A pot can have 38 digits, but the database must add them up."""
 _INTEGERS = {column.name for column in records.c if isinstance(column.type, sa.Integer)}
-MALFORMED = (AttributeError, LookupError, TypeError, ValueError)
+MALFORMED = (ArithmeticError, AttributeError, LookupError, TypeError, ValueError)
 """The errors that reading a malformed CloudEvent can raise."""
 
 
@@ -124,6 +127,9 @@ def _own_columns(kind: Kind, data: Event) -> dict[str, Any]:
     if kind is Kind.COMPARISON:
         row |= {"comparison": data["result"], "engine_action": data["engine_action"]}
         row |= {"returned": int(data["returned"]), "entry_count": data["revision"]}
+        pot = data["pot_big_blinds"]
+        row |= {"shadow": 1, "wait_ms": data["wait_ms"]}
+        row["pot"] = None if pot is None else min(round(Fraction(pot) * 100), _MAX_POT)
     if kind in {Kind.POLICY, Kind.TURN, Kind.DECISION, Kind.COMPARISON}:
         policy = data.get("policy", data)
         row |= {"policy": policy["name"], "policy_digest": policy["digest"]}

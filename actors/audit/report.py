@@ -3,73 +3,100 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass
-from typing import Any
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import Any, NamedTuple
 
 import sqlalchemy as sa
 
 from actors.audit.chain import ERASED
+from actors.audit.ending import REPLACED
 from actors.audit.queries import IS_BEST_RECORD, Condition, TurnFilter, coverage
 from actors.audit.schema import Kind, players, records
 from actors.shard.shadow import Result
+from statecharts.base.money import in_big_blinds
 from statecharts.base.time import SECOND, to_rfc3339
 
 Rows = list[dict[str, Any]]
 _DAY = 86_400 * SECOND
-_ALWAYS = sa.true()
+_COLUMN = records.c
+_COUNT = sa.func.count().label("count")
+_PLAYER = sa.func.coalesce(players.c.player_id, ERASED).label("player_id")
+_WITH_PLAYERS = records.outerjoin(players, players.c.ref == _COLUMN.player_ref)
+_IS_LIVE = (_COLUMN.kind == Kind.TURN) & (_COLUMN.shadow == 0)
+_IS_SHADOW = (_COLUMN.kind == Kind.TURN) & (_COLUMN.shadow > 0)
+_IS_TIMEOUT = _COLUMN.kind == Kind.COMPARISON
+_IS_AUTOMATIC = _COLUMN.rule.is_not(None) & sa.func.coalesce(_COLUMN.ended_by, "").not_in(REPLACED)
 _timeline = records.alias("timeline")
-_IS_COSTLY = (records.c.missed != "nothing") & ~sa.exists().where(
-    _timeline.c.turn_key == records.c.turn_key,
-    _timeline.c.started_at == records.c.started_at,
-    _timeline.c.ended_by == "player",
+_IS_COSTLY = (_COLUMN.missed != "nothing") & ~sa.exists().where(
+    _timeline.c.turn_key == _COLUMN.turn_key,
+    _timeline.c.started_at == _COLUMN.started_at,
+    _timeline.c.ended_by.in_(REPLACED) | (_timeline.c.shadow > 0),
 )
-"""Selects the late disconnects that cost something. None did if the engine let the player act."""
+"""Selects the late disconnects that cost something. None did unless the decision was applied."""
 
 
 @dataclass(frozen=True)
 class ShadowReport:
-    """How the engines' own timeouts compare with the policy.
+    """How the engines' own timeouts in shadow turns compare with the policy.
 
     Attributes:
+        summary: The main figures as sentences, the most important first.
+        turns: The number of shadow turns.
         timeouts: The number of timeouts compared, which is the sum of the next three.
         same_action: Those at which the policy also acts, in the same way.
         other_action: Those at which the policy also acts, in another way.
         cut_off: Those at which the policy would have given the player more time.
         back_in_time: The players among `cut_off` who reconnected within that time.
+        pots: The sum of their pots in big blinds, as a decimal.
+        largest_pot: The largest of those pots.
+        wait_ms: How much longer the policy would have waited at all the timeouts: until its
+            decision, or until the player was back.
+        longest_wait_ms: The longest of those waits.
         acted_late: The turns that a player played after the policy's decision.
+        examples: The ids, `started_at`, `pot`, `returned` and `wait_ms` of turns among `cut_off`.
+            Players who were back in time come first, and then the largest pots.
         actions: The `count` of timeouts by `comparison`, `engine_action`, and the policy's `action`
             and `rule`, most frequent first. Each of the last three may be None.
     """
 
+    summary: list[str]
+    turns: int
     timeouts: int
     same_action: int
     other_action: int
     cut_off: int
     back_in_time: int
+    pots: str | None
+    largest_pot: str | None
+    wait_ms: int
+    longest_wait_ms: int
     acted_late: int
+    examples: Rows
     actions: Rows
 
 
 @dataclass(frozen=True)
 class Report:
-    """Totals for a time range, as JSON types. A turn counts once, however many records it has.
+    """Totals for a time range, as JSON types. A turn counts once, and a shadow turn in `shadow`.
 
     Attributes:
         since: The start of the range (RFC 3339), if it has one.
         until: The exclusive end of the range, if it has one.
         coverage: Sentences that state the period that the archive covers, and its gaps.
-        turns: The number of recorded turns.
+        turns: The number of recorded live turns.
         disconnects: The turns in which the player was disconnected before the decision or action.
         returned: Those of them in which the player was back in time.
         days: `turns`, `disconnects` and `returned` for each UTC `day` with a recorded turn.
-        actions: The `count` of decisions by `rule` and `action`, most frequent first.
+        actions: The `count` of decisions by `rule` and `action`, most frequent first, without
+            those that the engine replaced or cancelled.
         late_disconnects: The `count` by `gateway` of those that cost a player a grace period or
             all-in protection, most frequent first.
         extra_time: The `turns` with extra time, `returned` and `extra_ms` by `player_id`, most
             time first. This and `protection` leave out what the operator caused.
         protection: The `count` of turns with all-in protection by `player_id`, most first.
         fallbacks: The turns that an engine ended with its fallback, because no decision reached it.
-        shadow: The comparison with the engines' own timeouts, if they reported any.
+        shadow: The comparison with the engines' own timeouts, if there were shadow turns.
     """
 
     since: str | None
@@ -87,6 +114,35 @@ class Report:
     shadow: ShadowReport | None
 
 
+class _Period(NamedTuple):
+    """Runs queries on the records in a time range, taking one of each kind per turn."""
+
+    db: sa.Connection
+    conditions: list[Condition]
+
+    def fetch(self, query: sa.Select[*tuple[Any, ...]]) -> Rows:
+        rows = self.db.execute(query.where(IS_BEST_RECORD, *self.conditions))
+        return [dict(row) for row in rows.mappings()]
+
+    def count(self, where: Condition) -> int:
+        [row] = self.fetch(sa.select(_COUNT).where(where))
+        return int(row["count"])
+
+    def count_by(self, where: Condition, *keys: sa.ColumnElement[str]) -> Rows:
+        query = sa.select(*keys, _COUNT).where(where).group_by(*keys)
+        return self.fetch(query.order_by(_COUNT.desc(), *keys))
+
+    def sum_and_max(self, where: Condition, column: sa.Column[int]) -> tuple[int, int]:
+        [row] = self.fetch(sa.select(_sum(column), sa.func.max(column).label("max")).where(where))
+        return row[column.name] or 0, row["max"] or 0
+
+    def rank_players(self, where: Condition, top: int, *columns: sa.Label[int]) -> Rows:
+        """List the players with the highest values of the last column."""
+        query = sa.select(_PLAYER, *columns).select_from(_WITH_PLAYERS).where(where)
+        query = query.group_by(players.c.player_id, _COLUMN.player_ref)
+        return self.fetch(query.order_by(columns[-1].desc(), _PLAYER).limit(top))
+
+
 def build_report(
     db: sa.Connection, since: int | None = None, until: int | None = None, top: int = 10
 ) -> Report:
@@ -96,61 +152,16 @@ def build_report(
         db: A transaction from `Archive.read`.
         since: The start of the range, in microseconds since the Unix epoch.
         until: The exclusive end of the range.
-        top: The number of players to list.
+        top: The number of players and of example turns to list.
     """
-
-    def fetch(kind: Kind, query: sa.Select[*tuple[Any, ...]]) -> Rows:
-        in_range = TurnFilter(since=since, until=until).conditions()
-        query = query.where(records.c.kind == kind, IS_BEST_RECORD, *in_range)
-        return [dict(row) for row in db.execute(query).mappings()]
-
-    count = sa.func.count().label("count")
-
-    def count_by(kind: Kind, *keys: sa.ColumnElement[str], where: Condition = _ALWAYS) -> Rows:
-        query = sa.select(*keys, count).where(where)
-        return fetch(kind, query.group_by(*keys).order_by(count.desc(), *keys))
-
-    def rank_players(having: Condition, *columns: sa.Label[int]) -> Rows:
-        """List the players with the highest values of the last column."""
-        player = sa.func.coalesce(players.c.player_id, ERASED).label("player_id")
-        query = (
-            sa.select(player, *columns)
-            .select_from(records.outerjoin(players, players.c.ref == records.c.player_ref))
-            .where(having)
-            .group_by(players.c.player_id, records.c.player_ref)
-        )
-        return fetch(Kind.TURN, query.order_by(columns[-1].desc(), player).limit(top))
-
-    def total(kind: Kind, *conditions: Condition) -> int:
-        [row] = fetch(kind, sa.select(sa.func.count().label("total")).where(*conditions))
-        return int(row["total"])
-
-    def compare_timeouts() -> ShadowReport | None:
-        column = records.c
-        keys = column.comparison, column.engine_action, column.action, column.rule
-        if not (actions := count_by(Kind.COMPARISON, *keys)):
-            return None
-        results = Counter[str]()
-        for row in actions:
-            results[row["comparison"]] += row["count"]
-        return ShadowReport(
-            timeouts=results.total(),
-            same_action=results[Result.SAME_ACTION],
-            other_action=results[Result.OTHER_ACTION],
-            cut_off=results[Result.CUT_OFF],
-            back_in_time=total(Kind.COMPARISON, column.returned > 0),
-            acted_late=total(Kind.TURN, column.ended_by == "player", column.rule.is_not(None)),
-            actions=actions,
-        )
-
+    period = _Period(db, TurnFilter(since=since, until=until).conditions())
     turns = sa.func.count().label("turns")
-    disconnects = sa.func.count().filter(records.c.disconnects > 0).label("disconnects")
-    returned = sa.func.count().filter(records.c.returned > 0).label("returned")
-    day = (records.c.time // _DAY).label("day")
-    days = fetch(
-        Kind.TURN, sa.select(day, turns, disconnects, returned).group_by("day").order_by("day")
-    )
-    extra = sa.cast(sa.func.sum(records.c.extra_ms), sa.BigInteger).label("extra_ms")
+    disconnects = sa.func.count().filter(_COLUMN.disconnects > 0).label("disconnects")
+    returned = sa.func.count().filter(_COLUMN.returned > 0).label("returned")
+    by_day = sa.select((_COLUMN.time // _DAY).label("day"), turns, disconnects, returned)
+    days = period.fetch(by_day.where(_IS_LIVE).group_by("day").order_by("day"))
+    is_late = (_COLUMN.kind == Kind.LATE_DISCONNECT) & _IS_COSTLY
+    has_extra = _IS_LIVE & (_COLUMN.extra_ms > 0)
     return Report(
         since=None if since is None else to_rfc3339(since),
         until=None if until is None else to_rfc3339(until),
@@ -159,10 +170,107 @@ def build_report(
         disconnects=sum(row["disconnects"] for row in days),
         returned=sum(row["returned"] for row in days),
         days=[{**row, "day": to_rfc3339(row["day"] * _DAY)[:10]} for row in days],
-        actions=count_by(Kind.DECISION, records.c.rule, records.c.action),
-        late_disconnects=count_by(Kind.LATE_DISCONNECT, records.c.gateway, where=_IS_COSTLY),
-        extra_time=rank_players(records.c.extra_ms > 0, turns, returned, extra),
-        protection=rank_players(records.c.protected > 0, count),
-        fallbacks=total(Kind.TURN, records.c.ended_by == "fallback"),
-        shadow=compare_timeouts(),
+        actions=period.count_by(_IS_LIVE & _IS_AUTOMATIC, _COLUMN.rule, _COLUMN.action),
+        late_disconnects=period.count_by(is_late, _COLUMN.gateway),
+        extra_time=period.rank_players(has_extra, top, turns, returned, _sum(_COLUMN.extra_ms)),
+        protection=period.rank_players(_IS_LIVE & (_COLUMN.protected > 0), top, _COUNT),
+        fallbacks=period.count(_IS_LIVE & (_COLUMN.ended_by == "fallback")),
+        shadow=_compare_timeouts(period, top),
     )
+
+
+def _compare_timeouts(period: _Period, top: int) -> ShadowReport | None:
+    if not (turns := period.count(_IS_SHADOW)):
+        return None
+    keys = _COLUMN.comparison, _COLUMN.engine_action, _COLUMN.action, _COLUMN.rule
+    actions, results = period.count_by(_IS_TIMEOUT, *keys), Counter[str]()
+    for row in actions:
+        results[row["comparison"]] += row["count"]
+    is_back = _IS_TIMEOUT & (_COLUMN.returned > 0)
+    pots, largest_pot = period.sum_and_max(is_back, _COLUMN.pot)
+    wait_ms, longest_wait_ms = period.sum_and_max(_IS_TIMEOUT, _COLUMN.wait_ms)
+    acted_late = _IS_SHADOW & (_COLUMN.ended_by == "player") & _COLUMN.rule.is_not(None)
+    report = ShadowReport(
+        summary=[],
+        turns=turns,
+        timeouts=results.total(),
+        same_action=results[Result.SAME_ACTION],
+        other_action=results[Result.OTHER_ACTION],
+        cut_off=results[Result.CUT_OFF],
+        back_in_time=period.count(is_back),
+        pots=_format_pot(pots or None),
+        largest_pot=_format_pot(largest_pot or None),
+        wait_ms=wait_ms,
+        longest_wait_ms=longest_wait_ms,
+        acted_late=period.count(acted_late),
+        examples=[*_find_examples(period, top)],
+        actions=actions,
+    )
+    return replace(report, summary=[*_summarize(report)])
+
+
+def _find_examples(period: _Period, top: int) -> Iterator[dict[str, Any]]:
+    ids = _COLUMN.table_id, _COLUMN.hand_id, _COLUMN.turn_id, _PLAYER
+    query = (
+        sa.select(*ids, _COLUMN.started_at, _COLUMN.pot, _COLUMN.returned, _COLUMN.wait_ms)
+        .select_from(_WITH_PLAYERS)
+        .where(_IS_TIMEOUT, _COLUMN.comparison == Result.CUT_OFF)
+        .order_by(_COLUMN.returned.desc(), _COLUMN.pot.desc().nulls_last(), _COLUMN.seq)
+    )
+    for row in period.fetch(query.limit(top)):
+        start, pot = to_rfc3339(row["started_at"]), _format_pot(row["pot"])
+        yield {**row, "started_at": start, "pot": pot, "returned": bool(row["returned"])}
+
+
+def _summarize(shadow: ShadowReport) -> Iterator[str]:
+    """Answer whether to switch to the policy: what players would gain, and what it would cost."""
+    turns, timeouts, cut_off = shadow.turns, shadow.timeouts, shadow.cut_off
+    yield f"Your own timers ended {_format_share(timeouts, turns)} shadow turns."
+    if timeouts:
+        yield (
+            f"{_format_share(cut_off, timeouts)} timeouts cut a player off early: the policy would"
+            " have given them more time."
+        )
+    if cut_off:
+        yield f"{_format_share(shadow.back_in_time, cut_off)} players cut off came back in time."
+    if shadow.pots:
+        yield f"Their pots came to {shadow.pots} big blinds, and the largest to {shadow.largest_pot}."
+    if timeouts:
+        yield (
+            f"The tables would have waited {format_wait(shadow.wait_ms)} longer in total:"
+            f" {format_wait(shadow.wait_ms // turns)} per turn, and at most"
+            f" {format_wait(shadow.longest_wait_ms)}."
+        )
+        yield (
+            f"At the other timeouts, the policy takes the same action in {shadow.same_action:,},"
+            f" and another in {shadow.other_action:,}."
+        )
+    if shadow.acted_late:
+        yield (
+            f"In {_format_share(shadow.acted_late, turns)} turns, the player acted after the"
+            " policy would have acted for them."
+        )
+
+
+def format_wait(milliseconds: int) -> str:
+    """Format a duration to the precision that a report needs.
+
+    >>> format_wait(28_040), format_wait(750_000), format_wait(9_000_000)
+    ('28.0 s', '12.5 min', '2.5 h')
+    """
+    for unit, length in (("h", 3_600_000), ("min", 60_000)):
+        if milliseconds >= 2 * length:
+            return f"{milliseconds / length:,.1f} {unit}"
+    return f"{milliseconds / 1000:.1f} s"
+
+
+def _format_share(part: int, whole: int) -> str:
+    return f"{part:,} ({part / whole:.0%}) of {whole:,}"
+
+
+def _format_pot(hundredths: int | None) -> str | None:
+    return None if hundredths is None else in_big_blinds(hundredths, 100)
+
+
+def _sum(column: sa.Column[int]) -> sa.Label[int]:
+    return sa.cast(sa.func.sum(column), sa.BigInteger).label(column.name)

@@ -67,6 +67,7 @@ records = sa.Table(
     sa.Column("action", EscapedText),
     sa.Column("rule", EscapedText),
     sa.Column("ended_by", EscapedText),
+    sa.Column("shadow", sa.Integer),  # 1 if the engine's own timer was in charge
     sa.Column("disconnects", sa.Integer),
     sa.Column("returned", sa.Integer),  # 1 if the player came back in time
     sa.Column("late_ms", sa.BigInteger),
@@ -76,6 +77,8 @@ records = sa.Table(
     sa.Column("gateway", EscapedText),
     sa.Column("comparison", EscapedText),  # a `shadow.Result`
     sa.Column("engine_action", EscapedText),
+    sa.Column("pot", sa.BigInteger),  # in hundredths of a big blind
+    sa.Column("wait_ms", sa.BigInteger),  # how much longer the policy would have waited
     sa.Column("pruned_before", sa.BigInteger),
     sa.Column("body", sa.LargeBinary, nullable=False),
     sa.Column("prev_hash", sa.LargeBinary, nullable=False),

@@ -12,7 +12,8 @@ from collections.abc import Collection, Sequence
 import sqlalchemy as sa
 
 from actors.audit.chain import load_bodies, look_up
-from actors.audit.facts import Event, find_decision, find_ending
+from actors.audit.ending import find_decision, find_ending
+from actors.audit.facts import Event
 from actors.audit.schema import Kind, records
 from actors.shard import late_disconnects
 from actors.shard.timeline import entry_count
@@ -62,15 +63,15 @@ def combine(timelines: Sequence[Event]) -> Event:
     first = next((item for item in timelines if not _is_sequel(item)), timelines[0])
     data = first["data"]
     decision = find_decision(data["entries"])
-    if decision is None or find_ending(data["entries"]):
+    if decision is None or find_ending(data["entries"]).by:
         return first
-    closed = next((item for item in timelines if find_ending(item["data"]["entries"])), None)
+    closed = next((item for item in timelines if find_ending(item["data"]["entries"]).by), None)
     if closed is None:
         return first
     known = set(map(_identify, data["entries"]))
     following = _after_decision(closed["data"]["entries"], decision["deadline"])
     entries = [*data["entries"], *(entry for entry in following if _identify(entry) not in known)]
-    if find_ending(entries) is None:
+    if find_ending(entries).by is None:
         return first  # The other record ends the turn before this one's decision.
     # The first record may have kept some of the entries that the later one omits.
     missing = min(closed["data"]["omitted_entries"], entry_count(closed) - len(entries))

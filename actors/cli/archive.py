@@ -28,7 +28,7 @@ from actors.audit.archiver import Archiver
 from actors.audit.database import Archive, ArchiveError
 from actors.audit.export import Format, export
 from actors.audit.queries import TurnFilter, coverage
-from actors.audit.report import Report, Rows, build_report
+from actors.audit.report import Report, Rows, ShadowReport, build_report, format_wait
 from actors.audit.retention import MAX_TEXT_LENGTH, Attribution
 from actors.audit.schema import Kind, records
 from actors.broker.clock import SystemClock
@@ -190,7 +190,8 @@ def report(
     since: SinceOption = None,
     until: UntilOption = None,
     top: Annotated[
-        int, typer.Option(min=1, max=10_000, metavar="N", help="Number of players to list.")
+        int,
+        typer.Option(min=1, max=10_000, metavar="N", help="Number of players or turns to list."),
     ] = 10,
     as_json: JsonOption = False,
     archive: ArchiveOption = None,
@@ -207,40 +208,56 @@ def report(
 
 
 def _print_report(result: Report) -> None:
+    if result.shadow:
+        _print_shadow(result.shadow)
+    if result.turns or not result.shadow:
+        _print_live(result)
+    typer.echo(
+        f"This report is from {result.since or 'the start of the archive'} to"
+        f" {result.until or 'its end'}.\n{result.coverage}"
+    )
+
+
+def _print_shadow(shadow: ShadowReport) -> None:
+    typer.echo("\n".join(["Shadow mode:", *(f"- {sentence}" for sentence in shadow.summary), ""]))
+    examples = [
+        {
+            **{name: row[name] for name in ("table_id", "turn_id", "player_id", "pot")},
+            "returned": "yes" if row["returned"] else "no",
+            "wait": format_wait(row["wait_ms"]),
+        }
+        for row in shadow.examples
+    ]
+    headers = "TABLE", "TURN", "PLAYER", "POT (BB)", "BACK IN TIME", "WAIT"
+    _print_table("Examples of players cut off, for `seatwarden explain --turn`", headers, examples)
+    _print_table(
+        "Timeouts by action", ("RESULT", "ENGINE", "POLICY", "RULE", "COUNT"), shadow.actions
+    )
+
+
+def _print_live(result: Report) -> None:
     share = f" ({result.returned / result.disconnects:.0%})" if result.disconnects else ""
     typer.echo(
-        f"{result.coverage}\n"
-        f"This report is from {result.since or 'its start'} to {result.until or 'its end'}.\n\n"
-        f"Recorded turns:    {result.turns}\n"
-        f"With a disconnect: {result.disconnects}\n"
-        f"Returned in time:  {result.returned}{share}\n"
-        f"Engine fallbacks:  {result.fallbacks}"
+        f"Recorded live turns: {result.turns}\n"
+        f"With a disconnect:   {result.disconnects}\n"
+        f"Returned in time:    {result.returned}{share}\n"
+        f"Engine fallbacks:    {result.fallbacks}\n"
     )
-    users = [{**row, "extra_ms": f"{row['extra_ms'] / 1000:.1f} s"} for row in result.extra_time]
+    users = [{**row, "extra_ms": format_wait(row["extra_ms"])} for row in result.extra_time]
     _print_table("Automatic actions by rule", ("RULE", "ACTION", "COUNT"), result.actions)
     _print_table("Late disconnects by gateway", ("GATEWAY", "COUNT"), result.late_disconnects)
     _print_table("Most extra time used", ("PLAYER", "TURNS", "RETURNED", "EXTRA TIME"), users)
     _print_table("Most all-in protection used", ("PLAYER", "TURNS"), result.protection)
-    if shadow := result.shadow:
-        typer.echo(
-            f"\nTimeouts by the engine: {shadow.timeouts}\n"
-            f"  Same action:          {shadow.same_action}\n"
-            f"  Another action:       {shadow.other_action}\n"
-            f"  Cut off early:        {shadow.cut_off}\n"
-            f"    Back in time:       {shadow.back_in_time}\n"
-            f"Acted after the policy's deadline: {shadow.acted_late}"
-        )
-        headers = "RESULT", "ENGINE", "POLICY", "RULE", "COUNT"
-        _print_table("Timeouts by action", headers, shadow.actions)
 
 
 def _print_table(title: str, headers: tuple[str, ...], rows: Rows) -> None:
-    typer.echo(f"\n{title}:{'' if rows else ' none'}")
+    typer.echo(f"{title}:{'' if rows else ' none'}")
     table = Table(*(Column(header, overflow="fold") for header in headers), box=None)
     for row in rows:
         table.add_row(*("-" if cell is None else escape_unprintable(cell) for cell in row.values()))
     if rows:
         Console(markup=False, emoji=False).print(table)
+    typer.echo()
 
 
 @archive_app.command()

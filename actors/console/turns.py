@@ -8,7 +8,8 @@ import sqlalchemy as sa
 
 from actors.audit import queries
 from actors.audit.answer import explain_sentences, session_ids
-from actors.audit.facts import Event, find_decision
+from actors.audit.ending import How, find_decision, find_ending
+from actors.audit.facts import Event, find_start
 from actors.audit.queries import Cursor, TurnFilter
 from actors.audit.records import MALFORMED
 from actors.audit.reply import write_reply
@@ -21,6 +22,8 @@ from statecharts.base.time import to_rfc3339
 
 NO_RECORD: Json = {
     "record": None,
+    "started_at": None,
+    "ending": None,
     "explanation": [],
     "reply": None,
     "path": [],
@@ -29,7 +32,6 @@ NO_RECORD: Json = {
 }
 UNSUPPORTED_RECORD = "This record cannot be explained. A newer version may have written it."
 ID_FIELDS = ("turn_id", "hand_id", "table_id", "player_id")
-_SUMMARY_FIELDS = ("action", "rule", "late_ms")
 
 
 async def find_turns(
@@ -81,9 +83,23 @@ def summarize_record(record: Event) -> Json:
     decision = find_decision(data["entries"]) or {}
     return {
         **{name: data[name] for name in (*ID_FIELDS, "seat")},
-        **{name: decision.get(name) for name in _SUMMARY_FIELDS},
+        "ending": _describe_ending(data),
+        "late_ms": decision.get("late_ms"),
         "at": decision.get("deadline", record["time"]),
         "open": False,
+    }
+
+
+def _describe_ending(data: Event) -> Json:
+    """Return how a turn ended, with the action taken and, if that was the decision, its rule."""
+    ending = find_ending(data["entries"])
+    stands = ending.how is How.APPLIED or (ending.how is How.UNCONFIRMED and not ending.is_shadow)
+    decision = ending.decision if stands else None
+    return {
+        "how": ending.how.value,
+        "shadow": ending.is_shadow,
+        "action": decision["action"] if decision else ending.action,
+        "rule": decision and decision["rule"],
     }
 
 
@@ -94,6 +110,8 @@ def describe_record(data: Event) -> Json:
     description = {**NO_RECORD, "record": data, "path": path}
     try:
         return description | {
+            "started_at": find_start(data),
+            "ending": _describe_ending(data),
             "explanation": explain_sentences(data),
             "reply": write_reply(data),
             "rule_source": decision and describe_rule_source(decision["basis"], decision["clause"]),
@@ -123,5 +141,5 @@ def _open_turns(monitor: Monitor, match: TurnFilter) -> Iterator[Json]:
             ids = (turn.turn_id, turn.hand_id, seat.table_id, turn.player_id)
             has_ids = all(value in (None, id_) for value, id_ in zip(wanted, ids, strict=True))
             if has_ids and set(match.any_ids) <= set(ids):
-                summary = {**dict.fromkeys(_SUMMARY_FIELDS), "at": to_rfc3339(turn.clock.started)}
+                summary = {"ending": None, "late_ms": None, "at": to_rfc3339(turn.clock.started)}
                 yield {**describe_seat(shard, seat), **summary, "open": True}

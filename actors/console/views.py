@@ -5,7 +5,6 @@ from bisect import bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from fractions import Fraction
 from heapq import nsmallest
 from typing import Any
 
@@ -13,6 +12,7 @@ from actors.admin.formatting import format_slots
 from actors.console.archive import HOUR, MINUTE, Statistics, TurnKey
 from actors.console.projections.journal import JournalFollower, ShardState
 from actors.console.projections.monitor import Monitor
+from statecharts.base.money import in_big_blinds
 from statecharts.base.states import GRACE_STATES, State
 from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.machine import forecast_decision
@@ -111,7 +111,7 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
         "turn_id": turn and turn.turn_id,
         "policy": turn and turn.policy.name,
         "since": turn and to_rfc3339(turn.clock.started),
-        "pot_big_blinds": turn and _in_big_blinds(turn.stakes.pot, turn.stakes.big_blind),
+        "pot_big_blinds": turn and in_big_blinds(turn.stakes.pot, turn.stakes.big_blind),
         "to_call": None if to_call is None else str(to_call),
         "pending": decision and _describe_forecast(decision),
         "paused": turn is not None and turn.clock.paused_at is not None,
@@ -142,20 +142,6 @@ def _urgency(entry: tuple[ShardState, Seat]) -> tuple[bool, bool, float, str, in
     is_paused = seat.turn is not None and seat.turn.clock.paused_at is not None
     deadline = math.inf if seat.deadline is None else seat.deadline
     return is_paused, seat.state in IN_TURN_TIME, deadline, seat.table_id, seat.number
-
-
-def _in_big_blinds(pot: int, big_blind: int) -> str | None:
-    """Format a pot in big blinds, with up to two decimal places.
-
-    >>> _in_big_blinds(1250, 100), _in_big_blinds(100, 300), _in_big_blinds(0, 0)
-    ('12.5', '0.33', None)
-    >>> len(_in_big_blinds(10**37, 1))
-    38
-    """
-    if not big_blind:
-        return None
-    whole, hundredths = divmod(round(Fraction(100 * pot, big_blind)), 100)
-    return f"{whole}.{hundredths:02}".rstrip("0").rstrip(".")
 
 
 # Shards and outages

@@ -16,8 +16,9 @@ from msgspec.structs import replace
 
 from statecharts import machine
 from statecharts.base.digests import digest128
+from statecharts.base.money import in_big_blinds
 from statecharts.base.states import OPEN_STATES, PRESENCE_TRIGGERS, State, Trigger
-from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.base.time import MILLISECOND, SECOND, to_rfc3339
 from statecharts.machine import Outcome
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import to_cloudevent
@@ -30,6 +31,7 @@ from statecharts.model.step import TimerFired
 from statecharts.model.stored import Stored
 from statecharts.model.turn import Turn
 from statecharts.policies.policy import Policy
+from statecharts.policies.rules import is_name_of
 
 TYPE = "seatwarden.turn.comparison.v1"
 MAX_SHADOWS = 16
@@ -52,11 +54,12 @@ class Finding(Stored, frozen=True):
     """The result for one timeout, with the policy's decision if it would have made one."""
 
     result: Result
-    returned: bool = False
-    """Whether a player who was cut off reconnected in time. They then need no decision."""
     action: str | None = None
     rule: str | None = None
     deadline: int | None = None
+    """When the policy would have decided."""
+    returned_at: int | None = None
+    """When a player who was cut off reconnected in time, if so. They then need no decision."""
 
 
 class Shadow(Stored, frozen=True):
@@ -84,6 +87,7 @@ class Comparison(NamedTuple):
         turn, shadow, finding = self
         table_id, number = shadow.seat.table_id, shadow.seat.number
         identity = table_id, number, turn.turn_id, shadow.closed_at, shadow.revision
+        waited_until = finding.returned_at or finding.deadline or 0
         data = {
             "table_id": table_id,
             "seat": number,
@@ -95,7 +99,9 @@ class Comparison(NamedTuple):
             "revision": shadow.revision,
             "engine_action": shadow.engine_action,
             "result": finding.result.value,
-            "returned": finding.returned,
+            "returned": finding.returned_at is not None,
+            "pot_big_blinds": in_big_blinds(turn.stakes.pot, turn.stakes.big_blind),
+            "wait_ms": max(0, waited_until - shadow.closed_at) // MILLISECOND,
             **_encode_decision(finding),
         }
         id_ = digest128(TYPE, *identity)
@@ -110,9 +116,10 @@ def _encode_decision(finding: Finding) -> dict[str, Any]:
 
 
 def is_engine_timeout(outcome: Outcome) -> bool:
-    """Return whether a step closed a turn with an action that the engine chose."""
+    """Return whether a step closed a shadow turn with an action that the engine chose."""
     data = outcome.cause.data if isinstance(outcome.cause, Event) else None
-    is_closed = outcome.before.turn is not None and outcome.seat.turn is None
+    turn = outcome.before.turn
+    is_closed = turn is not None and turn.is_shadow and outcome.seat.turn is None
     return is_closed and isinstance(data, TurnActed) and data.by == "engine"
 
 
@@ -133,12 +140,14 @@ def follow(
     remaining, records = [], []
     for shadow, is_changed in _step_all(shadows, outcome):
         turn = shadow.seat.turn
-        if turn and is_changed and (finding := _judge(shadow, outcome.context)) != shadow.finding:
+        if turn and is_changed and (finding := _judge(shadow, outcome)) != shadow.finding:
             revised = replace(shadow, finding=finding, revision=shadow.revision + 1)
             records.append(Comparison(turn, revised, finding))
         else:
             revised = shadow
-        if revised.seat.state in OPEN_STATES and not (revised.finding and revised.finding.returned):
+        if revised.seat.state in OPEN_STATES and not (
+            revised.finding and revised.finding.returned_at
+        ):
             remaining.append(revised)
     return tuple(remaining[-MAX_SHADOWS:]), records
 
@@ -173,17 +182,17 @@ def _advance(shadow: Shadow, before: float, context: ShardContext) -> Shadow:
     return replace(shadow, seat=seat, time_ended=time_ended)
 
 
-def _judge(shadow: Shadow, context: ShardContext) -> Finding:
-    """Return the finding if no more events arrive."""
-    seat, end = shadow.seat, _advance(shadow, math.inf, context)
+def _judge(shadow: Shadow, outcome: Outcome) -> Finding:
+    """Return the finding if no more events arrive after a step."""
+    seat, end = shadow.seat, _advance(shadow, math.inf, outcome.context)
     is_paused = end.seat.state in OPEN_STATES
     decision = end.seat.turn and end.seat.turn.decision
     if is_paused or end.time_ended > shadow.closed_at + TOLERANCE:
         was_lost = seat.state is State.RETURNED or (seat.turn and seat.turn.disconnects)
         if was_lost and seat.presence() is Presence.CONNECTED:
-            return Finding(Result.CUT_OFF, returned=True)
+            return Finding(Result.CUT_OFF, returned_at=outcome.date)
         result = Result.CUT_OFF
-    elif not decision or decision.action == (shadow.engine_action or "").lower():
+    elif not decision or is_name_of(shadow.engine_action or "", decision.action):
         result = Result.SAME_ACTION  # Without a decision, the policy leaves it to the engine.
     else:
         result = Result.OTHER_ACTION

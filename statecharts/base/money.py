@@ -6,6 +6,7 @@ exact for any number of decimal places.
 
 import re
 from collections.abc import Mapping, Sequence
+from fractions import Fraction
 from functools import lru_cache
 from typing import Any, cast
 
@@ -126,3 +127,17 @@ def to_integers(amounts: Sequence[int | str]) -> Sequence[int]:
     parsed = [_parse(str(amount)) for amount in amounts]
     scale = max(places for _, places in parsed)
     return [value * 10 ** (scale - places) for value, places in parsed]
+
+
+def in_big_blinds(pot: int, big_blind: int) -> str | None:
+    """Format a pot in big blinds, with up to two decimal places. Both have the same scale.
+
+    >>> in_big_blinds(1250, 100), in_big_blinds(100, 300), in_big_blinds(0, 0)
+    ('12.5', '0.33', None)
+    >>> len(in_big_blinds(10**37, 1))
+    38
+    """
+    if not big_blind:
+        return None
+    whole, hundredths = divmod(round(Fraction(100 * pot, big_blind)), 100)
+    return f"{whole}.{hundredths:02}".rstrip("0").rstrip(".")

@@ -4,6 +4,7 @@ Clause labels such as `I.i` refer to adda52's published policy; see `adda52.md`.
 must hold under every policy, whatever the cause of a disconnect.
 """
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
@@ -18,6 +19,22 @@ class Action(StrEnum):
     POST = "post"
     STAND_PAT = "stand_pat"
     ALL_IN = "all_in"
+
+
+_WORD = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|[^\sA-Za-z_.:-]+")
+_QUALIFIERS = {"action", "auto", "player", "type"}
+
+
+def is_name_of(name: str, action: str) -> bool:
+    """Return whether an engine's name for an action certainly means this `Action`.
+
+    >>> [is_name_of(name, "all_in") for name in ("ALLIN", "all-in", "PlayerAction.ALL_IN")]
+    [True, True, True]
+    >>> [is_name_of(name, "fold") for name in ("ACTION_CALL", "check_fold", "no fold", "muck")]
+    [False, False, False, False]
+    """
+    words = (word.lower() for word in _WORD.findall(name))
+    return "".join(word for word in words if word not in _QUALIFIERS) == action.replace("_", "")
 
 
 class Basis(StrEnum):

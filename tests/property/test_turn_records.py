@@ -8,7 +8,7 @@ from unittest.mock import patch
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.audit.facts import find_ending
+from actors.audit.ending import find_ending
 from actors.audit.turns import combine
 from actors.shard import audit_messages, timeline
 from actors.shard.late_disconnects import LateDisconnect

@@ -11,7 +11,7 @@ import sqlalchemy as sa
 
 from actors.audit.archiver import Archiver
 from actors.audit.database import Archive
-from actors.audit.facts import find_decision, find_ending
+from actors.audit.ending import find_ending
 from actors.audit.records import to_record
 from actors.audit.schema import Kind
 from actors.broker.memory import MemoryBroker, MemoryTransport
@@ -46,12 +46,14 @@ def group_timelines(events: Iterable[Any]) -> list[list[Any]]:
 
 def find_retold_turns(events: Iterable[Any]) -> list[str]:
     """Return the ids of the turns that have two different decisions or endings."""
-    return [
-        group[0]["data"]["turn_id"]
-        for group in group_timelines(events)
-        for find in (find_decision, find_ending)
-        if len({str(found) for item in group if (found := find(item["data"]["entries"]))}) > 1
-    ]
+    retold = []
+    for group in group_timelines(events):
+        endings = [find_ending(item["data"]["entries"]) for item in group]
+        decisions = {str(ending.decision) for ending in endings if ending.decision}
+        closings = {(ending.by, ending.at, ending.action) for ending in endings if ending.by}
+        if len(decisions) > 1 or len(closings) > 1:
+            retold.append(group[0]["data"]["turn_id"])
+    return retold
 
 
 async def audit_with(*contents: ShardDriver | Message) -> Connection:

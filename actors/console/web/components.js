@@ -35,6 +35,27 @@ export function renderDecision({ action, card, rule }) {
   return [el("strong", {}, humanize(action), card && ` ${printable(card)}`), " ", renderId(rule)];
 }
 
+const ENDINGS = {
+  other_action: "reported by the engine",
+  player: "by the player",
+  engine: "by the engine",
+  fallback: "by the engine's fallback",
+  no_action: "No action reported",
+  uncovered: "Left to the engine",
+  unconfirmed: "Not confirmed",
+};
+
+/** Render how a turn ended. Only a decision that stands has a rule. */
+export function renderEnding({ how, action, rule, shadow }) {
+  const chip = (text) => [" ", el("span", { class: "chip" }, text)];
+  return [
+    rule
+      ? [renderDecision({ action, rule }), how === "unconfirmed" && chip(ENDINGS[how])]
+      : [action && [el("strong", {}, renderId(action)), " "], ENDINGS[how]],
+    shadow && chip("Shadow"),
+  ];
+}
+
 /** Render the time between a deadline and its processing, highlighted if that was late. */
 export function renderDelay(ms) {
   if (ms === null) return NO_VALUE;

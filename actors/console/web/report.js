@@ -1,7 +1,14 @@
 /* The Report page: whether the policy works, and who gains most by disconnecting. */
 
 import { get } from "./api.js";
-import { renderDecision, renderId, renderProperties, renderTable } from "./components.js";
+import {
+  renderDecision,
+  renderId,
+  renderNotice,
+  renderProperties,
+  renderTable,
+  renderTurnLink,
+} from "./components.js";
 import { HEIGHT, MARGIN, drawAxis } from "./decisions.js";
 import { byId, el, observeWidth, setChildren, svg } from "./dom.js";
 import { ERASED, NO_VALUE, formatDuration, formatNumber, pluralize, sum } from "./format.js";
@@ -24,6 +31,18 @@ const period = new URLSearchParams(location.search || { since: `${defaultStart}T
 async function showReport() {
   setChildren(byId("report"), el("p", {}, "Loading…"));
   const report = await get("/api/report", period).finally(() => setChildren(byId("report")));
+  const { shadow, turns, disconnects } = report;
+  setChildren(
+    byId("report"),
+    shadow && renderShadow(shadow),
+    shadow && turns > 0 && el("h2", {}, "Live turns"),
+    (!shadow || turns > 0) && renderLive(report),
+    el("p", { class: "muted" }, report.coverage),
+  );
+  announce(shadow ? shadow.summary[0] : `Report on ${pluralize(disconnects, "disconnect")}`);
+}
+
+function renderLive(report) {
   const { disconnects, returned, actions, late_disconnects: lateDisconnects } = report;
   const share = `${formatNumber(returned)} (${Math.round((100 * returned) / disconnects)}%)`;
   const totals = {
@@ -33,11 +52,8 @@ async function showReport() {
     "Late disconnects": formatNumber(sum(lateDisconnects.map((row) => row.count))),
     "Engine fallbacks": formatNumber(report.fallbacks),
   };
-  setChildren(
-    byId("report"),
+  return [
     renderProperties(totals, "stats"),
-    el("p", { class: "muted" }, report.coverage),
-    report.shadow && renderShadow(report.shadow),
     el("h2", {}, "Disconnects per day"),
     disconnects > 0 ? renderDays(report.days) : el("p", { class: "empty" }, "None"),
     renderSection("Automatic actions by rule", actions, [
@@ -58,20 +74,23 @@ async function showReport() {
       { label: "Player", render: renderPlayerLink },
       barColumn("Turns", report.protection, "count"),
     ]),
-  );
-  announce(`Report on ${pluralize(disconnects, "disconnect")}`);
+  ];
 }
 
 /** Render the comparison of the engines' own timeouts with the policy. */
 function renderShadow(shadow) {
-  const totals = {
-    "Timeouts by the engine": formatNumber(shadow.timeouts),
-    "Same action": formatNumber(shadow.same_action),
-    "Another action": formatNumber(shadow.other_action),
-    "Cut off early": formatNumber(shadow.cut_off),
-    "Of those, back in time": formatNumber(shadow.back_in_time),
-    "Acted after the policy's deadline": formatNumber(shadow.acted_late),
-  };
+  const [headline, ...findings] = shadow.summary;
+  const examples = [
+    {
+      label: "Turn",
+      render: (row) => renderTurnLink({ ...row, at: row.started_at }, row.turn_id),
+    },
+    { label: "Table", render: (row) => renderId(row.table_id) },
+    { label: "Player", render: renderPlayerLink },
+    { label: "Pot", render: (row) => (row.pot ? `${row.pot} BB` : NO_VALUE) },
+    { label: "Back in time", render: (row) => (row.returned ? "Yes" : "No") },
+    { label: "Wait", render: (row) => formatDuration(row.wait_ms) },
+  ];
   const columns = [
     { label: "Result", render: (row) => RESULTS[row.comparison] ?? renderId(row.comparison) },
     {
@@ -83,8 +102,9 @@ function renderShadow(shadow) {
   ];
   return [
     el("h2", {}, "Shadow mode"),
-    renderProperties(totals, "stats"),
-    renderTable("Timeouts by action", columns, shadow.actions),
+    el("div", { class: "outcome" }, renderNotice("info", headline, findings)),
+    renderSection("Examples of players cut off", shadow.examples, examples),
+    renderSection("Timeouts by action", shadow.actions, columns),
   ];
 }
 

@@ -17,15 +17,10 @@ const TICK_SECONDS = [0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600];
 /** Return the timestamp of a timeline entry. For an event this is its arrival time. */
 export const getEntryTime = (entry) => entry.arrival ?? entry.at ?? entry.deadline ?? null;
 
-/** Return the timestamp at which a turn started, or else the first one in its timeline. */
-export function findStartTime(entries) {
-  const first = entries.find((entry) => entry.kind === "event") ?? entries[0] ?? {};
-  return first.type === "turn.started" ? first.effective_time : getEntryTime(first);
-}
-
-/** Render a turn's timeline entries, each of which must have a `number` to display. */
-export function renderTimeline(entries) {
-  const model = buildModel(entries);
+/** Render a turn's timeline entries, each of which must have a `number` to display.
+    `start` is the turn's start in milliseconds since 1970. */
+export function renderTimeline(entries, start) {
+  const model = buildModel(entries, start);
   const container = el("div", { class: "plot timeline" });
   observeWidth(container, (width) =>
     setChildren(container, draw(model, Math.max(MIN_WIDTH, width))),
@@ -36,8 +31,7 @@ export function renderTimeline(entries) {
 
 // Model
 
-function buildModel(entries) {
-  const start = Date.parse(findStartTime(entries));
+function buildModel(entries, start) {
   const toElapsed = (timestamp) => (timestamp ? Date.parse(timestamp) - start : null);
   const timed = entries.map((entry) => {
     const at = toElapsed(getEntryTime(entry));

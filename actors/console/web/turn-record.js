@@ -3,6 +3,7 @@
 import {
   renderDecision,
   renderDelay,
+  renderEnding,
   renderId,
   renderNotice,
   renderProperties,
@@ -20,7 +21,7 @@ import {
   formatPresence,
   humanize,
 } from "./format.js";
-import { findStartTime, getEntryTime, renderTimeline } from "./timeline.js";
+import { getEntryTime, renderTimeline } from "./timeline.js";
 
 const SESSION_STATUSES = {
   live: "open",
@@ -48,6 +49,7 @@ export function renderTurn(turn, headingTag = "h2") {
   const entries = record.entries.map((entry, index) => ({ ...entry, number: index + 1 }));
   const decision = entries.find((entry) => entry.kind === "decision");
   const [headline, ...reasons] = turn.explanation;
+  const start = turn.started_at ?? record.started_at;
   const severity = decision?.late_ms > LATE_MS ? "error" : "info";
   const diagramContainer = el("div", {
     class: "diagram",
@@ -63,9 +65,10 @@ export function renderTurn(turn, headingTag = "h2") {
       Seat: record.seat,
       Hand: renderId(record.hand_id),
       Turn: renderId(record.turn_id),
-      Started: formatDateTime(findStartTime(entries)),
+      Started: formatDateTime(start),
       Policy: renderId(record.policy?.name),
-      Decision: decision && renderDecision(decision),
+      Outcome: turn.ending && renderEnding(turn.ending),
+      Decision: decision && !turn.ending?.rule ? renderDecision(decision) : null,
       "Rule source": turn.rule_source && printable(turn.rule_source),
       Connection: decision && record.facts && formatPresence(record.facts.presence),
       Delay: decision && renderDelay(decision.late_ms),
@@ -74,9 +77,9 @@ export function renderTurn(turn, headingTag = "h2") {
     turn.reply && el(headingTag, {}, "Reply to the player"),
     turn.reply && el("p", { class: "reply" }, printable(turn.reply)),
     el(headingTag, {}, "Timeline"),
-    renderTimeline(entries),
+    renderTimeline(entries, Date.parse(start)),
     el(headingTag, {}, "Events"),
-    renderEntries(entries),
+    renderEntries(entries, Date.parse(start)),
     record.omitted_entries > 0 &&
       el("p", { class: "muted" }, `Entries omitted from the middle: ${record.omitted_entries}`),
     el(headingTag, {}, "Statechart path"),
@@ -101,8 +104,7 @@ function renderSessions(sessions) {
   );
 }
 
-function renderEntries(entries) {
-  const start = Date.parse(findStartTime(entries));
+function renderEntries(entries, start) {
   const formatElapsed = (time) =>
     time ? `${((Date.parse(time) - start) / 1000).toFixed(3)} s` : NO_VALUE;
   const columns = [

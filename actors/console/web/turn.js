@@ -2,8 +2,8 @@
 
 import { get } from "./api.js";
 import {
-  renderDecision,
   renderDelay,
+  renderEnding,
   renderId,
   renderNotice,
   renderProperties,
@@ -11,7 +11,7 @@ import {
   renderTurnLink,
 } from "./components.js";
 import { byId, el, printable, setChildren } from "./dom.js";
-import { ERASED, NO_VALUE, formatDateTime, pluralize } from "./format.js";
+import { ERASED, formatDateTime, pluralize } from "./format.js";
 import { renderTurn } from "./turn-record.js";
 import { announce, initPage, reportErrors, showPeriod } from "./page.js";
 import { SeatTable } from "./seats.js";
@@ -25,7 +25,7 @@ const RESULT_COLUMNS = [
   { label: "Seat", render: (turn) => turn.seat },
   { label: "Hand", render: (turn) => renderId(turn.hand_id) },
   { label: "Player", render: (turn) => renderId(turn.player_id) },
-  { label: "Decision", render: renderOutcome },
+  { label: "Outcome", render: renderOutcome },
   {
     label: "Delay",
     tooltip: "Time from the deadline to the decision",
@@ -63,7 +63,7 @@ async function search(query) {
 
 function renderOutcome(turn) {
   if (turn.open) return el("span", { class: "chip" }, "In progress");
-  return turn.action ? renderDecision(turn) : NO_VALUE;
+  return renderEnding(turn.ending);
 }
 
 function renderPagination(query, cursors, nextCursor) {

@@ -111,7 +111,18 @@ class Dataset:
                 ("other_action", None, "check", "check-available", 8),
             )
         ]
-        shadow = ShadowReport(81, 19, 8, 54, 31, 2, timeouts)
+        turn = {"table_id": "t1", "hand_id": "h77", "turn_id": "h77-12"}
+        turn["started_at"] = self.record["started_at"]
+        examples = [
+            {**turn, "player_id": player, "pot": "96.5", "returned": True, "wait_ms": 6200}
+            for player in players[:3]
+        ]
+        summary = [
+            "Your own timers ended 81 (7%) of 1,200 shadow turns.",
+            "54 (67%) of 81 timeouts cut a player off early.",
+        ]
+        figures = 1200, 81, 19, 8, 54, 31, "412.5", "96.5", 1_080_000, 28_000, 2
+        shadow = ShadowReport(summary, *figures, examples, timeouts)
         protected = [{"player_id": player, "count": 2} for player in players]
         lists = days, actions, late, users, protected
         return Report(None, None, COVERAGE, 200, 140, 105, *lists, 3, shadow)

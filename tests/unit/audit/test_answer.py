@@ -89,7 +89,7 @@ def test_rightmost_discard() -> None:
     [
         (TimedEvent("turn.acted", 48, RAISE, 49), "the player's action (raise)"),
         (TimedEvent("turn.acted", 49, {**RAISE, "by": "engine"}), "its own action (raise)"),
-        (TimedEvent("hand.ended", 49, {"hand_id": "h77"}, subject="t1"), "(hand.ended)"),
+        (TimedEvent("hand.ended", 49, {"hand_id": "h77"}, subject="t1"), "the hand ended"),
     ],
 )
 def test_unapplied_decision_leads_with_actual_outcome(closing: TimedEvent, expected: str) -> None:
@@ -279,11 +279,15 @@ def test_late_extension_is_not_extra_time() -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "is_fold"), [("FOLD", True), ("muck", True), ("Check", False), ("all-in", False)]
+    ("name", "is_fold"),
+    [("FOLD", True), ("ACTION_FOLD", True), ("muck", False), ("ACTION_CALL", False)],
 )
 def test_engine_names_the_action(name: str, is_fold: bool) -> None:
     closing = TimedEvent("turn.acted", 49, {**DECISION_APPLIED, "action": name})
-    assert answer(*FOLDED[:3], closing).startswith("Folded") == is_fold
+    data = play(*FOLDED[:3], closing).records[-1]["data"]
+    headline, reply = explain_sentences(data)[0], write_reply(data) or ""
+    assert (headline.startswith("Folded"), "was folded" in reply) == (is_fold, is_fold)
+    assert is_fold or (name in headline and name in reply)
 
 
 def test_action_ahead_of_the_timeout_in_a_backlog() -> None:
@@ -291,7 +295,8 @@ def test_action_ahead_of_the_timeout_in_a_backlog() -> None:
     assert "queue" not in answer(STARTED, TimedEvent("turn.acted", 19, RAISE))
     with patch.object(driver, "advance_to"):  # the tick is behind the action
         driver.send(TimedEvent("turn.acted", 19, RAISE, 30))
-    assert "in time (raise) at 20:15:30.000" in explain(driver)
+    assert "in time (raise) at 20:15:19.000" in explain(driver)
+    assert "arrived at 20:15:30.000" in explain(driver)
     assert "due at 20:15:20.000" in explain(driver)
 
 

@@ -13,7 +13,7 @@ from msgspec import structs
 
 from actors.audit import chain, retention
 from actors.audit.database import Archive
-from actors.audit.facts import find_decision, find_ending
+from actors.audit.ending import find_decision, find_ending
 from actors.audit.queries import TurnFilter, find_decisions, find_turns, policy_text
 from actors.audit.records import to_record
 from actors.audit.report import build_report

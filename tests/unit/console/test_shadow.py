@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import json
+import re
 from collections import Counter
 from collections.abc import Iterator
-from itertools import product
+from decimal import Decimal
+from itertools import pairwise, product
 from typing import Any, NamedTuple
+from urllib.parse import urlencode
 
 import pytest
 
 from actors.admin.findings import CheckContext, Level
 from actors.admin.integration import check_integration
 from actors.broker.memory import MemoryTransport
-from statecharts.base.time import SECOND
+from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.cli import invoke
 from tests.support.console.client import Client
 from tests.support.workers import START, TURN, WorkerHarness
@@ -64,6 +67,20 @@ class Bot(NamedTuple):
         if self.back_at and self.back_at < TURN_SECONDS + BUFFER_SECONDS + grace:
             yield "back_in_time"
 
+    @property
+    def pot(self) -> Decimal:
+        """The pot in big blinds."""
+        turn = {**TURN, **STAKES[self.stakes][0]}
+        return Decimal(sum(turn["pots"])) / turn["big_blind"]
+
+    @property
+    def wait(self) -> float:
+        """How much longer the table would have waited under the policy, in seconds."""
+        figures, end = set(self.record()), TURN_SECONDS + BUFFER_SECONDS
+        if "back_in_time" in figures:
+            return (self.back_at or 0) - self.folded_at
+        return end + STAKES[self.stakes][1] * ("cut_off" in figures) - self.folded_at
+
 
 CONNECTIONS = [
     (None, None),
@@ -101,17 +118,35 @@ async def test_counts_equal_the_bots_record(
         subject = table if name == "hand.ended" else f"{table}/1"
         await harness.publish(name, data, subject=subject, seconds=date)
 
-    shadow = (await read_report(harness, console))["shadow"]
+    await harness.start_turn("in-time", shadow=True)
+    await harness.publish("turn.acted", {"hand_id": "h1", "turn_id": "in-time", "by": "player"})
+
+    report = await read_report(harness, console)
+    shadow = report.pop("shadow")
+    assert not any(value for name, value in report.items() if name != "coverage"), "live figures"
+    assert shadow["turns"] == len(BOTS) + 1
     expected = Counter(figure for bot in BOTS for figure in bot.record())
     assert len(expected) == 5
     assert {figure: shadow[figure] for figure in expected} == expected
     assert sum(row["count"] for row in shadow["actions"]) == len(BOTS)
+    pots = sorted((bot.pot for bot in BOTS if "back_in_time" in bot.record()), reverse=True)
+    assert (Decimal(shadow["pots"]), Decimal(shadow["largest_pot"])) == (sum(pots), pots[0])
+    assert [Decimal(row["pot"]) for row in shadow["examples"]] == pots[:10]
+    for row in shadow["examples"]:
+        assert row["wait_ms"] == 1000 * BOTS[int(row["table_id"][1:])].wait
+        query = urlencode({"table": row["table_id"], "turn": "u1", "at": row["started_at"]})
+        ending = (await console.get(f"/api/turn?{query}")).json["ending"]
+        assert ending == {"how": "engine", "shadow": True, "action": "fold", "rule": None}
 
     assert console.monitor.archive
     command = "archive", "report", "--archive", console.monitor.archive.name
     assert json.loads(invoke(*command, "--json").stdout)["shadow"] == shadow
-    text = " ".join(invoke(*command).stdout.split())
-    assert f"Cut off early: {expected['cut_off']} Back in time: {expected['back_in_time']}" in text
+    lines = invoke(*command).stdout.splitlines()
+    assert [line.removeprefix("- ") for line in lines[1:7]] == shadow["summary"]
+    figures = (re.findall(r"(\d+) \(\d+%\) of (\d+)", line)[0] for line in lines[1:4])
+    counts = [str(shadow[name]) for name in ("turns", "timeouts", "cut_off", "back_in_time")]
+    assert [(whole, part) for part, whole in figures] == [*pairwise(counts)]
+    print("\n".join(lines))  # DEBUG
 
 
 @pytest.mark.parametrize(("by", "figure"), [("engine", "other_action"), ("player", "acted_late")])
@@ -136,6 +171,18 @@ async def test_engine_with_a_longer_timer_raises_no_alarm(
     )
     assert (await read_report(harness, console))["shadow"][figure] == 1
     assert not await problems()
+
+
+async def test_shadow_decision_is_not_listed_as_unapplied(
+    harness: WorkerHarness, console: Client
+) -> None:
+    await harness.start_turn(turn_seconds=1, shadow=True)
+    await harness.advance(40)
+    await console.update_archive()
+    assert console.monitor.archive
+    command = "explain", "--since", to_rfc3339(START), "--archive", console.monitor.archive.name
+    assert "1 decision, 0 unapplied" in invoke(*command).stderr
+    assert invoke(*command, "--unapplied").exit_code == 1
 
 
 async def test_fallback_is_not_compared(harness: WorkerHarness, console: Client) -> None:

@@ -28,7 +28,8 @@ LOST: TimedEvent = (5, "player.disconnected", CONNECTED[2])
 
 
 def started(at: float = 0, turn: str = "u1", **changes: Any) -> TimedEvent:
-    return at, "turn.started", {**TURN, "turn_id": turn, "turn_seconds": 10, **changes}
+    data = {**TURN, "turn_id": turn, "turn_seconds": 10, "shadow": True}
+    return at, "turn.started", {**data, **changes}
 
 
 def timed_out(at: float, turn: str = "u1", action: str | None = "fold") -> TimedEvent:
@@ -86,7 +87,7 @@ def test_comparison_has_the_decision_of_a_turn_that_stays_open(name: str) -> Non
 @pytest.mark.parametrize(
     ("events", "result", "returned"),
     [
-        ([started(), timed_out(10, action="Fold")], Result.SAME_ACTION, False),
+        ([started(), timed_out(10, action="ACTION_FOLD")], Result.SAME_ACTION, False),
         ([started(), timed_out(10, action=None)], Result.OTHER_ACTION, False),
         ([started(), timed_out(9)], Result.CUT_OFF, False),
         ([started(time_bank_seconds=30), timed_out(10)], Result.CUT_OFF, False),
@@ -102,7 +103,7 @@ def test_comparison_has_the_decision_of_a_turn_that_stays_open(name: str) -> Non
         ),
     ],
     ids=[
-        "case-insensitive",
+        "engine-name",
         "unreported-action",
         "short-timer",
         "time-bank",
@@ -125,6 +126,26 @@ def test_return_counts_for_each_turn_whose_time_was_left() -> None:
     assert [data["returned"] for data in run.latest.values()] == [False, True, True]
     assert len({record["id"] for record in run.records}) == len(run.records) == 5
     assert not policies_in_use(run.shard.snapshot()), "nothing is followed any longer"
+
+
+@pytest.mark.parametrize(
+    ("events", "wait_ms"),
+    [
+        ([timed_out(10)], 3000),
+        ([timed_out(20)], 0),
+        ([LOST, timed_out(10)], 28_000),
+        ([LOST, timed_out(10), back(16)], 6000),
+    ],
+    ids=["buffer", "long-timer", "grace", "back"],
+)
+def test_comparison_has_the_pot_and_the_wait(events: list[TimedEvent], wait_ms: int) -> None:
+    amounts = {"to_call": "1", "contributed": "0.5", "pots": ["4.5", "1.25"], "big_blind": "1"}
+    data = Run(CONNECTED, started(**amounts), *events).latest["u1"]
+    assert (data["pot_big_blinds"], data["wait_ms"]) == ("5.75", wait_ms)
+
+
+def test_live_turn_is_not_compared() -> None:
+    assert Run(CONNECTED, started(shadow=False), timed_out(9)).records == []
 
 
 def test_repeated_report_is_compared_once() -> None:

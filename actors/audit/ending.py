@@ -1,0 +1,110 @@
+"""How a turn ended at the table, which every answer about it starts from.
+
+The service only decides. The engine acts, and may apply its own timeout or its fallback instead.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from enum import StrEnum
+from itertools import pairwise
+from typing import Any, NamedTuple
+
+from statecharts.base.states import State, Trigger
+from statecharts.policies.rules import is_name_of
+
+Entry = Mapping[str, Any]
+
+ACKNOWLEDGED = ("decision", "player", "engine", "fallback")
+"""The values of `Ending.by` for which the engine has reported an action."""
+REPLACED = ("player", "engine", "fallback", Trigger.TURN_CANCELLED.value)
+"""The values of `Ending.by` that show that a decision was not applied."""
+
+
+class How(StrEnum):
+    """The ways in which a turn can end."""
+
+    APPLIED = "applied"
+    """The engine applied the decision."""
+    OTHER_ACTION = "other_action"
+    """The engine answered the decision with an action that is not known to be the decided one."""
+    PLAYER = "player"
+    ENGINE = "engine"
+    FALLBACK = "fallback"
+    NO_ACTION = "no_action"
+    """The turn closed without a report of an action, for example because the hand ended."""
+    UNCOVERED = "uncovered"
+    """The service left the turn to the engine."""
+    UNCONFIRMED = "unconfirmed"
+    """The record stops before the turn closed."""
+
+
+class Ending(NamedTuple):
+    """How a turn ended. Times are RFC 3339, and empty if the turn is not known to have closed."""
+
+    how: How
+    decision: Entry | None
+    """The service's decision, whether or not it was applied."""
+    is_shadow: bool
+    by: str | None = None
+    """The `by` field of `turn.acted`, or whichever other trigger closed the turn."""
+    at: str = ""
+    """When the turn closed. For an action this is the engine's time, as its report can be late."""
+    reported_at: str = ""
+    action: str | None = None
+    """The engine's name for its action, if it gave one."""
+    reason: str | None = None
+    """Why the turn closed without an action, or was left to the engine."""
+
+    @property
+    def is_action(self) -> bool:
+        """Whether the engine reported an action."""
+        return self.by in ACKNOWLEDGED
+
+    @property
+    def is_engine_timed(self) -> bool:
+        """Whether the engine's timer was in charge, so the service's clock meant nothing."""
+        return self.is_shadow or self.how in {How.ENGINE, How.FALLBACK}
+
+
+def find_opening(entries: Sequence[Entry]) -> Entry | None:
+    """Return the event that started a turn. A timeline that could not be restored has none."""
+    is_start = entries and entries[0].get("type") == Trigger.TURN_STARTED
+    return entries[0] if is_start and "turn_seconds" in entries[0]["payload"] else None
+
+
+def find_decision(entries: Sequence[Entry]) -> Entry | None:
+    """Return the decision entry of a turn's timeline, if it has one."""
+    return next((entry for entry in entries if entry["kind"] == "decision"), None)
+
+
+def find_ending(entries: Sequence[Entry]) -> Ending:
+    """Return how a turn ended, given the entries of its timeline."""
+    decision, opening = find_decision(entries), find_opening(entries)
+    is_shadow = bool(opening and opening["payload"].get("shadow"))
+    ending = Ending(How.UNCONFIRMED, decision, is_shadow)
+    for cause, entry in pairwise([{}, *entries]):
+        if entry["kind"] == "transition" and entry["to"] == State.IDLE:
+            ending = _close(ending, entry, cause if cause.get("type") == entry["trigger"] else None)
+            break
+    uncovered = next((entry for entry in entries if entry["kind"] == "uncovered"), None)
+    if uncovered and decision is None:
+        return ending._replace(how=How.UNCOVERED, reason=uncovered["reason"])
+    return ending
+
+
+def _close(ending: Ending, transition: Entry, event: Entry | None) -> Ending:
+    """Add the transition that closed a turn, and the event that caused it, if any."""
+    ending = ending._replace(reported_at=transition["at"])
+    if event is None or event["type"] != Trigger.TURN_ACTED:
+        by, at, reason = transition["trigger"], transition["at"], (event or transition)["reason"]
+        return ending._replace(how=How.NO_ACTION, by=by, at=at, reason=reason)
+    by, action, decision = event["payload"]["by"], event["payload"].get("action"), ending.decision
+    if by != "decision":
+        how = How(by)
+    elif decision is None or ending.is_shadow:
+        how = How.OTHER_ACTION
+    else:
+        is_same = action is None or is_name_of(action, decision["action"])
+        how = How.APPLIED if is_same else How.OTHER_ACTION
+    return ending._replace(how=how, by=by, at=event["effective_time"], action=action)
