@@ -17,7 +17,6 @@ from actors.broker.node import Installation
 from seatwarden_client.testing import Seatwarden
 from tests.support.cli import invoke
 from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, FALLBACK_CASES, run
-from tests.support.publishers import BUNDLED
 from tests.support.rabbitmq.certificates import CertificateAuthority
 from tests.support.service import Service
 from tests.system.deployment.broker import DeployedBroker, deploy
@@ -76,9 +75,8 @@ def deployed_node(installation: Installation) -> Iterator[DeployedBroker]:
 
 @pytest.fixture
 async def deployed(deployed_node: DeployedBroker) -> AsyncIterator[DeployedBroker]:
-    """Provide a broker with the bundled users, and a worker that checks each event's user."""
-    publishers = {"SEATWARDEN_PUBLISHERS": BUNDLED}
-    async with Service(deployed_node.url("seatwarden"), SETTINGS | publishers) as service:
+    """Provide a broker with the bundled users, and a worker."""
+    async with Service(deployed_node.url("seatwarden"), SETTINGS) as service:
         await service.wait_for("ready")
         yield deployed_node
 
