@@ -27,9 +27,9 @@ def write_reply(data: TurnData) -> str | None:
     decision = None if ending.is_engine_timed else ending.decision
     if data["facts"] is None or not (outcome := _describe_outcome(ending, decision)):
         return None
+    time = f"{format_time_of_day(start)} UTC on {start[:10]}"
     sentences = [
-        f"Your turn in hand {data['hand_id']} started at {format_time_of_day(start)} UTC on"
-        f" {start[:10]}.",
+        f"Your turn in hand {data['hand_id']} started at {time}.",
         *(_describe_time(data, decision) if decision else ()),
         *_describe_connection(data, ending),
         outcome,

@@ -18,18 +18,25 @@ from hypothesis import strategies as st
 
 from actors.audit.answer import explain_sentences
 from actors.audit.formatting import format_decision, format_turn
-from actors.audit.queries import TurnFilter, find_decisions, find_turns
+from actors.audit.queries import HIDDEN_CARD, TurnFilter, find_decisions, find_turns
 from actors.audit.reply import write_reply
 from actors.audit.report import build_report
+from actors.console.turns import summarize_record
 from tests.property.turns import SCRIPTS, Script, Table, Truth, reconnects, to_time
 from tests.support.audit import archived
 
-PAST_TENSES = {"fold": "Folded", "check": "Checked", "all_in": "Treated as all-in"}
+PAST_TENSES = {
+    "fold": "Folded",
+    "check": "Checked",
+    "all_in": "Treated as all-in",
+    "discard": "Discarded",
+}
+REPLACED = {"player", "engine", "fallback"}
 DROP = (5000, "drop")
 _VALUE = re.compile(
     r"(?P<time>\d\d:\d\d:\d\d\.\d{3})|(?P<amount>[\d.]+) (?P<unit>ms|s|times)\b"
     r"|(?P<gateway>/gateways/\w+)|(?<=Session )(?P<session>[#\w]+)"
-    r"|(?<=\()(?P<action>fold|check|call|all_in)(?=\))"
+    r"|(?<=\()(?P<action>fold|check|call|all_in|discard|ACTION_\w+|op\d+)(?=\))"
 )
 
 
@@ -46,12 +53,6 @@ def parse(sentence: str) -> tuple[str, list[Any]]:
     return _VALUE.sub("_", sentence).removesuffix("."), values
 
 
-def is_applied(truth: Truth) -> bool:
-    if truth.decision is None or truth.closing is None:
-        return False
-    return truth.closing[:2] == ("decision", truth.decision["action"])
-
-
 def end_of_turn(truth: Truth) -> int:
     end = truth.turn_time
     for start, stop in sorted(truth.outages + truth.pauses):
@@ -66,6 +67,9 @@ def check_reason(reason: str, table: Table) -> bool:
         "the grace period expired": had_grace,
         "the extra time ran out": had_grace,
         "the player did not act in time": True,
+        "time ran out with no card selected, and this was the rightmost card": (
+            table.script.is_discard
+        ),
         "time ran out, and the player had all-in protection": (
             table.script.policy in {"protection", "both"}
         ),
@@ -77,40 +81,46 @@ def check_reason(reason: str, table: Table) -> bool:
 
 def check_outcome(text: str, values: list[Any], table: Table) -> bool | None:
     """Check a sentence about the decision or the closing. Return None for any other."""
-    truth = table.truth
+    truth, is_shadow = table.truth, table.script.is_shadow
     action, ended = (truth.decision or {}).get("action", ""), truth.ended or 0
     by, applied, closed = truth.closing or (None, None, 0)
-    head, _, reason = text.replace(" because ", ": ").partition(": ")
+    fate = {"hand.ended": ", and no engine confirmed it", "decision": ""}.get(
+        by or "", ", and was not applied"
+    )
+    head, _, reason = text.removesuffix(fate).replace(" because ", ": ").partition(": ")
     infinitive = action.replace("all_in", "treat the player as all-in")
+    decisions = {
+        f"{PAST_TENSES.get(action)} at _": truth.is_applied and values == [ended],
+        f"Decided to {infinitive} at _": not (by or is_shadow) and values == [ended],
+        "The decision (_) was made at _": not is_shadow and values == [action, ended],
+        "The policy would have decided (_) at _": is_shadow and values == [action, ended],
+    }
+    if head in decisions:
+        return decisions[head] and check_reason(reason, table)
     origin = {
-        "decision": "another action",
+        "decision": "an action",
         "player": "the player's action",
         "engine": "its own action",
         "fallback": "its fallback",
     }.get(by or "")
-    decisions = {
-        f"{PAST_TENSES.get(action)} at _": is_applied(truth) and values == [ended],
-        f"Decided to {infinitive} at _": by is None and values == [ended],
-        "The decision (_) was made at _": values == [action, ended],
-    }
-    if head in decisions:
-        return decisions[head] and check_reason(reason, table)
-    is_undecided, is_closing = truth.decision is None, values == [applied, closed]
+    is_closing = values == [applied, closed]
     return {
-        f"The engine applied {origin} (_) instead of the decision": (
-            not is_applied(truth) and values == [applied]
+        f"The engine applied {origin} (_) at _": is_closing and not truth.is_applied,
+        "Its report arrived at _, _ after the deadline": (
+            values == [truth.reported, truth.reported - ended]
         ),
-        "Its report arrived at _, _ after the deadline": values == [closed, closed - ended],
-        "The turn closed at _ (hand.ended), with no record that the engine applied the decision": (
+        "The turn closed at _ without a reported action: the hand ended": (
             by == "hand.ended" and values == [closed]
         ),
-        "No engine has confirmed that it applied the decision": by is None,
-        "The engine confirmed the decision (_) at _": is_applied(truth) and is_closing,
+        "The record does not show how the turn ended": by is None,
+        "No engine has confirmed that it applied the decision": not (by or is_shadow),
+        "The engine confirmed the decision (_) at _": truth.is_applied and is_closing,
         "The player acted in time (_) at _, so no decision was needed": (
-            is_undecided and by == "player" and is_closing
+            truth.decision is None and by == "player" and is_closing
         ),
-        "The engine had received no decision, and applied its fallback (_) at _": (
-            is_undecided and by == "fallback" and is_closing
+        "This was a shadow turn: the engine's own timer applied, and not the policy's": is_shadow,
+        "No decision had reached the engine, so its own timer applied, and not the policy's": (
+            by == "fallback"
         ),
     }.get(text)
 
@@ -120,7 +130,7 @@ def check_connection(text: str, values: list[Any], table: Table) -> bool | None:
     truth, ended = table.truth, table.truth.ended or 0
     lost_at, cause = truth.loss or (0, None)
     if ", before the turn" in text:
-        if lost_at >= 0:
+        if lost_at >= truth.started:
             return False
         text = text.replace(", before the turn", "")
     move, changed = truth.late_changes[0] if truth.late_changes else (None, 0)
@@ -170,10 +180,23 @@ def check_connection(text: str, values: list[Any], table: Table) -> bool | None:
     }.get(text)
 
 
+def count_extra_time(table: Table) -> int:
+    by = table.truth.closing and table.truth.closing[0]
+    return 0 if table.script.is_shadow or by == "fallback" else table.truth.extra_time
+
+
 def check_time(text: str, values: list[Any], table: Table) -> bool | None:
     """Check a sentence about the time allowed. Return None for any other."""
     truth, end = table.truth, end_of_turn(table.truth)
+    if text == "The report counts _ of extra time for this turn":
+        return values == [count_extra_time(table)]
+    if table.is_engine_timed:  # The service's clock meant nothing at the table.
+        is_outage = text == "A service outage or handover lasted from _ to _"
+        return is_outage and tuple(values) in truth.outages
     return {
+        "The turn started at _, but was reported so late that its clock started at _": (
+            values == [truth.started, 0]
+        ),
         "The turn ended at _, and the service waited _ for events in transit": (
             values == [end, truth.reading(truth.ended or 0) - truth.turn_time]
         ),
@@ -185,7 +208,6 @@ def check_time(text: str, values: list[Any], table: Table) -> bool | None:
         "The deadline moved to _, because a service outage or handover stopped the turn's clock"
         " from _ to _": tuple(values[1:]) in truth.outages and values[0] in truth.deadlines,
         "The table was paused during the turn, which stopped its clock": bool(truth.pauses),
-        "The report counts _ of extra time for this turn": values == [truth.extra_time],
     }.get(text)
 
 
@@ -198,7 +220,7 @@ def check_sentence(sentence: str, table: Table) -> bool:
 
 def find_missed(table: Table) -> str | None:
     """Return what a late disconnect cost the player."""
-    if table.truth.late_disconnect is None or not table.script.to_call:
+    if table.truth.late_disconnect is None or not table.script.to_call or table.script.is_discard:
         return None
     return "protection" if table.script.policy == "protection" else "grace"
 
@@ -207,106 +229,146 @@ def expect_reply(table: Table) -> list[tuple[str, list[Any]]]:
     """Return the sentences of the reply, except for those that state the rule."""
     truth, ended = table.truth, table.truth.ended or 0
     by, applied, closed = truth.closing or (None, None, 0)
-    reply: list[tuple[str, list[Any]]] = [
-        ("Your turn in hand h77 started at _ UTC on 2026-03-01", [0])
-    ]
-    if truth.decision is None:
-        reply.append(("You had _ to act", [truth.turn_time]))
-    elif wait := truth.reading(ended) - truth.turn_time:
-        reply.append(
-            ("You had _ to act, and we waited another _, until _", [truth.turn_time, wait, ended])
-        )
-    else:
-        reply.append(("You had _ to act, and your turn ended at _", [truth.turn_time, ended]))
-    if truth.presence != "connected" and truth.loss:
-        how = "ended at" if truth.loss[1] == "drop" else "failed on our side at about"
-        reply.append((f"Your connection {how} _", [truth.loss[0]]))
-    if applied and not is_applied(truth):
-        reply.append(("The game acted for you (_) at _", [applied, closed]))
-    elif truth.decision and not applied:
-        action = truth.decision["action"].replace("_", " ")
-        text = f"The automatic action was {action}, but we have no record that the game applied it"
-        reply.append((text, []))
-    faults = {
-        "A server that you were connected to failed": truth.gateway_failed,
-        "An outage on our side stopped your clock, so that time did not count": truth.outages,
-        "Our disconnection rules could not be applied, because of a fault on our side": (
-            by == "fallback"
+    wait, is_timed = truth.reading(ended) - truth.turn_time, not table.is_engine_timed
+    lost_at, cause = truth.loss or (0, None)
+    how = "ended at" if cause == "drop" else "failed on our side at about"
+    did = "closed your turn with an action" if by == "decision" else "acted for you"
+    decided = (truth.decision or {}).get("action", "").replace("_", " ")
+    noticed = {
+        "grace": "too late for a grace period",
+        "protection": "too late for all-in protection",
+        None: "after the turn had timed out",
+    }[find_missed(table)]
+    sentences: list[tuple[object, str, list[Any]]] = [
+        (True, "Your turn in hand h77 started at _ UTC on 2026-03-01", [truth.started]),
+        (
+            is_timed and truth.started,
+            "Because of a delay on our side, your clock started only at _",
+            [0],
         ),
-    }
-    reply += [(text, []) for text, applies in faults.items() if applies]
-    if truth.late_disconnect:
-        noticed = {
-            "grace": "too late for a grace period",
-            "protection": "too late for all-in protection",
-            None: "after the turn had timed out",
-        }[find_missed(table)]
-        reply.append((f"We had lost contact with you at _, but noticed it {noticed}", [15_000]))
-    return reply
+        (
+            is_timed and wait,
+            "You had _ to act, and we waited another _, until _",
+            [truth.turn_time, wait, ended],
+        ),
+        (
+            is_timed and not wait,
+            "You had _ to act, and your turn ended at _",
+            [truth.turn_time, ended],
+        ),
+        (cause and truth.presence != "connected", f"Your connection {how} _", [lost_at]),
+        (applied and not truth.is_applied, f"The game {did} (_) at _", [applied, closed]),
+        (
+            not applied,
+            f"The automatic action was {decided}, but we have no record that the game applied it",
+            [],
+        ),
+        (is_timed and truth.gateway_failed, "A server that you were connected to failed", []),
+        (
+            is_timed and truth.outages,
+            "An outage on our side stopped your clock, so that time did not count",
+            [],
+        ),
+        (
+            is_timed and truth.late_disconnect,
+            f"We had lost contact with you at _, but noticed it {noticed}",
+            [15_000],
+        ),
+        (
+            by == "fallback",
+            "Our disconnection rules could not be applied, because of a fault on our side",
+            [],
+        ),
+    ]
+    return [(text, values) for applies, text, values in sentences if applies]
 
 
 def check_reply(reply: str | None, table: Table, *, is_shortened: bool) -> None:
-    truth, expected = table.truth, expect_reply(table)
-    if truth.closing and truth.closing[0] == "player":
+    truth, expected, is_timed = table.truth, expect_reply(table), not table.is_engine_timed
+    by, applied, _ = truth.closing or (None, None, 0)
+    if by == "player" or not (is_timed or applied):
         assert reply is None
         return
     assert reply is not None
     fault = " That was our fault, not yours."
-    assert (fault in reply) == (truth.gateway_failed or find_missed(table) is not None)
+    assert (fault in reply) == (is_timed and (truth.gateway_failed or bool(find_missed(table))))
     pause = " The table was paused, and that time did not count."
-    assert (pause in reply) == bool(truth.pauses) or (is_shortened and pause not in reply)
+    was_paused = is_timed and bool(truth.pauses)
+    assert (pause in reply) == was_paused or (is_shortened and pause not in reply)
     sentences = [parse(item) for item in reply.replace(fault, "").replace(pause, "").split(". ")]
     assert [sentence for sentence in sentences if sentence in expected] == expected
     rule = " ".join(sentence[0] for sentence in sentences if sentence not in expected)
-    action = truth.decision["action"] if truth.decision and is_applied(truth) else None
+    action = truth.decision["action"] if truth.decision and truth.is_applied else None
     assert bool(rule) == bool(action)
-    words = {"fold": "was folded", "check": "you checked", "all_in": "All-in protection"}
+    words = {
+        "fold": "was folded",
+        "check": "you checked",
+        "all_in": "All-in protection",
+        "discard": "was discarded",
+    }
     assert [name for name, text in words.items() if text in rule] == ([action] if action else [])
     assert "You were disconnected" not in rule
     if "lost contact" in rule and action != "all_in":
         assert truth.presence != "connected"
 
 
+def check_row(row: dict[str, Any], table: Table) -> None:
+    """Check a turn's row in the console's list."""
+    truth, is_shadow = table.truth, table.script.is_shadow
+    by, applied, _ = truth.closing or (None, None, 0)
+    how = {None: "unconfirmed", "hand.ended": "no_action", "decision": "other_action"}.get(by, by)
+    expected = {"how": how, "shadow": is_shadow, "action": applied, "rule": None}
+    if truth.decision and (truth.is_applied or not (by or is_shadow)):
+        expected |= {name: truth.decision[name] for name in ("action", "rule")}
+        expected["how"] = "applied" if by else how
+    assert row["ending"] == expected
+
+
 def check_explanation(record: Any, table: Table) -> None:
     truth, sentences = table.truth, explain_sentences(record["data"])
+    if card := (truth.decision or {}).get("card"):
+        shown = f" {card if truth.closing and truth.closing[0] == 'hand.ended' else HIDDEN_CARD}"
+        assert any(shown in sentence for sentence in sentences)
+        sentences = [sentence.replace(shown, "") for sentence in sentences]
     assert [sentence for sentence in sentences if not check_sentence(sentence, table)] == []
     text = " ".join(sentences)
-    assert sentences[0].startswith(tuple(PAST_TENSES.values())) == is_applied(truth)
-    assert ("operator was at fault" in text) == truth.gateway_failed
+    assert sentences[0].startswith(tuple(PAST_TENSES.values())) == truth.is_applied
+    if truth.closing and truth.closing[1] and not truth.is_applied:
+        assert parse(sentences[0])[1] == [*truth.closing[1:]]
+    assert ("operator was at fault" in text) == (truth.gateway_failed and not table.is_engine_timed)
     assert text.count("outage") == len(truth.outages)
-    assert ("of extra time" in text) == bool(truth.extra_time)
+    assert ("shadow" in text) == table.script.is_shadow
+    assert ("of extra time" in text) == bool(count_extra_time(table))
     if table.script.policy != "adda52":
         assert not any("clause" in line.text for line in format_turn(record))
     check_reply(
         write_reply(record["data"]), table, is_shortened=record["data"]["omitted_entries"] > 0
     )
+    check_row(summarize_record(record), table)
 
 
 def expect_report(tables: list[Table]) -> dict[str, Any]:
+    """Return the live figures for these turns."""
     totals, actions = Counter[str](), Counter[tuple[str, str]]()
     late, protection = Counter[str](), Counter[str]()
     extra_time: dict[str, Counter[str]] = {}
     for table in tables:
         truth, player = table.truth, table.script.player
-        by, applied, _ = truth.closing or (None, None, 0)
+        by, extra_ms = truth.closing and truth.closing[0], count_extra_time(table)
         decided = (truth.decision or {}).get("action")
-        is_protected = (
-            decided == "all_in"
-            and truth.excused_from is None
-            and (is_applied(truth) or applied is None)
-        )
-        is_counted = truth.was_disconnected or truth.extra_time > 0 or is_protected
+        is_protected = decided == "all_in" and truth.excused_from is None and by not in REPLACED
+        is_counted = truth.was_disconnected or extra_ms > 0 or is_protected
         is_back = truth.presence == "connected" or (by == "player" and not decided)
         totals.update(
             disconnects=is_counted, returned=is_counted and is_back, fallbacks=by == "fallback"
         )
-        if truth.decision:
+        if truth.decision and by not in REPLACED:
             actions[truth.decision["rule"], truth.decision["action"]] += 1
-        if truth.late_disconnect and find_missed(table) and by != "player":
+        if truth.late_disconnect and find_missed(table) and by not in REPLACED:
             late[truth.late_disconnect[0]] += 1
-        if truth.extra_time:
+        if extra_ms:
             row = extra_time.setdefault(player, Counter())
-            row.update(turns=1, returned=is_back, extra_ms=truth.extra_time)
+            row.update(turns=1, returned=is_back, extra_ms=extra_ms)
         protection.update([player] * is_protected)
 
     def rank(counts: Counter[Any]) -> list[tuple[Any, int]]:
@@ -316,13 +378,12 @@ def expect_report(tables: list[Table]) -> dict[str, Any]:
     by_time = rank(Counter({player: row["extra_ms"] for player, row in extra_time.items()}))
     return {
         **day,
-        "days": [{"day": "2026-03-01", **day}],
+        "days": [{"day": "2026-03-01", **day}] if tables else [],
         "fallbacks": totals["fallbacks"],
         "actions": [{"rule": key[0], "action": key[1], "count": n} for key, n in rank(actions)],
         "late_disconnects": [{"gateway": gateway, "count": n} for gateway, n in rank(late)],
         "extra_time": [{"player_id": player, **extra_time[player]} for player, _ in by_time],
         "protection": [{"player_id": player, "count": n} for player, n in rank(protection)],
-        "shadow": None,
     }
 
 
@@ -335,10 +396,12 @@ def check_archive(url: str | Path, scripts: list[Script]) -> tuple[list[str], di
             check_explanation(record, table)
             texts.append("\n".join(line.text for line in format_turn(record)))
             for decision in find_decisions(db, TurnFilter(table=table.id), 2):
-                assert ("applied at" in format_decision(decision)) == is_applied(table.truth)
+                assert ("applied at" in format_decision(decision)) == table.truth.is_applied
         report = asdict(build_report(db))
     figures = {k: v for k, v in report.items() if k not in {"since", "until", "coverage"}}
-    assert figures == expect_report(tables)
+    live = [table for table in tables if not table.script.is_shadow]
+    assert (figures.pop("shadow") or {"turns": 0})["turns"] == len(tables) - len(live)
+    assert figures == expect_report(live)
     return texts, report
 
 
@@ -361,7 +424,13 @@ def test_explanations_and_report_are_true(scripts: list[Script]) -> None:
     ("script", "expected", "unexpected"),
     [
         (Script([*reconnects(27), DROP]), "disconnected at 20:15:10.410", "at 20:15:05.410."),
-        (Script([DROP], "other"), "applied another action (check)", "olded"),
+        (Script([DROP], "other"), "applied an action (check)", "olded"),
+        (Script([DROP], "other", names="prefixed"), "an action (ACTION_CHECK)", "olded"),
+        (Script([DROP], names="opaque"), "with an action (op421)", "olded"),
+        (Script([(9000, "fallback_in_outage")]), "(check) at 20:15:13.010", "your clock"),
+        (Script([DROP], "engine", is_shadow=True), "acted for you (fold)", "we waited"),
+        (Script([], starts_late=True), "started at 20:14:56.000 UTC", "20:15:00.000 UTC"),
+        (Script([], is_discard=True), "your rightmost card was discarded", "7c"),
         (Script([DROP], "none"), "no record that the game applied it", "olded"),
         (Script([DROP], "end"), "no record that the game applied it", "olded"),
         (Script([(5000, "crash")], to_call=0), "our fault", "were disconnected"),

@@ -1,7 +1,7 @@
 """Play generated turns as a player, the gateways and the engine, and record what really happened.
 
 The record uses only what these parties did and the messages that the engine received. It reads no
-history and no state of the service. Times are milliseconds after `START`, when every turn begins.
+timeline and no state of the service. Times are milliseconds after `START`, when each turn's clock starts.
 """
 
 from __future__ import annotations
@@ -13,13 +13,16 @@ from hypothesis import strategies as st
 
 from actors.shard.shard import Shard
 from statecharts.base.time import MILLISECOND, from_rfc3339
+from statecharts.model.context import MAX_CLOCK_LAG
 from statecharts.model.step import Outage
 from statecharts.policies.policy import Policies, Policy
-from tests.support.timelines import POLICIES, START, TURN, ShardDriver, TimedEvent
+from tests.support.timelines import DISCARD, POLICIES, START, TURN, ShardDriver, TimedEvent
 
 TURN_IDS = {name: TURN[name] for name in ("hand_id", "turn_id")}
 TURN_TIME = 20_000
 EXTENSION = 4000
+LATE_START = -4000, MAX_CLOCK_LAG // MILLISECOND
+"""When a turn that is reported late started, and when that report arrives."""
 DETECTION = 20
 """How long after its last heartbeat a gateway is reset or expires."""
 GRACE: dict[str, Any] = {"name": "house", "grace": [{"seconds": 25}]}
@@ -50,6 +53,17 @@ class Script:
     late_disconnect: bool = False
     """Whether open sessions turn out, after the decision, to have been dead."""
     time_bank: int = 0
+    is_discard: bool = False
+    is_shadow: bool = False
+    """Whether the engine takes its own action instead of any decision or fallback."""
+    starts_late: bool = False
+    names: str = "plain"
+    """How the engine names actions: `plain`, `prefixed`, or `opaque` for names nobody knows."""
+
+    def name(self, action: str) -> str:
+        """Return the engine's name for an action."""
+        others = {"prefixed": f"ACTION_{action.upper()}", "opaque": f"op{sum(action.encode())}"}
+        return others.get(self.names, action)
 
 
 def reconnects(count: int) -> list[tuple[int, str]]:
@@ -66,7 +80,12 @@ _EPISODES = [
     *([(wait, move)] for wait in _WAITS for move in _MOVES),
     *(reconnects(count) for count in (1, 2, 27, 40)),
 ]
-_ENDS = [[], [], [], [(2000, "act")], [(18_000, "act")], [(9000, "fallback")]]
+_ENDS = [
+    *([] for _ in range(5)),
+    *([(wait, "act")] for wait in (2000, 18_000)),
+    *([(9000, move)] for move in ("fallback", "fallback_in_outage", "time_out")),
+]
+_RARELY = st.sampled_from([False, False, False, False, True])
 SCRIPTS = st.builds(
     Script,
     moves=st.builds(
@@ -83,6 +102,10 @@ SCRIPTS = st.builds(
     before=st.sampled_from([None, None, "drop", "crash", "connect"]),
     late_disconnect=st.booleans(),
     time_bank=st.sampled_from([0, 0, 8000]),
+    is_discard=_RARELY,
+    is_shadow=_RARELY,
+    starts_late=_RARELY,
+    names=st.sampled_from(["plain", "plain", "prefixed", "opaque"]),
 )
 
 
@@ -125,7 +148,12 @@ class Truth:
     decision: dict[str, Any] | None = None
     ended: int | None = None
     closing: tuple[str, str | None, int] | None = None
-    """Who closed the turn, with which action and when."""
+    """Who closed the turn, the engine's name for the action, and when."""
+    reported: int = 0
+    """When the closing reached the service."""
+    is_applied: bool = False
+    """Whether the engine applied the decision, under a name that shows it."""
+    started: int = 0
     late_changes: list[tuple[str, int]] = field(default_factory=list)
     """The moves that changed the player's presence between the decision and the closing."""
     late_disconnect: tuple[str, int, int] | None = None
@@ -234,6 +262,15 @@ class Table:
         if self._is_open:
             self._close("fallback", "fold")
 
+    def fallback_in_outage(self) -> None:
+        if self._is_open:
+            self.outage()
+            self._close("fallback", "check", self.now - 3000)
+
+    def time_out(self) -> None:
+        if self._is_open:
+            self._close("engine", "check")
+
     # -- The script
 
     def _play(self) -> None:
@@ -241,11 +278,15 @@ class Table:
         self.connect()
         if script.before:
             self._move(3000, script.before)
-        self._wait(-self.now)
-        start = {**TURN, "player_id": script.player, "to_call": script.to_call}
-        self._send("turn.started", {**start, "time_bank_seconds": script.time_bank / 1000})
+        truth.started, arrival = LATE_START if script.starts_late else (0, 0)
+        self._wait(arrival - self.now)
+        start = {**TURN, "to_call": script.to_call, "time_bank_seconds": script.time_bank / 1000}
+        if script.is_discard:
+            start = {**DISCARD, "turn_seconds": TURN["turn_seconds"]}
+        start |= {"player_id": script.player, "shadow": script.is_shadow}
+        self._send("turn.started", start, time=truth.started)
         self._observe_presence("start")
-        self.now = 10  # Events never coincide with a deadline.
+        self.now += 10  # Events never coincide with a deadline.
         for wait, move in script.moves:
             if truth.closing is None:
                 self._move(wait, move)
@@ -276,6 +317,7 @@ class Table:
                 self._close("decision", "fold" if is_check else "check")
             case "end":
                 self.truth.closing = "hand.ended", None, self.now
+                self.truth.reported = self.now
                 self._send("hand.ended", {"hand_id": TURN["hand_id"]}, self.id)
             case "player" | "engine" | "fallback" as by:
                 self._close(by, "call" if by == "player" else "fold")
@@ -287,12 +329,22 @@ class Table:
             self.truth.late_disconnect = self.sessions[0].gateway, 15_000, self.now
             self._send_session("player.disconnected", self.sessions[0], 15_000)
 
-    def _close(self, by: str, action: str) -> None:
-        self.truth.closing = by, action, self.now
-        self.truth.ended = self.truth.ended or self.now
-        self._send("turn.acted", {**TURN_IDS, "by": by, "action": action})
+    def _close(self, by: str, action: str, time: int | None = None) -> None:
+        script, truth, time = self.script, self.truth, time or self.now
+        by = "engine" if script.is_shadow and by != "player" else by
+        is_decided = by == "decision" and action == (truth.decision or {})["action"]
+        truth.is_applied = is_decided and script.names != "opaque"
+        truth.closing, truth.reported = (by, script.name(action), time), self.now
+        truth.ended = truth.ended or self.now
+        self._send("turn.acted", {**TURN_IDS, "by": by, "action": script.name(action)}, time=time)
 
     # -- The record
+
+    @property
+    def is_engine_timed(self) -> bool:
+        """Whether the table went by the engine's timer, and not by the service's."""
+        by = self.truth.closing and self.truth.closing[0]
+        return self.script.is_shadow or by in {"engine", "fallback"}
 
     @property
     def _is_open(self) -> bool:
@@ -370,10 +422,16 @@ class Table:
     # -- Events
 
     def _send(
-        self, name: str, data: dict[str, Any], subject: str | None = None, source: str = "/engine"
+        self,
+        name: str,
+        data: dict[str, Any],
+        subject: str | None = None,
+        source: str = "/engine",
+        time: int | None = None,
     ) -> None:
         subject = f"{self.id}/4" if subject is None else subject
-        self.driver.send(TimedEvent(name, self.now / 1000, data, source=source, subject=subject))
+        date, arrival = (self.now if time is None else time) / 1000, self.now / 1000
+        self.driver.send(TimedEvent(name, date, data, arrival, "", source, subject))
 
     def _send_session(self, name: str, session: Session, time: int, **more: bool) -> None:
         data = {"player_id": self.script.player, "session_id": session.id, **more}
