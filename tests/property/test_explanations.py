@@ -326,10 +326,9 @@ def check_row(row: dict[str, Any], table: Table) -> None:
 
 def check_explanation(record: Any, table: Table) -> None:
     truth, sentences = table.truth, explain_sentences(record["data"])
-    if card := (truth.decision or {}).get("card"):
-        shown = f" {card if truth.closing and truth.closing[0] == 'hand.ended' else HIDDEN_CARD}"
-        assert any(shown in sentence for sentence in sentences)
-        sentences = [sentence.replace(shown, "") for sentence in sentences]
+    if table.script.is_discard and truth.decision:  # No record of the hand's end is archived.
+        assert any(HIDDEN_CARD in sentence for sentence in sentences)
+        sentences = [sentence.replace(f" {HIDDEN_CARD}", "") for sentence in sentences]
     assert [sentence for sentence in sentences if not check_sentence(sentence, table)] == []
     text = " ".join(sentences)
     assert sentences[0].startswith(tuple(PAST_TENSES.values())) == truth.is_applied

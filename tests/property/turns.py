@@ -1,7 +1,7 @@
 """Play generated turns as a player, the gateways and the engine, and record what really happened.
 
 The record uses only what these parties did and the messages that the engine received. It reads no
-timeline and no state of the service. Times are milliseconds after `START`, when each turn's clock starts.
+timeline and no state of the service. Times are milliseconds after `START`, when every clock starts.
 """
 
 from __future__ import annotations

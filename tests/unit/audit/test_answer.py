@@ -105,7 +105,7 @@ def test_unapplied_decision_leads_with_actual_outcome(closing: TimedEvent, expec
     ("closing", "expected"),
     [
         (TimedEvent("turn.acted", 3, RAISE), "acted in time (raise)"),
-        (TimedEvent("turn.acted", 3, {**DECISION_APPLIED, "by": "engine"}), "engine acted"),
+        (TimedEvent("turn.acted", 3, {**DECISION_APPLIED, "by": "engine"}), "its own action"),
         (TimedEvent("turn.acted", 3, DECISION_APPLIED), "none was made"),
         (TimedEvent("seat.vacated", 3, {"player_id": "p9"}), "the player left the seat"),
         (TimedEvent("turn.cancelled", 3, DECISION_APPLIED), "the engine cancelled the turn"),

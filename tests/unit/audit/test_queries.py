@@ -74,11 +74,11 @@ CHECK = (
         ([FOLDED[-1]], "applied at 20:15:49.300"),
         (
             [TimedEvent("turn.acted", 49, {**DECISION_APPLIED, "by": "engine"})],
-            "replaced by the engine's action at 20:15:49.000",
+            "replaced by the engine's action (fold) at 20:15:49.000",
         ),
         (
             [TimedEvent("turn.acted", 49, {**DECISION_APPLIED, "action": "call", "by": "player"})],
-            "replaced by the player's action at 20:15:49.000",
+            "replaced by the player's action (call) at 20:15:49.000",
         ),
     ],
 )
@@ -194,7 +194,7 @@ def test_turns_that_reuse_ids_stay_apart(archive_url: str) -> None:
     ]
     assert format_decision(first) == FOLD
     assert second.late_disconnect is not None
-    assert second.ending is None
+    assert second.is_unapplied
 
 
 # -- The report

@@ -81,7 +81,7 @@ async def test_open_turns_come_first(harness: WorkerHarness, console: Client, id
     await harness.advance(1)
     result = (await console.get(f"/api/turns?q={id_}")).json
     first = result["turns"][0]
-    assert (first["turn_id"], first["open"], first["rule"]) == ("u2", True, None)
+    assert (first["turn_id"], first["open"], first["ending"]) == ("u2", True, None)
     closed = ["u1"] if id_ in ("t1", "p1") else []
     assert [item["turn_id"] for item in result["turns"][1:]] == closed
 
