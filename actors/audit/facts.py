@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from actors.audit.ending import REPLACED, Ending, How, find_ending, find_opening
+from statecharts.base.formatting import process_name
 from statecharts.base.states import OPEN_STATES
 from statecharts.base.time import from_rfc3339
 from statecharts.model.presence import Presence
@@ -98,7 +99,7 @@ def extract_facts(event: Event) -> dict[str, Any]:
         "shadow": int(ending.is_shadow),
         "rule": decision.get("rule"),
         "action": decision.get("action"),
-        "gateway": data.get("gateway"),
+        "gateway": process_name(data["gateway"]) if "gateway" in data else None,
         "disconnects": disconnects,
         "returned": int(disconnects > 0 and (acted or presence == Presence.CONNECTED)),
         "extra_ms": extra_ms,
