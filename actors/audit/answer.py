@@ -180,7 +180,9 @@ def _describe_engine_timer(data: TurnData, ending: Ending) -> Iterator[str]:
         is_known = data["facts"]["presence"] == Presence.DISCONNECTED
         yield _describe_disconnect(data, data["entries"]) if is_known else _describe_silence(data)
     for entry in data["entries"]:
-        if entry["kind"] == "outage" and entry["start"] < min(entry["end"], ending.at or entry["end"]):
+        if entry["kind"] == "outage" and entry["start"] < min(
+            entry["end"], ending.at or entry["end"]
+        ):
             start, end = (format_time_of_day(entry[name]) for name in ("start", "end"))
             yield f"A service outage or handover lasted from {start} to {end}."
 

@@ -147,6 +147,8 @@ def _format_timeline(record: Event, *, verbose: bool) -> Iterator[Line]:
         yield Line(text.rstrip(), row.style, _DETAILS_COLUMN)
         if verbose:
             yield from _format_raw_fields(entry)
+    if find_ending(entries).is_engine_timed:
+        yield Line("These timers are the service's. They did not apply at the table.", "dim")
     ignored = sum(entry.get("verdict") == "ignored" for entry in entries)
     if ignored and not verbose:
         yield Line(

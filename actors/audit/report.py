@@ -234,8 +234,7 @@ def _summarize(shadow: ShadowReport) -> Iterator[str]:
     if cut_off:
         yield f"{_format_share(shadow.back_in_time, cut_off)} players cut off came back in time."
     if shadow.pots:
-        pots, largest = shadow.pots, shadow.largest_pot
-        yield f"They had pots of {pots} big blinds at stake in total, and {largest} at most."
+        yield f"Their pots totalled {shadow.pots} big blinds; the largest was {shadow.largest_pot}."
     if timeouts:
         yield (
             f"The tables would have waited {format_wait(shadow.wait_ms)} longer in total:"

@@ -118,8 +118,8 @@ async def test_counts_equal_the_bots_record(
         subject = table if name == "hand.ended" else f"{table}/1"
         await harness.publish(name, data, subject=subject, seconds=date)
 
-    await harness.start_turn("in-time", shadow=True)
-    await harness.publish("turn.acted", {"hand_id": "h1", "turn_id": "in-time", "by": "player"})
+    await harness.start_turn("in-time", hand_id="h2", shadow=True)
+    await harness.publish("turn.acted", {"hand_id": "h2", "turn_id": "in-time", "by": "player"})
 
     report = await read_report(harness, console)
     shadow = report.pop("shadow")
@@ -146,7 +146,6 @@ async def test_counts_equal_the_bots_record(
     figures = (re.findall(r"(\d+) \(\d+%\) of (\d+)", line)[0] for line in lines[1:4])
     counts = [str(shadow[name]) for name in ("turns", "timeouts", "cut_off", "back_in_time")]
     assert [(whole, part) for part, whole in figures] == [*pairwise(counts)]
-    print("\n".join(lines))  # DEBUG
 
 
 @pytest.mark.parametrize(("by", "figure"), [("engine", "other_action"), ("player", "acted_late")])
