@@ -19,6 +19,21 @@ async def test_search_by_table_and_hand(tab: Tab) -> None:
     await tab.expect_text("#announcement", "1 turn found")
 
 
+async def test_list_and_page_show_what_the_engine_did(tab: Tab, server: StubServer) -> None:
+    checked = {**timelines.DECISION_APPLIED, "action": "check", "by": "fallback"}
+    server.data.record = record_turn(
+        *timelines.FOLDED[:3], timelines.TimedEvent("turn.acted", 49, checked)
+    )
+    await tab.open("/turn?q=many")
+    row = tab.page.locator("#results tbody tr").first
+    await expect(row).to_contain_text("check by the engine's fallback")
+    await expect(row).not_to_contain_text("fold")
+    await tab.check_layout("turns-fallback")
+    await tab.open("/turn?table=t1&turn=h77-12")
+    await tab.expect_text(".outcome", "fallback (check)")
+    await tab.check_layout("turn-fallback")
+
+
 async def test_pagination(tab: Tab) -> None:
     page = await tab.open("/turn?q=many")
     turns = page.locator("#results tbody a")

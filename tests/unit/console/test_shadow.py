@@ -71,7 +71,7 @@ class Bot(NamedTuple):
     def pot(self) -> Decimal:
         """The pot in big blinds."""
         turn = {**TURN, **STAKES[self.stakes][0]}
-        return Decimal(sum(turn["pots"])) / turn["big_blind"]
+        return Decimal(sum(turn["pots"])) / Decimal(turn["big_blind"])
 
     @property
     def wait(self) -> float:

@@ -139,7 +139,12 @@ def test_return_counts_for_each_turn_whose_time_was_left() -> None:
     ids=["buffer", "long-timer", "grace", "back"],
 )
 def test_comparison_has_the_pot_and_the_wait(events: list[TimedEvent], wait_ms: int) -> None:
-    amounts = {"to_call": "1", "contributed": "0.5", "pots": ["4.5", "1.25"], "big_blind": "1"}
+    amounts: dict[str, Any] = {
+        "to_call": "1",
+        "contributed": "0.5",
+        "pots": ["4.5", "1.25"],
+        "big_blind": "1",
+    }
     data = Run(CONNECTED, started(**amounts), *events).latest["u1"]
     assert (data["pot_big_blinds"], data["wait_ms"]) == ("5.75", wait_ms)
 
