@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from actors.audit.answer import TurnData, elapsed
 from actors.audit.ending import Ending, Entry, How, find_ending
 from actors.audit.facts import find_earlier_disconnect, find_start, was_paused
-from actors.shard.late_disconnects import ENTRY_KIND, TOO_LATE
+from actors.timeline.late_disconnects import ENTRY_KIND, TOO_LATE
 from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day
 from statecharts.base.time import MILLISECOND
 from statecharts.policies.rules import RATIONALES, Action, Rule, explain_to_player

@@ -13,7 +13,7 @@ from actors.audit.chain import ERASED
 from actors.audit.ending import REPLACED
 from actors.audit.queries import IS_BEST_RECORD, Condition, TurnFilter, coverage
 from actors.audit.schema import Kind, players, records
-from actors.shard.shadow import Result
+from actors.timeline.shadow import Result
 from statecharts.base.money import in_big_blinds
 from statecharts.base.time import SECOND, to_rfc3339
 

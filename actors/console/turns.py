@@ -91,7 +91,7 @@ def summarize_record(record: Event) -> Json:
 
 
 def _describe_ending(data: Event) -> Json:
-    """Return how a turn ended, with the action taken and, if that was the decision, its rule."""
+    """Return how and when a turn ended, with the action and, if that was the decision, its rule."""
     ending = find_ending(data["entries"])
     stands = ending.how is How.APPLIED or (ending.how is How.UNCONFIRMED and not ending.is_shadow)
     decision = ending.decision if stands else None
@@ -100,6 +100,7 @@ def _describe_ending(data: Event) -> Json:
         "shadow": ending.is_shadow,
         "action": decision["action"] if decision else ending.action,
         "rule": decision and decision["rule"],
+        "at": decision["deadline"] if decision else ending.at or None,
     }
 
 

@@ -315,13 +315,15 @@ def check_reply(reply: str | None, table: Table, *, is_shortened: bool) -> None:
 def check_row(row: dict[str, Any], table: Table) -> None:
     """Check a turn's row in the console's list."""
     truth, is_shadow = table.truth, table.script.is_shadow
-    by, applied, _ = truth.closing or (None, None, 0)
+    by, applied, time = truth.closing or (None, None, None)
     how = {None: "unconfirmed", "hand.ended": "no_action", "decision": "other_action"}.get(by, by)
     expected = {"how": how, "shadow": is_shadow, "action": applied, "rule": None}
     if truth.decision and (truth.is_applied or not (by or is_shadow)):
         expected |= {name: truth.decision[name] for name in ("action", "rule")}
         expected["how"] = "applied" if by else how
-    assert row["ending"] == expected
+        time = truth.ended
+    at = row["ending"].pop("at")
+    assert (row["ending"], at and to_time(at)) == (expected, time)
 
 
 def check_explanation(record: Any, table: Table) -> None:

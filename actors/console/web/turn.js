@@ -19,7 +19,7 @@ import { SeatTable } from "./seats.js";
 const ID_PARAMETERS = ["table", "hand", "turn", "player"];
 const POLL_MS = 2000;
 const RESULT_COLUMNS = [
-  { label: "Time", render: (turn) => formatDateTime(turn.at) },
+  { label: "Time", render: (turn) => formatDateTime(turn.ending?.at ?? turn.at) },
   { label: "Turn", render: (turn) => renderTurnLink(turn, turn.turn_id) },
   { label: "Table", render: (turn) => renderId(turn.table_id) },
   { label: "Seat", render: (turn) => turn.seat },

@@ -13,7 +13,7 @@ from aio_pika.abc import AbstractChannel, AbstractIncomingMessage
 from actors.broker import streams, topology
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, Layout
-from actors.shard import audit_messages
+from actors.timeline import audit_messages
 from statecharts.messages.batches import MAX_BYTES
 from statecharts.messages.payloads import Producer
 from tests.conftest import Broker
@@ -23,7 +23,7 @@ from tests.support.service import Service
 from tests.support.workers import TURN, encode_event, key_for
 from tests.system.deployment.broker import RABBITMQ, VHOST, DeployedBroker
 
-LAYOUT = Layout(1, 2)
+LAYOUT = Layout(2)
 KEY = "55.engine"
 
 

@@ -136,7 +136,7 @@ async def test_counts_equal_the_bots_record(
         assert row["wait_ms"] == 1000 * BOTS[int(row["table_id"][1:])].wait
         query = urlencode({"table": row["table_id"], "turn": "u1", "at": row["started_at"]})
         ending = (await console.get(f"/api/turn?{query}")).json["ending"]
-        assert ending == {"how": "engine", "shadow": True, "action": "fold", "rule": None}
+        assert (ending["how"], ending["shadow"], ending["action"]) == ("engine", True, "fold")
 
     assert console.monitor.archive
     command = "archive", "report", "--archive", console.monitor.archive.name

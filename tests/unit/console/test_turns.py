@@ -9,7 +9,7 @@ import pytest
 
 from actors.audit.answer import explain_sentences
 from actors.console.turns import UNSUPPORTED_RECORD, describe_record
-from actors.shard.late_disconnects import TOO_LATE
+from actors.timeline.late_disconnects import TOO_LATE
 from statecharts.chart import TRANSITIONS
 from tests.support import timelines
 from tests.support.console.client import Client
@@ -51,7 +51,10 @@ async def test_finds_a_turn_by_any_id(harness: WorkerHarness, console: Client, i
     assert turn == {
         "table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": "u1", "player_id": "p1",
         "at": "2026-03-01T12:00:01.000000Z", "late_ms": turn["late_ms"], "open": False,
-        "ending": {"how": "applied", "shadow": False, "action": "check", "rule": "check-available"},
+        "ending": {
+            "how": "applied", "shadow": False, "action": "check", "rule": "check-available",
+            "at": turn["at"],
+        },
     }  # fmt: skip
 
 
