@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable
 
 from actors.shard.allowances import describe_allowances
-from actors.shard.gateways import MAX_GATEWAYS, GatewayMonitor
+from actors.shard.gateways import GatewayMonitor
 from actors.shard.published import user_of
 from actors.shard.result import (
     Abandonment,
@@ -34,14 +34,11 @@ from statecharts.messages.outputs import EventRefused, TableState
 from statecharts.messages.payloads import Producer, TurnStarted
 from statecharts.model.clock import Interval, TurnClock
 from statecharts.model.context import MAX_CLOCK_LAG, ShardContext
-from statecharts.model.presence import SessionReset
 from statecharts.model.seat import Seat
 from statecharts.model.step import Cause, Outage, TimerFired
 from statecharts.model.table import apply_table_event
 from statecharts.policies.policy import Policies, Policy
 
-MAX_RESETS = 4
-"""The number of resets remembered per gateway."""
 MAX_OUTAGES = 16
 ENGINE_TIMEOUT = 30 * SECOND
 """How long an engine may take to close a decided turn before it is reported."""
@@ -76,7 +73,6 @@ class Shard:
         self._store = SeatStore()
         self.deadlines = DeadlineQueue()
         self.gateways = GatewayMonitor()
-        self._resets: dict[str, tuple[SessionReset, ...]] = {}
         self.outages: tuple[Interval, ...] = ()
         self.watermark = 0
         """The latest arrival time processed."""
@@ -184,8 +180,9 @@ class Shard:
                 self._step(self._store.tables[table_id].seats[number], timer, due, result)
             elif expiry:
                 due, source = expiry
-                result.steps.append(GatewayExpiry(source))
-                event = self.gateways.expire(source)
+                event, is_unexpected = self.gateways.expire(source, self.outages)
+                if is_unexpected:
+                    result.steps.append(GatewayExpiry(source))
                 for actor in self._store.affected_actors(event):
                     self._step(actor, event, due, result)
             else:
@@ -275,7 +272,9 @@ class Shard:
     def _update_shared_state(self, event: Event, arrival: int) -> bool:
         """Apply an event to table or gateway state. Return False if it is known to be redundant."""
         if event.name is Trigger.GATEWAY_RESET:
-            return self._record_reset(event, arrival)
+            return self.gateways.record_reset(
+                event, arrival, self._date(event, arrival), self.outages
+            )
         if not event.table_id:
             return True
         table = self._store.tables[event.table_id].state
@@ -286,19 +285,6 @@ class Shard:
         updated = apply_table_event(table, event, arrival, self._latest_date)
         self._store.tables[event.table_id].state = updated
         return updated is not table
-
-    def _record_reset(self, event: Event, arrival: int) -> bool:
-        known = self._resets.get(event.gateway, ())
-        if any(reset.timestamp == event.timestamp for reset in known):
-            return False
-        date = self._date(event, arrival)
-        reset = SessionReset.of(event, arrival, date, self.gateways.record_reset(event, date))
-        self._resets.pop(reset.source, None)
-        recent = sorted([*known, reset], key=lambda item: item.date)
-        self._resets[reset.source] = tuple(recent[-MAX_RESETS:])
-        if len(self._resets) > MAX_GATEWAYS:
-            self._resets.pop(next(iter(self._resets)))
-        return True
 
     def _check_unique_turn_id(self, seat: Seat, event: Event, turn_id: str) -> None:
         """Refuse a `turn.started` whose turn id is in use at another seat of the table."""
@@ -380,11 +366,12 @@ class Shard:
         table = self._store.tables[table_id].state
         return ShardContext(
             table,
-            self._resets,
+            self.gateways.resets,
             self.outages,
             self._last_tick,
             self.max_clock_lag,
             self._latest_date,
+            self.gateways.silent,
         )
 
     # -- Snapshots
@@ -397,7 +384,9 @@ class Shard:
         return ShardSnapshot(
             seats,
             tables,
-            resets=tuple(reset for by_gateway in self._resets.values() for reset in by_gateway),
+            resets=tuple(
+                reset for by_gateway in self.gateways.resets.values() for reset in by_gateway
+            ),
             outages=self.outages,
             seq_floor=self._store.seq_floor,
             last_sweep=self._store.last_sweep,
@@ -413,8 +402,7 @@ class Shard:
         self.deadlines = DeadlineQueue()
         for actor in self._store.actors():
             self.deadlines.move(actor.key, actor.seat.deadline)
-        self.gateways = GatewayMonitor(snapshot.gateways)
-        self._resets = snapshot.resets_by_gateway()
+        self.gateways = GatewayMonitor(snapshot.gateways, snapshot.resets_by_gateway())
         self.outages = snapshot.outages
         self.watermark, self._last_tick = snapshot.watermark, snapshot.last_tick
         self._latest_date = snapshot.latest_date

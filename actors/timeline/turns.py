@@ -12,6 +12,7 @@ from actors.shard.published import user_of
 from actors.shard.result import Abandonment, Refusal
 from actors.timeline import shadow
 from actors.timeline import timeline as timelines
+from actors.timeline.facts import find_facts, used_time
 from actors.timeline.late_disconnects import (
     MAX_TIMEOUTS,
     RETENTION,
@@ -19,7 +20,6 @@ from actors.timeline.late_disconnects import (
     Timeout,
     find_timeout,
 )
-from actors.timeline.tally import find_facts, start_tally, update_tally, used_time
 from actors.timeline.timeline import (
     Entry,
     EventEntry,
@@ -124,7 +124,7 @@ def record_abandonment(recording: SeatRecording, step: Abandonment) -> Iterator[
     change = at, before.state, State.IDLE, Trigger.DEADLINE, None, ABANDONED, before.presence()
     timeline = timeline.add(_output_entry(notice), TransitionEntry(*change, None))
     if before.turn:
-        facts = find_facts(timeline.tally, before, before.turn.clock.reading(Instant(at)))
+        facts = find_facts(before, before.turn.clock.reading(Instant(at)))
         timeline = replace(timeline, facts=facts)
     yield replace(timeline, at=at)
 
@@ -140,8 +140,7 @@ def _new_timeline(recording: SeatRecording, outcome: Outcome) -> Timeline:
     started = turn.clock.started if turn else max(outcome.date, earliest)
     sessions = _summarize_sessions(outcome.seat, recording.users, data.player_id)
     ids = outcome.seat.table_id, outcome.seat.number, data.turn_id, data.hand_id, data.player_id
-    tally = start_tally(outcome.seat)
-    return Timeline(*ids, started, (policy.name, policy.digest), sessions, tally=tally)
+    return Timeline(*ids, started, (policy.name, policy.digest), sessions)
 
 
 def _append(recording: SeatRecording, timeline: Timeline, outcome: Outcome) -> Iterator[Timeline]:
@@ -149,8 +148,6 @@ def _append(recording: SeatRecording, timeline: Timeline, outcome: Outcome) -> I
     entries: list[Entry] = []
     if isinstance(outcome.cause, Event):
         entries.append(_event_entry(outcome.cause, outcome, timeline))
-    if (tally := update_tally(timeline.tally, outcome)) is not timeline.tally:
-        timeline = replace(timeline, tally=tally)
     is_closed = is_complete = False
     for effect in outcome.effects:
         if (effect.turn if isinstance(effect, Change) else effect).turn_id != timeline.turn_id:
@@ -161,7 +158,7 @@ def _append(recording: SeatRecording, timeline: Timeline, outcome: Outcome) -> I
             is_closed = is_complete = True
         elif isinstance(effect, Change) and effect.target not in OPEN_STATES:
             is_closed, is_complete = effect.target is State.IDLE, True
-            facts = timeline.facts or find_facts(tally, outcome.before, used_time(outcome))
+            facts = timeline.facts or find_facts(outcome.before, used_time(outcome))
             timeline = replace(timeline, facts=facts)
         elif isinstance(effect, Change) and effect.source is State.IDLE:
             started, outages = timeline.started_at, outcome.context.outages
@@ -180,7 +177,7 @@ def _ends_uneventfully(timeline: Timeline, outcome: Outcome) -> bool:
         outcome.admission is Admission.ACTED
         and isinstance(cause, Event)
         and cause.payload(TurnActed).by == "player"
-        and not (turn is None or turn.had_outage or timeline.omitted)
+        and not (turn is None or turn.impairment or timeline.omitted)
         and any(isinstance(e, TransitionEntry) and e.source == State.IDLE for e in timeline.entries)
         and all(map(_is_uneventful, timeline.entries))
     )
@@ -194,6 +191,7 @@ def _is_uneventful(entry: Entry) -> bool:
         isinstance(entry, EventEntry)
         and entry.verdict != "refused"
         and entry.name not in PRESENCE_TRIGGERS
+        and not entry.payload.get("shadow")  # The shadow report counts every turn.
     )
 
 

@@ -15,6 +15,7 @@ from actors.timeline.late_disconnects import LateDisconnect
 from actors.timeline.recorder import Recorded
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, TurnUncovered
@@ -47,6 +48,8 @@ class Reporter:
             if isinstance(step, GatewayExpiry):
                 self.count(metrics.gateway_expiries)
                 self.log.warning("gateway_expired", gateway=step.source)
+            elif isinstance(step, Outcome) and (cause := step.impairment):
+                self.count(metrics.impaired, cause)
             elif isinstance(step, Exception):
                 self.internal_error(step)
         for output in result.outputs:
