@@ -73,7 +73,6 @@ class Impairment(StrEnum):
     OUTAGE = "outage"
     HANDOVER = "handover"
     CLOCK_STEP = "clock-step"
-    LOST_JOURNAL = "lost-journal"
     LATE_START = "late-start"
     """`turn.started` arrived too late to keep its date."""
     BACKLOG = "backlog"

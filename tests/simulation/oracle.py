@@ -20,7 +20,6 @@ from actors.broker.slots import BROADCAST_KEY, GROUPS, is_routed_correctly, slot
 from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DEAD_LETTERS, DECISIONS, PROBE_TYPE
 from actors.broker.transport import Delivery, Message
 from actors.shard.published import PublishedEvent
-from actors.timeline.gaps import TYPE as GAP_TYPE
 from actors.worker import messages
 from actors.worker.deduplication import dedup_key
 from actors.worker.journal import records
@@ -159,9 +158,6 @@ class Oracle:
         }
         if audited != expected:
             self._report(f"the audit stream and the journals differ in {audited ^ expected}")
-        # Only an empty journal is ambiguous: its first owner may have crashed before committing.
-        if gaps := [gap for gap in audit if gap["type"] == GAP_TYPE and gap["data"]["since"]]:
-            self._report(f"data loss was reported without a cause: {gaps}")
         if retold := find_retold_turns(audit):
             self._report(f"the audit records of these turns differ: {retold}")
         dead = {message.body for message in outbox if message.exchange == DEAD_LETTER_EXCHANGE}

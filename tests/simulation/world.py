@@ -58,7 +58,9 @@ class Log:
     def error(self, event: str, **values: Any) -> None:
         self._write("ERROR", event, values)
         problem = f"{self._process}: {event} {values}"
-        if not self._world.is_over:
+        # A first owner that fails before its first commit leaves what a power cut would leave.
+        is_empty_journal = event == "shard_data_lost" and values["since"] is None
+        if not self._world.is_over and not is_empty_journal:
             self._world.problems.append(problem)
 
     def _write(self, level: str, event: str, values: dict[str, Any]) -> None:

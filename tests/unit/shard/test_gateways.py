@@ -111,11 +111,11 @@ def test_gateway_is_forgotten_and_only_a_crash_is_reported(shard: Shard, restart
 
 @pytest.mark.parametrize("reconnects", [False, True])
 def test_turn_keeps_its_first_impairment(shard: Shard, reconnects: bool) -> None:
-    lost = Outage(START + SECOND, START + 2 * SECOND, Impairment.LOST_JOURNAL)
+    lost = Outage(START + SECOND, START + 2 * SECOND, Impairment.HANDOVER)
     steps = shard.apply_outage(lost, lost.end).steps
     if reconnects:
         steps += apply(shard, 3, "player.connected", session_id="s2").steps
     steps += apply(shard, 4, "gateway.reset", gateway="/scenario").steps
     steps += shard.fire(START + 99 * SECOND).steps
     causes = [step.impairment for step in steps if isinstance(step, Outcome) and step.impairment]
-    assert causes == [Impairment.LOST_JOURNAL if reconnects else Impairment.GATEWAY_RESET]
+    assert causes == [Impairment.HANDOVER if reconnects else Impairment.GATEWAY_RESET]
