@@ -1,0 +1,101 @@
+"""A failure on the operator's side never costs a player, and no player can pretend one.
+
+No service could detect the following, so they are left out:
+
+- a gateway's stall that is shorter than a heartbeat's TTL;
+- a gateway's failure that is not yet that old when the turn is decided;
+- the failure of a gateway that the player was about to use for the first time.
+"""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from tests.property.harness import POLICIES
+from tests.property.world import (
+    BEGINNING,
+    NEVER,
+    OUTAGE_THRESHOLD,
+    TRANSIT,
+    TTL,
+    TURN_TIME,
+    Failure,
+    Kind,
+    Socket,
+    Turn,
+    World,
+)
+
+ROUNDING = 1
+TURNS = st.builds(
+    Turn,
+    to_call=st.sampled_from([100, 100, 0]),
+    contributed=st.sampled_from([50, 50, 0]),
+    bank=st.sampled_from([0, 10_000]),
+)
+TIMES = st.one_of(
+    st.sampled_from(range(-20_000, 70_000, 500)),
+    *(st.sampled_from(range(end - 4000, end + 4000, 100)) for end in (20_000, 30_000)),
+)
+
+
+@st.composite
+def worlds(draw: st.DrawFn, name: str) -> World:
+    """Generate sockets that open and die around the turn, and an action on the last of them."""
+    changes = [BEGINNING, *sorted(draw(st.sets(TIMES, max_size=6)))]
+    changes = changes if len(changes) % 2 else changes[:-1]
+    sockets = [
+        Socket(opened, died, draw(st.booleans()))
+        for opened, died in zip(changes[::2], [*changes[1::2], NEVER], strict=True)
+    ]
+    action = max(50, changes[-1] + draw(st.sampled_from([50, 2050, 9050])), draw(TIMES) + 50)
+    tick_delay = draw(st.sampled_from([0, 0, 300]))
+    return World(POLICIES.by_name[name], draw(TURNS), sockets, action, tick_delay)
+
+
+@st.composite
+def failures(draw: st.DrawFn, kind: Kind) -> Failure:
+    shortest = {Kind.GATEWAY_STALL: TTL + 100, Kind.OUTAGE: OUTAGE_THRESHOLD + 100}.get(kind, 100)
+    lengths = [100, 1500, TTL + 100, OUTAGE_THRESHOLD + 100, 5000, 12_000, 40_000, 300_000]
+    start = draw(TIMES) + 20
+    return Failure(kind, start, start + max(shortest, draw(st.sampled_from(lengths))))
+
+
+@pytest.mark.parametrize("name", sorted(POLICIES.by_name))
+@given(data=st.data())
+def test_failure_costs_the_player_nothing(name: str, data: st.DataObject) -> None:
+    world = data.draw(worlds(name))
+    without = world.play()
+    if without.decided < world.action:  # Let them act at the last moment instead, if they can.
+        if (earlier := world.with_action(without.decided - 50)) is None:
+            return
+        world, without = earlier, earlier.play()
+    for kind in Kind:
+        failure = data.draw(failures(kind), label=kind.name)
+
+        ending = world.play(failure)
+
+        is_silent = kind in (Kind.GATEWAY_STALL, Kind.GATEWAY_CRASH)
+        if is_silent and ending.decided < failure.start + TTL + TRANSIT:
+            continue
+        assert ending.decided >= world.action
+        for charged, otherwise in zip(ending.charges, without.charges, strict=True):
+            assert charged <= otherwise + ROUNDING * bool(otherwise)
+
+
+@pytest.mark.parametrize("name", sorted(POLICIES.by_name))
+@given(data=st.data())
+def test_without_a_failure_no_time_is_free_or_unreported(name: str, data: st.DataObject) -> None:
+    world = data.draw(worlds(name))
+
+    ending = world.play()
+
+    assert ending.impairment is None
+    # Everybody gets the wait for events in transit. Any other time has to be accounted for.
+    wait = max(world.policy.buffer, world.policy.report_wait) // 1000 + world.tick_delay
+    beyond = min(world.action, ending.decided) - TURN_TIME
+    charges = ending.charges
+    if beyond - charges.time_bank > wait:
+        assert charges.time_bank + charges.reported_extra_time >= beyond - ROUNDING
+        if world.policy.budget:
+            assert charges.time_bank + charges.budget >= beyond - ROUNDING

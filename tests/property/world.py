@@ -1,0 +1,256 @@
+"""A model of the real world around one turn, with or without one failure on the operator's side.
+
+It starts from when the player's socket is really up and when they act. From that it derives what an
+engine and gateways that behave like the bundled clients publish, and when the shard receives it.
+Times are in milliseconds after the start of the turn.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from enum import Enum, auto
+from typing import Any, NamedTuple
+
+from hypothesis import note
+
+from actors.timeline.timeline import Timeline
+from statecharts.base.states import Impairment
+from statecharts.base.time import MILLISECOND
+from statecharts.messages.outputs import DecisionMade, SeatChanged
+from statecharts.model.step import Outage
+from statecharts.policies.policy import Policy
+from tests.property.harness import POLICIES, START, apply_event
+from tests.property.model import ModelEvent
+from tests.support.recorded import RecordedShard
+
+TURN_TIME = 20_000
+BEGINNING = -30_000
+NEVER = 10**9
+INTERVAL = 1000
+"""Between pings, heartbeats and ticks."""
+TTL = 2500
+"""After a last heartbeat or pong, how long it takes to notice that there is no other."""
+TRANSIT = 10
+OUTAGE_THRESHOLD = 3000
+ENGINE, GATEWAY, OTHER_GATEWAY = "/engine", "/gateways/a", "/gateways/b"
+
+
+class Socket(NamedTuple):
+    """A period in which the player is connected."""
+
+    opened: int
+    died: int
+    is_closed: bool = False
+    """Whether the gateway sees it close, instead of waiting for a pong."""
+
+
+class Turn(NamedTuple):
+    to_call: int
+    contributed: int
+    bank: int
+
+
+class Kind(Enum):
+    ENGINE_STALL = auto()
+    GATEWAY_STALL = auto()
+    GATEWAY_CRASH = auto()
+    GATEWAY_STOP = auto()
+    OUTAGE = auto()
+    HANDOVER = auto()
+
+
+class Failure(NamedTuple):
+    """A failure. A gateway that crashes or stops is replaced by another at `end`."""
+
+    kind: Kind
+    start: int
+    end: int
+
+    def delay(self, kinds: tuple[Kind, ...], time: int) -> int:
+        """Return when a message sent at this time gets past a failure of one of these kinds."""
+        return self.end if self.kind in kinds and self.start <= time < self.end else time
+
+
+NO_FAILURE = Failure(Kind.ENGINE_STALL, NEVER, NEVER)
+SERVICE_FAILURES = (Kind.OUTAGE, Kind.HANDOVER)
+GATEWAY_LOSSES = (Kind.GATEWAY_CRASH, Kind.GATEWAY_STOP)
+
+
+class Message(NamedTuple):
+    sent: int
+    source: str
+    type: str
+    data: dict[str, Any]
+    dated: int | None = None
+
+
+class Charges(NamedTuple):
+    """What a turn cost the player."""
+
+    time_bank: int
+    budget: int
+    protection: int
+    advice_count: int
+    reported_extra_time: int
+
+
+class Ending(NamedTuple):
+    decided: int
+    """When the service decided the turn, or `NEVER`."""
+    charges: Charges
+    impairment: str | None
+
+
+@dataclass(frozen=True)
+class World:
+    policy: Policy
+    turn: Turn
+    sockets: list[Socket]
+    action: int
+    """When the player acts, on a socket that is up then."""
+    tick_delay: int = 0
+    """How long after a deadline an event can still be ahead of its tick."""
+
+    def with_action(self, action: int) -> World | None:
+        """Return the world with an earlier action, or None if the player cannot act then."""
+        sockets = [socket for socket in self.sockets if socket.opened < action]
+        if sockets[-1].died <= action:
+            return None
+        return replace(
+            self, sockets=[*sockets[:-1], sockets[-1]._replace(died=NEVER)], action=action
+        )
+
+    def play(self, failure: Failure = NO_FAILURE) -> Ending:
+        """Run the turn. The engine takes the player's action, unless it has a decision by then."""
+        run = _Run(self, failure)
+        action = failure.delay(GATEWAY_LOSSES, self.action)  # They need a gateway to act.
+        messages = [self._start(), *self._reports(failure)]
+        for arrival, message in sorted(map(run.route, messages), key=lambda item: item[0]):
+            if arrival > run.arrival(ENGINE, action):
+                break
+            run.deliver(arrival, message)
+        run.advance(run.arrival(ENGINE, action))
+        by = "decision" if run.decided < action else "player"
+        acted = {"hand_id": "h", "turn_id": "u", "by": by}
+        run.deliver(*run.route(Message(action, ENGINE, "turn.acted", acted)))
+        return run.ending()
+
+    def _start(self) -> Message:
+        data = {
+            "hand_id": "h", "turn_id": "u", "player_id": "p", "policy": self.policy.name,
+            "format": min(self.policy.covers_formats), "turn_seconds": TURN_TIME / 1000,
+            "time_bank_seconds": self.turn.bank / 1000, "to_call": self.turn.to_call,
+            "contributed": self.turn.contributed, "pots": [450], "big_blind": 100,
+        }  # fmt: skip
+        return Message(0, ENGINE, "turn.started", data)
+
+    def _reports(self, failure: Failure) -> Iterator[Message]:
+        """Yield what the gateways publish, each in order."""
+        until = max(self.action, failure.end if failure is not NO_FAILURE else 0) + INTERVAL
+        if failure.kind in GATEWAY_LOSSES:
+            yield from _gateway(GATEWAY, self.sockets, BEGINNING, failure.start)
+            if failure.kind is Kind.GATEWAY_STOP:
+                yield Message(failure.start, GATEWAY, "gateway.reset", {"gateway": GATEWAY})
+            yield from _gateway(OTHER_GATEWAY, self.sockets, failure.end, until)
+        elif failure.kind in (Kind.GATEWAY_STALL, Kind.OUTAGE):
+            # Events wait in the client, but heartbeats do not. It then restates its sessions.
+            for message in _gateway(GATEWAY, self.sockets, BEGINNING, failure.end):
+                if message.type != "gateway.heartbeat" or message.sent < failure.start:
+                    yield message
+            yield Message(failure.end, GATEWAY, "gateway.reset", {"gateway": GATEWAY})
+            yield from _gateway(GATEWAY, self.sockets, failure.end, until)
+        else:
+            yield from _gateway(GATEWAY, self.sockets, BEGINNING, until)
+
+
+def _gateway(source: str, sockets: list[Socket], start: int, end: int) -> list[Message]:
+    """Return a gateway's messages in a period, at whose start it reports the sockets that are up."""
+    heartbeat = {"ttl_seconds": TTL / 1000}
+    messages = []
+    for socket in sockets:
+        if socket.died > start:
+            opened = max(socket.opened, start)
+            session = {"player_id": "p", "session_id": f"s{opened}"}
+            last_pong = max(opened, socket.died - socket.died % INTERVAL)
+            noticed = socket.died if socket.is_closed else last_pong + TTL
+            messages += [
+                Message(opened, source, "player.connected", session),
+                Message(noticed, source, "player.disconnected", session, last_pong),
+            ]
+    messages += (
+        Message(at, source, "gateway.heartbeat", heartbeat) for at in range(start, end, INTERVAL)
+    )
+    return sorted((item for item in messages if item.sent < end), key=lambda item: item.sent)
+
+
+class _Run:
+    """The broker and the shard's owner."""
+
+    def __init__(self, world: World, failure: Failure) -> None:
+        self._world, self._failure = world, failure
+        self._shard = RecordedShard(POLICIES)
+        self._outputs: list[object] = []
+        self._has_recovered = False
+        self._count = 0
+
+    @property
+    def decided(self) -> int:
+        decisions = (item for item in self._outputs if isinstance(item, DecisionMade))
+        return next(((item.at - START) // MILLISECOND for item in decisions), NEVER)
+
+    def arrival(self, source: str, sent: int) -> int:
+        stall = Kind.ENGINE_STALL if source == ENGINE else Kind.GATEWAY_STALL
+        return self._failure.delay((stall, *SERVICE_FAILURES), sent + TRANSIT)
+
+    def route(self, message: Message) -> tuple[int, Message]:
+        return self.arrival(message.source, message.sent), message
+
+    def advance(self, now: int) -> None:
+        """Fire the deadlines before a time, none of which fires while the service is down."""
+        kind, start, end = self._failure
+        if kind in SERVICE_FAILURES and now >= end and not self._has_recovered:
+            self._has_recovered = True
+            self._outputs += self._shard.fire(_instant(start)).outputs
+            if kind is Kind.HANDOVER:
+                self._shard.fail_over()
+            recovery = OUTAGE_THRESHOLD if end - start > OUTAGE_THRESHOLD else 0
+            cause = Impairment.HANDOVER if kind is Kind.HANDOVER else Impairment.OUTAGE
+            outage = Outage(_instant(start), _instant(end + recovery), cause)
+            self._outputs += self._shard.apply_outage(outage, _instant(end)).outputs
+        if not (self._has_recovered and now == end):  # The backlog is ahead of the first tick.
+            self._outputs += self._shard.fire(_instant(now - self._world.tick_delay)).outputs
+
+    def deliver(self, arrival: int, message: Message) -> None:
+        self.advance(arrival)
+        self._count += 1
+        dated = message.sent if message.dated is None else message.dated
+        if message.type != "gateway.heartbeat":
+            note(f"{arrival}: {message.source} {message.type} dated {dated} {message.data}")
+        # Like the clients, give the events of one instant increasing timestamps.
+        timestamp = _instant(dated) + self._count
+        event = ModelEvent(message.type, timestamp, message.data, "t1", 1, message.source)
+        result = apply_event(self._shard, event, _instant(arrival) + self._count)
+        assert result.refusal is None
+        self._outputs += result.outputs
+
+    def ending(self) -> Ending:
+        changes = (item for item in self._outputs if isinstance(item, SeatChanged))
+        bank = max(item.time_bank_used_ms or 0 for item in changes)
+        [table] = (entry.value for entry in self._shard.snapshot().tables.values() if entry)
+        *_, facts = (item.facts for item in self._shard.records if isinstance(item, Timeline))
+        assert facts is not None
+        charges = Charges(
+            bank,
+            sum(account.spent + account.hand_spent for account in table.accounts) // MILLISECOND,
+            sum(len(account.protection_uses) for account in table.accounts),
+            sum(account.decisions for account in table.accounts),
+            facts["extra_time_ms"],
+        )
+        ending = Ending(self.decided, charges, facts["impairment"])
+        note(str(ending))
+        return ending
+
+
+def _instant(time: int) -> int:
+    return START + time * MILLISECOND
