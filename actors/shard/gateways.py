@@ -223,16 +223,3 @@ class GatewayMonitor:
 def find_silent(gateways: Iterable[Gateway]) -> frozenset[str]:
     """Return the sources of the silent gateways."""
     return frozenset(item.source for item in gateways if item.status is GatewayStatus.SILENT)
-
-
-def merge_gateways(gateways: Iterable[Gateway]) -> tuple[Gateway, ...]:
-    """Merge several shards' gateways, keeping any expiry or recovery that one still needs."""
-    merged: dict[str, Gateway] = {}
-    for gateway in sorted(gateways, key=lambda gateway: gateway.seen_at):
-        older = merged.get(gateway.source, gateway)
-        merged[gateway.source] = replace(
-            gateway,
-            status=max(gateway.status, older.status),
-            expires_at=gateway.expires_at or older.expires_at,
-        )
-    return tuple(merged.values())

@@ -191,6 +191,7 @@ def _is_uneventful(entry: Entry) -> bool:
         isinstance(entry, EventEntry)
         and entry.verdict != "refused"
         and entry.name not in PRESENCE_TRIGGERS
+        and not entry.payload.get("shadow")  # The shadow report counts every turn.
     )
 
 
