@@ -125,7 +125,7 @@ class Outcome(Struct, frozen=True):
         if not isinstance(effect, Change):
             return effect
         turn = effect.turn
-        ends_time = effect.source in OPEN_STATES and effect.target not in OPEN_STATES
+        ends_time = _settles_charges(turn, effect.source, effect.target)
         return SeatChanged(
             at=self.at,
             table_id=self.seat.table_id,
@@ -272,13 +272,19 @@ def _moves_deadline(draft: Step, before: Seat) -> bool:
     )
 
 
+def _settles_charges(turn: Turn, source: State, target: State) -> bool:
+    """Return whether a change ends a turn's time, or corrects the time bank of its decision."""
+    if source is State.AUTO_ACTION and turn.decision:
+        return turn.decision.time_bank_used_ms != turn.bank_used // MILLISECOND
+    return source in OPEN_STATES and target not in OPEN_STATES
+
+
 def _record_change(draft: Step, source: State, transition: str, closed: Turn | None = None) -> None:
     seat = draft.seat
     turn = seat.turn or closed
     assert turn is not None  # noqa: S101 - only turns have states and deadlines
     presence = find_presence(seat.sessions, seat.player, turn.engine_connected)
-    ends_time = source in OPEN_STATES and seat.state not in OPEN_STATES
-    budget = budget_left(draft, turn) if ends_time else None
+    budget = budget_left(draft, turn) if _settles_charges(turn, source, seat.state) else None
     budget_ms = None if budget is None else budget // MILLISECOND
     seq, until = seat.next_seq(), seat.deadline
     draft.effects.append(

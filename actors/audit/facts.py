@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from actors.audit.ending import REPLACED, Ending, How, find_ending, find_opening
 from statecharts.base.formatting import process_name
 from statecharts.base.states import OPEN_STATES
-from statecharts.base.time import from_rfc3339
+from statecharts.base.time import MILLISECOND, from_rfc3339
 from statecharts.model.presence import Presence
 from statecharts.policies.rules import Action
 
@@ -48,7 +48,14 @@ def find_earlier_disconnect(data: Event, ending: Ending) -> str | None:
 def count_extra_ms(data: Event, ending: Ending) -> int:
     """Return the extra time for which the report holds the player responsible."""
     is_excused = ending.is_shadow or ending.how is How.FALLBACK or not data.get("facts")
-    return 0 if is_excused else int(data["facts"]["extra_time_ms"])
+    if is_excused:
+        return 0
+    extra_ms = int(data["facts"]["extra_time_ms"])
+    if ending.decision and ending.how in {How.PLAYER, How.ENGINE}:
+        # The facts run up to the decision, but the report of an earlier action may have been late.
+        unused = from_rfc3339(ending.decision["deadline"]) - from_rfc3339(ending.at)
+        return max(0, extra_ms - max(0, unused) // MILLISECOND)
+    return extra_ms
 
 
 def was_paused(entries: list[Event]) -> bool:

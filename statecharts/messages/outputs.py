@@ -245,7 +245,7 @@ class SeatChanged(TurnOutput):
 
     time_bank_used_ms: Omissible[Count] = None
     """The time bank used during the turn, in milliseconds. Present only on the change that decides
-    or closes an undecided turn.
+    or closes an undecided turn, and on a later one if the player proves to have acted earlier.
     """
 
     budget_left_ms: Omissible[Count] = None

@@ -3,9 +3,11 @@
 No service could detect the following, so they are left out:
 
 - a gateway's stall that is shorter than a heartbeat's TTL;
-- a gateway's failure that is not yet that old when the turn is decided;
+- a gateway's failure that is not yet that old when the turn ends;
 - the failure of a gateway that the player was about to use for the first time.
 """
+
+from dataclasses import replace
 
 import pytest
 from hypothesis import given
@@ -14,6 +16,7 @@ from hypothesis import strategies as st
 from tests.property.harness import POLICIES
 from tests.property.world import (
     BEGINNING,
+    GATEWAY_LOSSES,
     NEVER,
     OUTAGE_THRESHOLD,
     TRANSIT,
@@ -49,12 +52,12 @@ def worlds(draw: st.DrawFn, name: str) -> World:
         for opened, died in zip(changes[::2], [*changes[1::2], NEVER], strict=True)
     ]
     action = max(50, changes[-1] + draw(st.sampled_from([50, 2050, 9050])), draw(TIMES) + 50)
-    tick_delay = draw(st.sampled_from([0, 0, 300]))
-    return World(POLICIES.by_name[name], draw(TURNS), sockets, action, tick_delay)
+    return World(POLICIES.by_name[name], draw(TURNS), sockets, action)
 
 
 @st.composite
-def failures(draw: st.DrawFn, kind: Kind) -> Failure:
+def failures(draw: st.DrawFn) -> Failure:
+    kind = draw(st.sampled_from(Kind))
     shortest = {Kind.GATEWAY_STALL: TTL + 100, Kind.OUTAGE: OUTAGE_THRESHOLD + 100}.get(kind, 100)
     lengths = [100, 1500, TTL + 100, OUTAGE_THRESHOLD + 100, 5000, 12_000, 40_000, 300_000]
     start = draw(TIMES) + 20
@@ -70,23 +73,27 @@ def test_failure_costs_the_player_nothing(name: str, data: st.DataObject) -> Non
         if (earlier := world.with_action(without.decided - 50)) is None:
             return
         world, without = earlier, earlier.play()
-    for kind in Kind:
-        failure = data.draw(failures(kind), label=kind.name)
+    failure = data.draw(failures())
 
-        ending = world.play(failure)
+    ending = world.play(failure)
 
-        is_silent = kind in (Kind.GATEWAY_STALL, Kind.GATEWAY_CRASH)
-        if is_silent and ending.decided < failure.start + TTL + TRANSIT:
-            continue
-        assert ending.decided >= world.action
-        for charged, otherwise in zip(ending.charges, without.charges, strict=True):
-            assert charged <= otherwise + ROUNDING * bool(otherwise)
+    is_silent = failure.kind in (Kind.GATEWAY_STALL, Kind.GATEWAY_CRASH)
+    ended = min(ending.decided, failure.delay(GATEWAY_LOSSES, world.action))
+    if is_silent and ended < failure.start + TTL + TRANSIT:
+        return
+    assert ending.decided >= world.action
+    for charged, otherwise in zip(ending.charges, without.charges, strict=True):
+        assert charged <= otherwise + ROUNDING * bool(otherwise)
 
 
 @pytest.mark.parametrize("name", sorted(POLICIES.by_name))
 @given(data=st.data())
 def test_without_a_failure_no_time_is_free_or_unreported(name: str, data: st.DataObject) -> None:
     world = data.draw(worlds(name))
+    # The player also opens further sockets, and times them between a deadline and its tick.
+    others = data.draw(st.sets(TIMES | st.sampled_from([20_100, 30_100]), max_size=3))
+    sockets = [*world.sockets, *(Socket(at + 1, at + 5000, is_closed=True) for at in others)]
+    world = replace(world, sockets=sockets, tick_delay=data.draw(st.sampled_from([0, 300])))
 
     ending = world.play()
 

@@ -14,6 +14,8 @@ from typing import Any, NamedTuple
 
 from hypothesis import note
 
+from actors.audit.ending import find_ending
+from actors.audit.facts import count_extra_ms
 from actors.timeline.timeline import Timeline
 from statecharts.base.states import Impairment
 from statecharts.base.time import MILLISECOND
@@ -165,7 +167,7 @@ class World:
 
 
 def _gateway(source: str, sockets: list[Socket], start: int, end: int) -> list[Message]:
-    """Return a gateway's messages in a period, at whose start it reports the sockets that are up."""
+    """Return a gateway's messages in a period. It first reports the sockets that are up."""
     heartbeat = {"ttl_seconds": TTL / 1000}
     messages = []
     for socket in sockets:
@@ -236,18 +238,21 @@ class _Run:
 
     def ending(self) -> Ending:
         changes = (item for item in self._outputs if isinstance(item, SeatChanged))
-        bank = max(item.time_bank_used_ms or 0 for item in changes)
+        *_, bank = (
+            item.time_bank_used_ms for item in changes if item.time_bank_used_ms is not None
+        )
         [table] = (entry.value for entry in self._shard.snapshot().tables.values() if entry)
-        *_, facts = (item.facts for item in self._shard.records if isinstance(item, Timeline))
-        assert facts is not None
+        *_, data = (
+            item.as_json()["data"] for item in self._shard.records if isinstance(item, Timeline)
+        )
         charges = Charges(
             bank,
             sum(account.spent + account.hand_spent for account in table.accounts) // MILLISECOND,
             sum(len(account.protection_uses) for account in table.accounts),
             sum(account.decisions for account in table.accounts),
-            facts["extra_time_ms"],
+            count_extra_ms(data, find_ending(data["entries"])),
         )
-        ending = Ending(self.decided, charges, facts["impairment"])
+        ending = Ending(self.decided, charges, data["facts"]["impairment"])
         note(str(ending))
         return ending
 
