@@ -23,7 +23,7 @@ from actors.timeline.timeline import session_digest
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day
-from statecharts.base.states import GRACE_STATES, State, Trigger
+from statecharts.base.states import GRACE_STATES, Impairment, State, Trigger
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
 from statecharts.model.presence import Presence
 from statecharts.policies.rules import Action, Rule
@@ -78,6 +78,16 @@ _MINIMUM_TIME = ":minimum-time"
 _LATE_CHANGES: Mapping[str, str] = {
     Trigger.PLAYER_CONNECTED: "A reconnect",
     Trigger.GATEWAY_HEARTBEAT: "The gateway's recovery",
+}
+_IMPAIRMENTS: Mapping[str, str] = {
+    Impairment.GATEWAY_SILENT: "a gateway of the player's stopped sending heartbeats",
+    Impairment.GATEWAY_RESET: "a gateway of the player's was reset or stopped",
+    Impairment.OUTAGE: "the service or its broker was unavailable",
+    Impairment.HANDOVER: "another worker took over the table",
+    Impairment.CLOCK_STEP: "the worker's clock jumped",
+    Impairment.LOST_JOURNAL: "the service lost part of its journal",
+    Impairment.LATE_START: "the turn's start reached the service late",
+    Impairment.BACKLOG: "a pause or resume waited in the service's queue",
 }
 UNCOVERED_REASONS: Mapping[str, str] = {
     "format": "the policy does not cover this game format",
@@ -377,8 +387,9 @@ def _describe_postponements(data: TurnData) -> Iterator[str]:
 
 
 def _describe_totals(data: TurnData, ending: Ending) -> Iterator[str]:
-    if data["facts"] and data["facts"]["impairment"] and not ending.is_engine_timed:
-        yield "The operator was at fault: a failure impaired this turn, so nothing was charged."
+    if (cause := data["facts"] and data["facts"]["impairment"]) and not ending.is_engine_timed:
+        yield f"The operator was at fault: {_IMPAIRMENTS.get(cause, cause)}."
+        yield "The turn was impaired, so it got the most time that the policy allows, uncharged."
     if extra := count_extra_ms(data, ending) * MILLISECOND:
         yield f"The report counts {format_duration(extra)} of extra time for this turn."
 

@@ -48,6 +48,7 @@ _STATE_LABELS: Mapping[str, str] = {
 }
 _GATEWAY_LABELS = {
     "gateway.expired": "Gateway expired",
+    "gateway.forgotten": "Gateway forgotten",
     "gateway.heartbeat": "Gateway recovered",  # Other heartbeats do not reach a seat.
 }
 _SESSION_STATUSES = {"live": "connected", "suspended": "gateway silent", "gone": "expired"}

@@ -9,7 +9,6 @@ from actors.audit.ending import Ending, Entry, How, find_ending
 from actors.audit.facts import find_earlier_disconnect, find_start, was_paused
 from actors.timeline.late_disconnects import ENTRY_KIND, TOO_LATE
 from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day
-from statecharts.base.states import Impairment
 from statecharts.base.time import MILLISECOND
 from statecharts.policies.rules import RATIONALES, Action, Rule, explain_to_player
 
@@ -59,8 +58,11 @@ def _describe_time(data: TurnData, decision: Entry) -> Iterator[str]:
 
 def _describe_connection(data: TurnData, ending: Ending) -> Iterator[str]:
     if time := find_earlier_disconnect(data, ending):
-        how = "failed on our side at about" if data["facts"]["lost_to_gateway"] else "ended at"
-        yield f"Your connection {how} {format_time_of_day(time)}."
+        at = format_time_of_day(time)
+        if data["facts"]["lost_to_gateway"]:  # The connection itself may have stayed open.
+            yield f"We lost contact with you at about {at}, because of a fault on our side."
+        else:
+            yield f"Your connection ended at {at}."
 
 
 def _describe_outcome(ending: Ending, decision: Entry | None) -> str | None:
@@ -83,10 +85,13 @@ def _describe_outcome(ending: Ending, decision: Entry | None) -> str | None:
 
 def _describe_faults(data: TurnData) -> Iterator[str]:
     facts, entries = data["facts"], data["entries"]
-    if facts["impairment"] in (Impairment.GATEWAY_SILENT, Impairment.GATEWAY_RESET):
-        yield "A server that you were connected to failed. That was our fault, not yours."
     if any(e["kind"] == "outage" and elapsed(e["start"], e["end"]) > 0 for e in entries):
         yield "An outage on our side stopped your clock, so that time did not count."
+    if facts["impairment"]:
+        yield (
+            "A fault on our side affected this turn, so you got all the time that our rules allow,"
+            " and it does not count against you."
+        )
     for late in (entry for entry in entries if entry["kind"] == ENTRY_KIND):
         time = format_time_of_day(late["disconnected_at"])
         yield f"We had lost contact with you at {time}, but noticed it {TOO_LATE[late['missed']]}."

@@ -93,7 +93,7 @@ class Report:
         late_disconnects: The `count` by `gateway` of those that cost a player a grace period or
             all-in protection, most frequent first.
         extra_time: The `turns` with extra time, `returned` and `extra_ms` by `player_id`, most
-            time first. This and `protection` leave out what the operator caused.
+            time first. This and `protection` leave out impaired turns.
         protection: The `count` of turns with all-in protection by `player_id`, most first.
         fallbacks: The turns that an engine ended with its fallback, because no decision reached it.
         shadow: The comparison with the engines' own timeouts, if there were shadow turns.

@@ -32,6 +32,12 @@ PAST_TENSES = {
     "discard": "Discarded",
 }
 REPLACED = {"player", "engine", "fallback"}
+CAUSES: dict[str | None, str] = {
+    "gateway-silent": "a gateway of the player's stopped sending heartbeats",
+    "gateway-reset": "a gateway of the player's was reset or stopped",
+    "outage": "the service or its broker was unavailable",
+    "late-start": "the turn's start reached the service late",
+}
 DROP = (5000, "drop")
 _VALUE = re.compile(
     r"(?P<time>\d\d:\d\d:\d\d\.\d{3})|(?P<amount>[\d.]+) (?P<unit>ms|s|times)\b"
@@ -176,7 +182,6 @@ def check_connection(text: str, values: list[Any], table: Table) -> bool | None:
         f"{late} too late for all-in protection": is_late and find_missed(table) == "protection",
         f"{late} after the turn had timed out": is_late and find_missed(table) is None,
         "The late disconnect (player.disconnected) came from gateway _": values == [gateway],
-        "The operator was at fault: a gateway's failure cut the player off": truth.gateway_failed,
     }.get(text)
 
 
@@ -194,6 +199,10 @@ def check_time(text: str, values: list[Any], table: Table) -> bool | None:
         is_outage = text == "A service outage or handover lasted from _ to _"
         return is_outage and tuple(values) in truth.outages
     return {
+        f"The operator was at fault: {CAUSES.get(truth.impairment)}": True,
+        "The turn was impaired, so it got the most time that the policy allows, uncharged": (
+            truth.impairment is not None
+        ),
         "The turn started at _, but was reported so late that its clock started at _": (
             values == [truth.started, 0]
         ),
@@ -231,7 +240,8 @@ def expect_reply(table: Table) -> list[tuple[str, list[Any]]]:
     by, applied, closed = truth.closing or (None, None, 0)
     wait, is_timed = truth.reading(ended) - truth.turn_time, not table.is_engine_timed
     lost_at, cause = truth.loss or (0, None)
-    how = "ended at" if cause == "drop" else "failed on our side at about"
+    loss = "We lost contact with you at about _, because of a fault on our side"
+    loss = "Your connection ended at _" if cause == "drop" else loss
     did = "closed your turn with an action" if by == "decision" else "acted for you"
     decided = (truth.decision or {}).get("action", "").replace("_", " ")
     noticed = {
@@ -256,17 +266,24 @@ def expect_reply(table: Table) -> list[tuple[str, list[Any]]]:
             "You had _ to act, and your turn ended at _",
             [truth.turn_time, ended],
         ),
-        (cause and truth.presence != "connected", f"Your connection {how} _", [lost_at]),
+        (cause and truth.presence != "connected", loss, [lost_at]),
         (applied and not truth.is_applied, f"The game {did} (_) at _", [applied, closed]),
         (
             not applied,
             f"The automatic action was {decided}, but we have no record that the game applied it",
             [],
         ),
-        (is_timed and truth.gateway_failed, "A server that you were connected to failed", []),
         (
             is_timed and truth.outages,
             "An outage on our side stopped your clock, so that time did not count",
+            [],
+        ),
+        (
+            is_timed and truth.impairment,
+            (
+                "A fault on our side affected this turn, so you got all the time that our rules"
+                " allow, and it does not count against you"
+            ),
             [],
         ),
         (
@@ -291,7 +308,7 @@ def check_reply(reply: str | None, table: Table, *, is_shortened: bool) -> None:
         return
     assert reply is not None
     fault = " That was our fault, not yours."
-    assert (fault in reply) == (is_timed and (truth.gateway_failed or bool(find_missed(table))))
+    assert (fault in reply) == (is_timed and bool(find_missed(table)))
     pause = " The table was paused, and that time did not count."
     was_paused = is_timed and bool(truth.pauses)
     assert (pause in reply) == was_paused or (is_shortened and pause not in reply)
@@ -336,7 +353,7 @@ def check_explanation(record: Any, table: Table) -> None:
     assert sentences[0].startswith(tuple(PAST_TENSES.values())) == truth.is_applied
     if truth.closing and truth.closing[1] and not truth.is_applied:
         assert parse(sentences[0])[1] == [*truth.closing[1:]]
-    assert ("operator was at fault" in text) == (truth.gateway_failed and not table.is_engine_timed)
+    assert ("operator was at fault" in text) == bool(truth.impairment and not table.is_engine_timed)
     assert text.count("outage") == len(truth.outages)
     assert ("shadow" in text) == table.script.is_shadow
     assert ("of extra time" in text) == bool(count_extra_time(table))
@@ -357,7 +374,7 @@ def expect_report(tables: list[Table]) -> dict[str, Any]:
         truth, player = table.truth, table.script.player
         by, extra_ms = truth.closing and truth.closing[0], count_extra_time(table)
         decided = (truth.decision or {}).get("action")
-        is_protected = decided == "all_in" and truth.excused_from is None and by not in REPLACED
+        is_protected = decided == "all_in" and not truth.impairment and by not in REPLACED
         is_counted = truth.was_disconnected or extra_ms > 0 or is_protected
         is_back = truth.presence == "connected" or (by == "player" and not decided)
         totals.update(
@@ -413,6 +430,8 @@ def check_archive(url: str | Path, scripts: list[Script]) -> tuple[list[str], di
 @example([Script([(24_000, "silence"), (100, "connect")])])
 @example([Script([(18_000, "silence"), (2000, "drop")], before="connect")])
 @example([Script([(21_000, "pause")]), Script([(21_000, "extend")], time_bank=8000)])
+@example([Script([(21_000, "switch"), (900, "silence")], is_discard=True)])
+@example([Script([(18_000, "switch")], starts_late=True)])
 def test_explanations_and_report_are_true(scripts: list[Script]) -> None:
     with TemporaryDirectory() as directory:
         check_archive(Path(directory, "archive.db"), scripts)
@@ -434,8 +453,8 @@ def test_explanations_and_report_are_true(scripts: list[Script]) -> None:
         (Script([], is_discard=True), "your rightmost card was discarded", "7c"),
         (Script([DROP], "none"), "no record that the game applied it", "olded"),
         (Script([DROP], "end"), "no record that the game applied it", "olded"),
-        (Script([(5000, "crash")], to_call=0), "our fault", "were disconnected"),
-        (Script([(5000, "crash"), *reconnects(40)]), "our fault", "were disconnected"),
+        (Script([(5000, "crash")], to_call=0), "A fault on our side", "were disconnected"),
+        (Script([(5000, "crash"), *reconnects(40)]), "A fault on our side", "were disconnected"),
         (Script([DROP], policy="edited"), "grace-expired", "I.ii.B"),
         (Script([DROP]), "20 s to act, and we waited another 28 s, until 20:15:48.000", "fault"),
     ],
@@ -460,6 +479,10 @@ def test_report_names_cheats_and_not_victims(archive_url: str) -> None:
         Script([(18_000, "switch")], policy="minimum", player="victim"),
         Script([(5000, "crash")], policy="protection", player="victim"),
         Script([DROP, (900, "outage")], player="victim"),
+        Script([DROP, (25_000, "outage")], policy="both", player="victim"),
+        Script([DROP], starts_late=True, player="victim"),
+        Script([DROP], "fallback", policy="both", player="victim"),
+        Script([DROP], is_shadow=True, policy="both", player="shadow"),
         Script([], late_disconnect=True),
         Script([], late_disconnect=True, to_call=0),
         Script([], "player", late_disconnect=True),

@@ -34,7 +34,6 @@ HOUSE_RULES: dict[str, dict[str, Any]] = {
     "protection": {**GRACE, **PROTECTION, "grace": []},
     "both": {**GRACE, **PROTECTION},
 }
-TURN_STATES = {"acting", "time_bank"}
 EXTRA_STATES = {"disconnection_grace", "returned"}
 
 
@@ -133,7 +132,8 @@ class Truth:
     """When and how contact with the player was last lost."""
     losses: int = 0
     was_disconnected: bool = False
-    gateway_failed: bool = False
+    impairment: str | None = None
+    """The operator's first failure that affected the player."""
     connects: list[int] = field(default_factory=list)
     recoveries: list[tuple[str, int]] = field(default_factory=list)
     outages: list[tuple[int, int]] = field(default_factory=list)
@@ -143,8 +143,6 @@ class Truth:
     deadlines: list[int] = field(default_factory=list)
     """The deadlines that were announced to the engine."""
     has_extra_time: bool = False
-    excused_from: int | None = None
-    """When the operator became responsible for the time after the turn."""
     decision: dict[str, Any] | None = None
     ended: int | None = None
     closing: tuple[str, str | None, int] | None = None
@@ -167,8 +165,8 @@ class Truth:
     def extra_time(self) -> int:
         """The time after the turn that the player's own connection earned."""
         assert self.ended is not None
-        end = self.ended if self.excused_from is None else min(self.ended, self.excused_from)
-        return max(0, self.reading(end) - self.turn_time) if self.has_extra_time else 0
+        is_earned = self.has_extra_time and not self.impairment
+        return max(0, self.reading(self.ended) - self.turn_time) if is_earned else 0
 
 
 class Table:
@@ -182,7 +180,7 @@ class Table:
         self.driver = ShardDriver(RecordedShard(available))
         self.sessions: list[Session] = []
         self.now, self._received = -9000, 0
-        self._is_cut_off = self._was_silent_at_end = self._has_used_bank = False
+        self._has_used_bank = False
         self._play()
 
     # -- Moves
@@ -191,7 +189,6 @@ class Table:
         self.sessions.append(session := Session(f"s{len(self.sessions)}", self.now))
         if self._is_open:
             self.truth.connects.append(self.now)
-            self._is_cut_off &= self.truth.presence != "connected"
         self._send_session("player.connected", session, self.now)
 
     def drop(self) -> None:
@@ -203,11 +200,13 @@ class Table:
             self._send_heartbeat(session, 600)
             self.now += DETECTION
             self._send("gateway.reset", {"gateway": session.gateway}, "", session.gateway)
+            self._impair("gateway-reset")
 
     def silence(self) -> None:
         if session := self._end_oldest("silence"):
             self._send_heartbeat(session, DETECTION / 1000)
             self.now += DETECTION + 1
+            self._impair("gateway-silent")
 
     def switch(self) -> None:
         """Move from a gateway that has died to another, before its heartbeat expires."""
@@ -219,14 +218,11 @@ class Table:
         self.sessions.append(session := Session(f"s{len(self.sessions)}", self.now + 1))
         if self._is_open:
             truth.connects.append(session.opened)
-            self._is_cut_off = False  # As for any second session, until the heartbeat expires.
+            self._observe_clock()
         self.now += 1
         self._send_session("player.connected", session, self.now, sole=True)
         self._wait(DETECTION)
-        if self._is_open:
-            truth.gateway_failed = self._is_cut_off = True
-            if truth.has_extra_time:
-                self._excuse(session.opened - 1)
+        self._impair("gateway-silent")
 
     def recover(self) -> None:
         if session := next((item for item in self.sessions if item.cause == "silence"), None):
@@ -355,7 +351,12 @@ class Table:
 
     @property
     def _presence(self) -> str:
-        causes = {session.cause for session in self.sessions}
+        # A silent session no longer counts once the player has connected elsewhere.
+        causes = {
+            session.cause
+            for session in self.sessions
+            if session.ended is None or self.sessions[-1].opened <= session.ended
+        }
         return "connected" if None in causes else "unknown" if "silence" in causes else "gone"
 
     def _observe_presence(self, move: str) -> None:
@@ -365,16 +366,22 @@ class Table:
                 truth.late_changes.append((move, self.now))
             return
         was_connected, truth.presence = truth.presence == "connected", presence
+        if presence != "connected" and was_connected:
+            self._record_loss()
         truth.was_disconnected |= presence == "gone" or bool(truth.losses and truth.connects)
-        if presence == "connected" or not was_connected:
-            return
+        self._observe_clock()
+
+    def _observe_clock(self) -> None:
+        """Impair a turn whose clock was moved, unless its player was connected throughout."""
+        truth = self.truth
+        if (truth.started or truth.outages) and (truth.losses or truth.connects):
+            self._impair("late-start" if truth.started else "outage")
+
+    def _record_loss(self) -> None:
+        truth, presence = self.truth, self._presence
         ended = [item for item in self.sessions if presence == "gone" or item.cause == "silence"]
         truth.loss = max((item.ended or 0, item.cause) for item in ended)
         truth.losses += 1
-        self._is_cut_off = truth.loss[1] != "drop"
-        truth.gateway_failed |= self._is_cut_off
-        if self._is_cut_off and truth.has_extra_time:
-            self._excuse(truth.loss[0])
 
     def _wait(self, duration: int) -> None:
         """Let time pass, and receive the engine's messages."""
@@ -391,26 +398,13 @@ class Table:
             if data.get("to") == "time_bank" and not self._has_used_bank:
                 self._has_used_bank = True
                 truth.turn_time += self.script.time_bank
-            if data.get("from") in TURN_STATES and data["to"] not in TURN_STATES:
-                self._was_silent_at_end = truth.presence == "unknown"
-            if data.get("to") in EXTRA_STATES and not truth.has_extra_time:
-                truth.has_extra_time = True
-                self._blame()
+            truth.has_extra_time |= data.get("to") in EXTRA_STATES
             if "decision.made" in message["type"]:
                 truth.decision, truth.ended = data, to_time(data["deadline"])
-                if not truth.has_extra_time:
-                    self._blame()
 
-    def _blame(self) -> None:
-        """At the end of the turn time, decide whether what follows is the operator's doing."""
-        truth = self.truth
-        was_moved = truth.outages and (truth.losses or truth.connects)
-        if self._is_cut_off or self._was_silent_at_end or was_moved:
-            self._excuse(0)
-
-    def _excuse(self, time: int) -> None:
-        earlier = self.truth.excused_from
-        self.truth.excused_from = time if earlier is None else min(earlier, time)
+    def _impair(self, cause: str) -> None:
+        if self._is_open:
+            self.truth.impairment = self.truth.impairment or cause
 
     def _end_oldest(self, cause: str) -> Session | None:
         session = next((item for item in self.sessions if item.cause is None), None)

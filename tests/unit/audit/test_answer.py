@@ -15,6 +15,7 @@ from actors.audit.answer import UNCOVERED_REASONS, explain_outcome, explain_sent
 from actors.audit.facts import extract_facts
 from actors.audit.reply import write_reply
 from statecharts.base.digests import digest64
+from statecharts.base.states import Impairment
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,
@@ -269,6 +270,14 @@ def test_failure_detected_after_the_reconnect_is_the_operators() -> None:
     text = answer(*events[:2], beat, *events[2:])
     assert "operator was at fault" in text
     assert "extra time" not in text
+
+
+@pytest.mark.parametrize("cause", Impairment)
+def test_every_impairment_is_put_into_words(cause: Impairment) -> None:
+    data = play(*FOLDED).records[-1]["data"]
+    data["facts"]["impairment"] = cause.value
+    [sentence] = (item for item in explain_sentences(data) if "at fault" in item)
+    assert not sentence.endswith(f": {cause}.")
 
 
 def test_late_extension_is_not_extra_time() -> None:
