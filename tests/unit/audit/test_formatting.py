@@ -159,9 +159,9 @@ def test_digest_hint_only_for_unnamed_sessions() -> None:
 
 
 def test_unknown_entry_kind() -> None:
-    driver = play(*FOLDED)
-    driver.entries.insert(2, {"kind": "from-the-future"})
-    assert "from-the-future" in render(driver)
+    record = play(*FOLDED).records[-1]
+    record["data"]["entries"].insert(2, {"kind": "from-the-future"})
+    assert any("from-the-future" in line.text for line in format_turn(record))
 
 
 @pytest.mark.parametrize("verbose", [False, True])

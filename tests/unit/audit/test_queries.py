@@ -138,7 +138,7 @@ LOOKUPS = {
 
 def test_lookups_and_paging(archive_url: str) -> None:
     fold, check = play(*FOLDED), play(*OTHER)
-    fold.records.reverse()  # The most complete record counts, not the last one written.
+    fold.shard.records.reverse()  # The most complete record counts, not the last one written.
     with archived(archive_url, check, fold, check) as db:
         for turns, expected in LOOKUPS.items():
             found = find_turns(db, turns, 10).turns
@@ -224,9 +224,9 @@ def test_disconnects_and_extra_time(events: list[TimedEvent], expected: tuple[in
     assert (facts["disconnects"], facts["returned"], facts["extra_ms"]) == expected
 
 
-def test_outage_is_not_counted_as_extra_time() -> None:
+def test_impaired_turn_has_no_extra_time() -> None:
     driver = ShardDriver().send(*FOLDED[:3]).advance_to(30).outage(30, 90, detected=87).finish()
-    assert extract_facts(driver.records[-1])["extra_ms"] == 28_000  # of 85 s in the state
+    assert extract_facts(driver.records[-1])["extra_ms"] == 0
 
 
 def test_report_counts_each_turn_once(archive_url: str) -> None:
