@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 import yaml
-from msgspec import structs
 
 from actors.audit import chain, retention
 from actors.audit.database import Archive
@@ -21,6 +20,7 @@ from actors.audit.verification import verify
 from actors.policy import load_bundled
 from actors.timeline import audit_messages
 from actors.timeline.timeline import MAX_ENTRIES
+from actors.worker.journal import Record
 from statecharts.base.time import SECOND
 from statecharts.policies.policy import Policy
 from tests.support.archiver import BY
@@ -186,9 +186,7 @@ def test_a_truncated_timeline_keeps_what_its_first_record_had(tmp_path: Path) ->
 @pytest.mark.parametrize("order", [1, -1])
 def test_a_timeline_lost_after_the_decision_is_continued(tmp_path: Path, order: int) -> None:
     driver = ShardDriver().send(*FOLDED[:3]).advance_to(49)
-    snapshot = driver.shard.snapshot()
-    seats = {k: seat and structs.replace(seat, timeline=None) for k, seat in snapshot.seats.items()}
-    driver.shard.restore(replace(snapshot, seats=seats))
+    driver.shard.fail_over(Record(driver.shard.snapshot()))  # without the recordings
     events = records_of(driver.send(*FOLDED[3:]))
     assert find_decision([*driver.entries]) is None
     store(path := tmp_path / "a.db", *events[::order])
