@@ -85,7 +85,6 @@ _IMPAIRMENTS: Mapping[str, str] = {
     Impairment.OUTAGE: "the service or its broker was unavailable",
     Impairment.HANDOVER: "another worker took over the table",
     Impairment.CLOCK_STEP: "the worker's clock jumped",
-    Impairment.LOST_JOURNAL: "the service lost part of its journal",
     Impairment.LATE_START: "the turn's start reached the service late",
     Impairment.BACKLOG: "a pause or resume waited in the service's queue",
 }
