@@ -10,7 +10,7 @@ from typing import Any, Generic, TypeVar
 
 from msgspec import Struct, convert
 
-from actors.shard.gateways import Gateway
+from actors.shard.gateways import Gateway, find_silent
 from statecharts.model import seat as seats
 from statecharts.model.clock import Interval
 from statecharts.model.context import ShardContext
@@ -149,4 +149,5 @@ def build_context(snapshot: ShardSnapshot, table: Table) -> ShardContext:
         snapshot.outages,
         snapshot.last_tick,
         latest_date=snapshot.latest_date,
+        silent_gateways=find_silent(snapshot.gateways),
     )

@@ -10,10 +10,12 @@ from prometheus_client import Counter
 from structlog.typing import FilteringBoundLogger
 
 from actors.shard.result import Disposition, GatewayExpiry, Result
+from actors.timeline.gaps import Gap
 from actors.timeline.late_disconnects import LateDisconnect
 from actors.timeline.recorder import Recorded
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, TurnUncovered
@@ -46,6 +48,8 @@ class Reporter:
             if isinstance(step, GatewayExpiry):
                 self.count(metrics.gateway_expiries)
                 self.log.warning("gateway_expired", gateway=step.source)
+            elif isinstance(step, Outcome) and (cause := step.impairment):
+                self.count(metrics.impaired, cause)
             elif isinstance(step, Exception):
                 self.internal_error(step)
         for output in result.outputs:
@@ -96,6 +100,11 @@ class Reporter:
         log = self.log.warning if length > threshold else self.log.debug
         start, end = to_rfc3339(outage.start), to_rfc3339(outage.end)
         log("outage_detected", start=start, end=end, moved=moved)
+
+    def gap(self, gap: Gap) -> None:
+        """Report that the broker has lost part of the shard's journal or queue."""
+        self.count(self.metrics.gaps, gap.reason)
+        self.log.error("shard_data_lost", **gap.data())
 
     def internal_error(self, error: Exception) -> None:
         """Report a bug."""

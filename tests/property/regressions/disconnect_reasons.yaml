@@ -43,11 +43,11 @@ scenarios:
       - [1, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {reason: background, source: /gateway}]
       - [12, gateway.reset, {gateway: /gateway}]
-    decisions: [[21, fold, {rule: no-grace}]]
+    decisions: [[24, fold, {rule: no-grace}]]
   - name: disconnect dated before a gateway reset arrives after it
     events:
       - [0, player.connected, {source: /gateway}]
       - [1, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [12, gateway.reset, {gateway: /gateway}]
       - [5, player.disconnected, {reason: background, source: /gateway, arrives: 13}]
-    decisions: [[21, fold, {rule: no-grace}]]
+    decisions: [[24, fold, {rule: no-grace}]]
