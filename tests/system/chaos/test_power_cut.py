@@ -64,11 +64,11 @@ async def play(engine: Engine, gateway: Gateway, table: int, turns: list[Turn]) 
     await asyncio.sleep(table / TABLES * 4)
     for number in itertools.count():
         is_absent = (number + table) % 2 == 0
+        table_id = f"t{table}-{number}"  # At the same seat, a new turn would close a restored one.
         session = gateway.watch("p1", answer)
-        session.join(f"t{table}", 1)
+        session.join(table_id, 1)
         started = monotonic()
-        ids = {"table_id": f"t{table}", "hand_id": f"h{number}", "turn_id": f"u{number}"}
-        turn = engine.start_turn(betting_turn(**ids, turn_seconds=TURN_SECONDS))
+        turn = engine.start_turn(betting_turn(table_id=table_id, turn_seconds=TURN_SECONDS))
         if is_absent:
             session.close()
         outcome = await turn
