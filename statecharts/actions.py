@@ -58,6 +58,7 @@ def open_turn(step: Step) -> None:
         clock=clock,
         bank=from_seconds(start.time_bank_seconds) if isinstance(start, TimeBankTurn) else 0,
         is_shadow=bool(start.shadow),
+        batch_decision=bool(start.batch_decision),
         trace=event.trace,
     )
     if outages := [outage for outage in context.outages if outage[1] > clock.started]:
@@ -300,6 +301,7 @@ def decide(step: Step) -> None:
         late_ms=max(0, step.cause.fired_at - step.at) // MILLISECOND,
         budget_left_ms=None if budget_left is None else budget_left // MILLISECOND,
         protection_left=entitlements.protection_left(step),
+        is_batched=turn.batch_decision,
     )
     step.effects.append(turn.decision)
     seat.remember_closed(turn.turn_id, turn.fingerprint)

@@ -12,8 +12,16 @@ from actors.contract.messages import (
     load_template,
 )
 from statecharts.messages import batches, events
-from statecharts.messages.outputs import MAX_TOKEN_BYTES, Output, TableState, TurnOutput
+from statecharts.messages.outputs import (
+    MAX_TOKEN_BYTES,
+    DecisionMade,
+    Output,
+    TableState,
+    TurnOutput,
+)
 from statecharts.messages.payloads import EVENT_TYPES, Scope, full_type
+
+DECISION_BATCH = "decision-batch"
 
 
 def document() -> Schema:
@@ -41,6 +49,9 @@ def document() -> Schema:
             "channel": {"$ref": f"#/channels/{_camel_case(name)}"},
             "summary": describe_model(output),
         }
+    decisions = result["channels"][_camel_case(DecisionMade.name)]
+    decisions["messages"] |= _message_references(DECISION_BATCH)
+    decisions["description"] += " In the key of a batch, the table and the seat are `%`."
     return {**result, "components": {"messages": _messages(), "schemas": _schemas()}}
 
 
@@ -94,6 +105,15 @@ def _messages() -> Schema:
             "examples": [{"payload": example} for example in schema["examples"]],
         }
     components[BATCH] |= {"name": BATCH, "contentType": batches.CONTENT_TYPE}
+    decision = components[_camel_case(DecisionMade.name)]
+    components[_camel_case(DECISION_BATCH)] = {
+        "name": DECISION_BATCH,
+        "title": DECISION_BATCH,
+        "summary": "Decisions for the turns that were started with `batch_decision`.",
+        "contentType": batches.CONTENT_TYPE,
+        "payload": {"type": "array", "minItems": 1, "items": decision["payload"]},
+        "examples": [{"payload": [decision["examples"][0]["payload"]]}],
+    }
     components[_camel_case(DEAD_LETTER)] = {
         "name": DEAD_LETTER,
         "title": DEAD_LETTER,

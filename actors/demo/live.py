@@ -1,7 +1,6 @@
 """Running the demo on a broker, and checking its decisions against `simulate`."""
 
 import asyncio
-import json
 import time
 from collections import Counter, defaultdict, deque
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
@@ -35,6 +34,7 @@ from actors.worker.telemetry.logs import create_logger
 from actors.worker.worker import Worker
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
+from statecharts.messages.batches import load_all
 from statecharts.messages.outputs import DecisionMade, EventRefused
 from statecharts.policies.policy import Policies
 from statecharts.policies.rules import Rule
@@ -167,7 +167,7 @@ class LiveRun:
         last = None
         while self._inbox:
             last = self._inbox.popleft()
-            event = json.loads(last.body)
+            event, *_ = load_all(last.body)  # The demo asks for no batches, but other engines may.
             if event["data"].get("table_id") not in self.engine.table_ids:
                 continue  # not one of the demo's tables
             if event_name(event) == DecisionMade.name:

@@ -18,6 +18,7 @@ import zstandard
 from actors.broker.topology import AUDIT, DECISIONS, MAX_MESSAGE_BYTES
 from actors.broker.transport import Message
 from actors.shard.shard import AuditRecord
+from statecharts.messages.batches import load_all
 from statecharts.messages.outputs import SOURCE
 from statecharts.policies.policy import Policy
 
@@ -32,8 +33,9 @@ def collect(outgoing: Iterable[Message], turns: Iterable[AuditRecord]) -> list[A
     """Return a commit's CloudEvents. A decision is included even if its timeline was lost."""
     # Binding the stream to the exchange instead of copying the outputs would make every decision
     # routable, and so hide a missing engine queue.
-    outputs = (message.body for message in outgoing if message.exchange == DECISIONS)
-    return [*map(msgspec.json.decode, outputs), *(turn.as_json() for turn in turns)]
+    bodies = (message.body for message in outgoing if message.exchange == DECISIONS)
+    outputs = (event for body in bodies for event in load_all(body))
+    return [*outputs, *(turn.as_json() for turn in turns)]
 
 
 def encode(records: Sequence[Mapping[str, Any]], policies: Mapping[str, Policy]) -> list[Message]:

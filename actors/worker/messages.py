@@ -1,5 +1,6 @@
 """Builders for outgoing messages: outputs, dead letters and republished events."""
 
+import dataclasses
 import re
 from collections.abc import Iterable
 from contextlib import suppress
@@ -15,7 +16,13 @@ from actors.worker import roles
 from statecharts.base.time import to_rfc3339
 from statecharts.messages import batches, events
 from statecharts.messages.errors import EventRefusedError
-from statecharts.messages.outputs import EventRefused, Output, SeatChanged, gateway_key
+from statecharts.messages.outputs import (
+    DecisionMade,
+    EventRefused,
+    Output,
+    SeatChanged,
+    gateway_key,
+)
 from statecharts.messages.payloads import Producer
 
 REROUTED = "seatwarden-rerouted"
@@ -39,9 +46,38 @@ def output_message(output: Output, gateways: Iterable[str] = ()) -> Message:
     mandatory = not isinstance(output, SeatChanged)
     bcc = tuple(map(gateway_key, gateways))
     event = output.cloudevent()
+    if isinstance(output, DecisionMade) and output.is_batched:
+        body = to_json([event])
+        return Message(DECISIONS, output.routing_key, body, batches.CONTENT_TYPE, id=event["id"])
     return Message(
         DECISIONS, output.routing_key, to_json(event), id=event["id"], mandatory=mandatory, bcc=bcc
     )
+
+
+def merge_batches(messages: Iterable[Message]) -> list[Message]:
+    """Join each engine's batches of decisions, within the limits of a batch.
+
+    A joined batch takes the place and the id of its first decision, so no decision is delayed.
+    """
+    groups: list[list[Message]] = []
+    open_batches: dict[str, tuple[list[Message], int]] = {}
+    for message in messages:
+        if message.exchange != DECISIONS or message.content_type != batches.CONTENT_TYPE:
+            groups.append([message])
+            continue
+        group, size = open_batches.get(message.routing_key, ([], 0))
+        size += len(message.body)
+        if not 0 < len(group) < batches.MAX_EVENTS or size > batches.MAX_BYTES:
+            group, size = [], len(message.body)
+            groups.append(group)
+        group.append(message)
+        open_batches[message.routing_key] = group, size
+    return [_join(group) if group[1:] else group[0] for group in groups]
+
+
+def _join(group: list[Message]) -> Message:
+    body = b"[%b]" % b",".join(message.body[1:-1] for message in group)
+    return dataclasses.replace(group[0], body=body)
 
 
 def refusal_message(notice: EventRefused, refused: Delivery) -> Message:

@@ -10,17 +10,17 @@ import asyncio
 import math
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
 
-import pydantic_core
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.clock import Clock
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS
 from actors.broker.transport import Connection, Message, PublishResult
 from actors.worker.journal import OutboxEntry
+from actors.worker.messages import merge_batches
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.time import SECOND, from_rfc3339
+from statecharts.messages.batches import load_all
 from statecharts.messages.outputs import DecisionMade, EventRefused
 
 MIN_RETRY_SECONDS = 0.2
@@ -33,8 +33,6 @@ MAX_RETRYING = 10_000
 """While this many messages await a retry, further failures are dropped or pause the shard."""
 URGENT_WINDOW = 128
 """The most decisions and republished events in flight per shard."""
-MAX_PACING_SECONDS = 0.5
-"""How long a shard waits for room in that window. A stuck engine queue must not end its lease."""
 MAX_WINDOW = 16
 """The limit for other messages. Ticks and journal records wait behind them on the connection."""
 REFUSAL_WINDOW = 2
@@ -97,8 +95,8 @@ class Outbox:
         return next(iter(self._unconfirmed)) - 1 if self._unconfirmed else self._last
 
     def add(self, messages: Iterable[Message]) -> tuple[OutboxEntry, ...]:
-        """Assign numbers to messages and hold them until `mark_committed` is called."""
-        kept = enumerate(self._shed_refusals(messages), self._last + 1)
+        """Assign numbers to one commit's messages, and hold them until `mark_committed`."""
+        kept = enumerate(self._shed_refusals(merge_batches(messages)), self._last + 1)
         entries = tuple(OutboxEntry(number, message) for number, message in kept)
         self._unconfirmed.update(entries)
         self._uncommitted += entries
@@ -119,13 +117,7 @@ class Outbox:
         self._uncommitted.clear()
 
     async def wait_for_capacity(self) -> None:
-        """Wait until the outbox is below `MAX_UNCONFIRMED`, and briefly for room for decisions.
-
-        Deciding further turns would take the CPU from publishing those that are decided.
-        """
-        with suppress(TimeoutError):
-            async with asyncio.timeout(MAX_PACING_SECONDS):
-                await self._wait_while(lambda: len(self._urgent) > URGENT_WINDOW)
+        """Wait until the outbox is below `MAX_UNCONFIRMED`."""
         await self._wait_while(lambda: self._backlog >= MAX_UNCONFIRMED)
 
     async def flush(self) -> None:
@@ -216,9 +208,10 @@ class Outbox:
         if result is PublishResult.CONFIRMED:
             self._metrics.confirms.observe(loop.time() - started)
             if _is_decision(message):
-                # Read the deadline from the body, since a previous owner may have decided it.
-                due = from_rfc3339(pydantic_core.from_json(message.body)["time"])
-                self._metrics.lateness_until_confirmed.observe((self._clock.now() - due) / SECOND)
+                # Read the deadlines from the body, since a previous owner may have decided them.
+                for decision in load_all(message.body):
+                    lateness = self._clock.now() - from_rfc3339(decision["time"])
+                    self._metrics.lateness_until_confirmed.observe(lateness / SECOND)
         return result
 
     def _next_batch(self) -> list[int]:
@@ -236,7 +229,7 @@ class Outbox:
         """
         if result is PublishResult.RETURNED and message.exchange == DECISIONS:
             if _is_decision(message):
-                self._metrics.unroutable.inc()
+                self._metrics.unroutable.inc(len(load_all(message.body)))
                 self._log.error(
                     "decision_unroutable",
                     exchange=DECISIONS,

@@ -5,6 +5,7 @@ others. The whole batch is refused only if it is empty, exceeds a batch limit or
 """
 
 import re
+from typing import Any
 
 import msgspec
 
@@ -84,3 +85,13 @@ def split(body: bytes) -> list[bytes]:
         detail = f"the batch has more than {MAX_EVENTS} events"
         raise EventRefusedError(RefusalCode.TOO_LARGE, detail)
     return [*map(bytes, elements)]
+
+
+def load_all(body: bytes) -> list[Any]:
+    """Return the CloudEvents in a trusted message, which holds one or a batch, as JSON types.
+
+    >>> load_all(b'{"id": "1"}') == load_all(b'[{"id": "1"}]') == [{"id": "1"}]
+    True
+    """
+    content = msgspec.json.decode(body)
+    return content if isinstance(content, list) else [content]

@@ -176,6 +176,7 @@ class DecisionMade(TurnOutput):
     """
 
     name = "decision.made"
+    unpublished = TurnOutput.unpublished | {"is_batched"}
 
     action: Action
     """The action that the engine must apply, unless it has already closed the turn."""
@@ -211,6 +212,18 @@ class DecisionMade(TurnOutput):
 
     protection_left: Omissible[Count] = None
     """The player's remaining uses of all-in protection, if the policy offers it."""
+
+    is_batched: bool = False
+    """Whether the engine has asked for it in a batch."""
+
+    @property
+    def routing_key(self) -> str:
+        """A batch can cover many tables, so its routing key names none."""
+        return (
+            f"{self.name}.%.%.{routing_token(self.recipient)}"
+            if self.is_batched
+            else super().routing_key
+        )
 
     def data(self) -> dict[str, Any]:
         return {**super().data(), "deadline": to_rfc3339(self.at)}

@@ -205,6 +205,10 @@ class TurnStarted(PlayerPayload, TurnPayload, HandPayload):
     shadow: bool | None = None
     """Whether the engine's own timer is in charge, so that it will not apply the decision."""
 
+    batch_decision: bool | None = None
+    """Whether to send the decision in a batch, a JSON array of one or more `decision.made` events.
+    That is faster when many turns expire together."""
+
 
 class TimeBankTurn(TurnStarted):
     """A turn in which the player can use a time bank."""

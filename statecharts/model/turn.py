@@ -122,6 +122,8 @@ class Turn(Struct, array_like=True, gc=False):
     """The player's account before this turn was charged to it."""
     is_shadow: bool = False
     """Whether the engine has announced that it will not apply the decision."""
+    batch_decision: bool = False
+    """Whether the engine has asked for the decision in a batch."""
 
     @property
     def timer_end(self) -> Reading:

@@ -12,7 +12,7 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
-from itertools import pairwise
+from itertools import chain, pairwise
 from typing import Any
 
 from actors.broker.memory import Stream
@@ -27,6 +27,7 @@ from actors.worker.processor import dedup_key
 from actors.worker.ticks import TICK_TYPE
 from statecharts.base.states import Trigger
 from statecharts.base.time import Instant, from_seconds
+from statecharts.messages.batches import load_all
 from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event, decode
 from statecharts.messages.payloads import Producer, TurnStarted
@@ -111,7 +112,7 @@ class Oracle:
         by_id: dict[str | None, Message] = {}
         decided: dict[tuple[str, str], bytes] = {}
         numbers: dict[tuple[str, int, int], bytes] = {}
-        for message in self._published:
+        for message in _unbatch(self._published):
             event = json.loads(message.body)
             first = by_id.setdefault(message.id, message)
             # A duplicate of an invalid message is refused again, with a different time.
@@ -141,7 +142,7 @@ class Oracle:
         audit = audit_records(self._world.broker.messages(AUDIT))
         audited = {record["id"] for record in audit}
         expected = {
-            record["id"] for record in (*map(json.loads, committed), *audit_records(outbox))
+            record["id"] for record in (*chain(*map(load_all, committed)), *audit_records(outbox))
         }
         if audited != expected:
             self._report(f"the audit stream and the journals differ in {audited ^ expected}")
@@ -295,7 +296,7 @@ class Oracle:
         """Compare the committed outputs and dead letters with those of the replay."""
         outgoing = [message for message in history.outbox if message.exchange == DECISIONS]
         expected = self._normalize(output.cloudevent() for output in replay.outputs)
-        actual = self._normalize(json.loads(message.body) for message in outgoing)
+        actual = self._normalize(json.loads(message.body) for message in _unbatch(outgoing))
         for seat in sorted(expected.keys() | actual.keys()):
             if expected[seat] != actual[seat]:
                 self._report(f"{queue}: {seat}: {_difference(expected[seat], actual[seat])}")
@@ -350,6 +351,12 @@ class Oracle:
                 data |= {name: event[name] for name in TRACE_ATTRIBUTES if name in event}
                 by_subject[event["subject"]].append(json.dumps(data))
         return by_subject
+
+
+def _unbatch(outputs: Iterable[Message]) -> Iterator[Message]:
+    for message in outputs:
+        for body in _elements(message.body):
+            yield replace(message, body=body, id=json.loads(body)["id"])
 
 
 def _elements(body: bytes) -> list[bytes]:

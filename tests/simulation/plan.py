@@ -243,7 +243,7 @@ class _TableGenerator:
             data["connected"] = rng.random() < 0.6
         if rng.random() < 0.1:
             data["policy"] = rng.choice("abcd")
-        data |= self._turn_details(bank)
+        data |= self._turn_details(bank) | {"batch_decision": self._turns % 3 != 0}
         self._emit(at, "turn.started", f"{self._table}/{seat}", data)
         ends = (seconds, seconds + bank, seconds + 1, seconds + 3, seconds + bank + 4.5)
 

@@ -33,6 +33,7 @@ from actors.worker.options import Options
 from actors.worker.ticks import TICK_TYPE
 from actors.worker.worker import Worker
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
+from statecharts.messages.batches import load_all
 from tests.support.broker import FaultyBroker
 from tests.support.clock import SkewedClock, VirtualClock
 
@@ -237,7 +238,7 @@ class WorkerHarness:
         await self._backend.declare(topology)
 
     def _on_output(self, delivery: Delivery) -> None:
-        self.outputs.append(json.loads(delivery.body))
+        self.outputs += load_all(delivery.body)
 
     # -- Time and results
 

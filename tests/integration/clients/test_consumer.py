@@ -73,6 +73,16 @@ async def test_duplicates_are_acknowledged_and_skipped(
     assert handler.started == ["a", "b", "c"]
 
 
+async def test_each_event_of_a_batch_is_handled_once(url: str, channel: AbstractChannel) -> None:
+    handler, event = Handler(), {"type": "seatwarden.new.v1", "time": "2026-03-01T12:00:00Z"}
+    async with Engine(url, on_event=handler):
+        for ids in ("ab", "ab", "bc"):
+            batch = [{**event, "id": id_, "data": {"table_id": "t1"}} for id_ in ids]
+            await channel.default_exchange.publish(Message(json.dumps(batch).encode()), QUEUE)
+        await handler.wait_for("c")
+    assert handler.started == ["a", "b", "c"]
+
+
 async def test_plain_functions_are_called_once(url: str, channel: AbstractChannel) -> None:
     handled: list[OutputEvent] = []
     async with Engine(url, on_event=handled.append):

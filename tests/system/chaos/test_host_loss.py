@@ -23,6 +23,7 @@ from actors.broker.node import Installation
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import Layout
 from actors.broker.transport import ConnectError, Connection, Delivery
+from statecharts.messages.batches import load_all
 from tests.support.archiver import archiver_process
 from tests.support.cli import invoke
 from tests.support.clients import answer, betting_turn
@@ -169,11 +170,12 @@ async def connect_reader(url: str) -> Connection:
 
 async def check_copies(game: Game, reader_url: str, archive: Archive) -> None:
     """Assert that the engine got every decision, in identical copies, and the archive has one."""
-    copies: dict[str, set[bytes]] = defaultdict(set)
+    copies: dict[str, set[str]] = defaultdict(set)
 
     def collect(delivery: Delivery) -> None:
-        if (event := json.loads(delivery.body))["type"] == DECISION:
-            copies[event["data"]["turn_id"]].add(delivery.body)
+        for event in load_all(delivery.body):
+            if event["type"] == DECISION:
+                copies[event["data"]["turn_id"]].add(json.dumps(event))
 
     def archived() -> list[dict[str, object]]:
         with archive.read() as db:

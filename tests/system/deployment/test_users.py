@@ -13,6 +13,7 @@ import pytest
 from actors.broker.slots import slot_of
 from actors.broker.topology import EVENTS
 from seatwarden_client import AccessDeniedError, BettingTurn, Engine, Gateway
+from statecharts.messages.batches import load_all
 from tests.support.cli import invoke
 from tests.support.clients import answer
 from tests.support.service import Service
@@ -71,7 +72,7 @@ async def receive(deployed: DeployedBroker, name: str, **fields: str) -> dict[st
             if message is None:
                 await asyncio.sleep(0.05)
                 continue
-            event = json.loads(message.body)
+            event, *_ = load_all(message.body)
             data: dict[str, Any] = event["data"]
             if event["type"] == f"seatwarden.{name}.v1" and fields.items() <= data.items():
                 return data

@@ -1,4 +1,4 @@
-"""The order and pace of publishing while confirms are slow."""
+"""The order of publishing while confirms are slow."""
 
 import asyncio
 import json
@@ -76,18 +76,6 @@ async def test_refusals_hold_up_nothing_and_are_bounded(slow: SlowBroker) -> Non
 async def test_nothing_overtakes_a_decision(slow: SlowBroker) -> None:
     await slow.commit(URGENT_WINDOW * [DECISION])
     assert await slow.commit([DECISION, RECORD]) == []
-
-
-async def test_shard_waits_for_its_decisions_to_be_published(
-    slow: SlowBroker, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("actors.worker.outbox.MAX_PACING_SECONDS", 600)
-    await slow.commit((URGENT_WINDOW + 1) * [DECISION])
-    waiting = asyncio.create_task(slow.outbox.wait_for_capacity())
-    await slow.commit([])
-    assert not waiting.done()
-    slow.confirming.set()
-    await waiting
 
 
 async def test_stuck_decisions_do_not_stop_the_shard(slow: SlowBroker) -> None:

@@ -248,28 +248,31 @@ export class Client {
   }
 
   #receiveReply = (message) => {
-    const reply = this.#decode(message);
+    const [reply] = this.#decode(message);
     if (!reply) return;
     this._observe(reply);
     this.#queries.get(message.properties.correlationId)?.(reply);
   };
 
   #receiveOutput = (message) => {
-    const event = this.#decode(message);
-    if (!event || this.#closing || this.#seenIds.has(event.id)) return;
+    for (const event of this.#decode(message)) this.#accept(event);
+  };
+
+  #accept(event) {
+    if (this.#closing || this.#seenIds.has(event.id)) return;
     if (this.#seenIds.add(event.id).size >= 2 * REMEMBERED_IDS) {
       this.#seenIds = new Set([...this.#seenIds].slice(-REMEMBERED_IDS));
     }
     this._observe(event);
     if (this._options.onEvent) this.#enqueue(event);
-  };
+  }
 
   #decode({ content }) {
     try {
       return decode(content);
     } catch (error) {
       this._log('warn', `Discarding a malformed message: ${error.message}`);
-      return undefined;
+      return [];
     }
   }
 

@@ -30,7 +30,8 @@ export class Engine extends Client {
     if (this.#turns.find(event)) refuse('startTurn', `${event.turn_id} is already open: use a new turn_id`);
     // A broker's power cut can make the service forget a pause.
     if (this.#turns.isPaused(event.table_id)) this._queue('table.paused', { table_id: event.table_id });
-    const start = this._queue('turn.started', { ...event, shadow: this._options.shadow }, { traceparent });
+    const data = { ...event, shadow: this._options.shadow, batch_decision: true };
+    const start = this._queue('turn.started', data, { traceparent });
     const turn = this.#turns.add(event, start, onDeadline);
     return {
       event: structuredClone(event),

@@ -76,9 +76,10 @@ export function encodeBatch(events) {
   return { id, routingKey: group, body: Buffer.from(`[${bodies.join()}]`), count: bodies.length };
 }
 
-/** Decode an output, shortening its type to a name such as `decision.made`. */
+/** Decode an output or a batch into an array, shortening each type to a name such as `decision.made`. */
 export function decode(body) {
-  const { id, type, time, data } = JSON.parse(body);
-  if (!id || !type || !data) throw new Error('id, type or data is missing');
-  return { id, type: type.replace(/^seatwarden\.|\.v1$/g, ''), time, data };
+  return [JSON.parse(body)].flat().map(({ id, type, time, data }) => {
+    if (!id || !type || !data) throw new Error('id, type or data is missing');
+    return { id, type: type.replace(/^seatwarden\.|\.v1$/g, ''), time, data };
+  });
 }

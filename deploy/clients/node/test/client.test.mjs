@@ -132,6 +132,7 @@ test('a turn ends once, with the action, the decision or a fallback', async () =
   assert.equal((await engine.query(table_id)).seats[0].state, 'idle');
   await until(() => sent('turn.acted').length === 3 && states.includes('auto_action'));
   assert.deepEqual(sent('turn.acted').map(({ data }) => data.by), ['player', 'decision', 'fallback']);
+  assert.ok(sent('turn.started').every(({ data }) => data.batch_decision));
 });
 
 test('processes with one name get their own sources and decisions', async () => {
@@ -289,13 +290,11 @@ test('outputs are handled once and in order, despite duplicates and failures', a
     throw new Error('the database is down');
   };
   const engine = await startEngine({ url: proxy.url, onEvent });
-  const deliver = (id) => {
-    const event = { id, type: 'seatwarden.decision.made.v1', data: { table_id, id } };
-    operator.sendToQueue(`engine.${engine.source}`, Buffer.from(JSON.stringify(event)));
-  };
-  ['a', 'a', 'b'].forEach(deliver);
+  const decision = (id) => ({ id, type: 'seatwarden.decision.made.v1', data: { table_id, id } });
+  const deliver = (body) => operator.sendToQueue(`engine.${engine.source}`, Buffer.from(JSON.stringify(body)));
+  [decision('a'), [decision('a'), decision('b')]].forEach(deliver);
   await until(() => calls.includes('b'));
-  deliver('c');
+  deliver([decision('c')]);
   await until(() => calls.includes('c'));
   await engine.close();
   assert.deepEqual(calls, ['a', 'a', 'b', 'c']);

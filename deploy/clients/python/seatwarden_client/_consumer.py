@@ -13,7 +13,7 @@ from pydantic import ValidationError
 
 from seatwarden_client._connection import Backoff, Link, Tasks, log, raise_if_cancelled
 from seatwarden_client._publisher import Role
-from seatwarden_client.outputs import OutputEvent, decode
+from seatwarden_client.outputs import OutputEvent, decode_all
 
 EXCHANGE = "seatwarden.decisions"
 EXPIRES_MS = 300_000
@@ -90,10 +90,14 @@ class Consumer:
 
     def _receive(self, body: bytes) -> None:
         try:
-            event = decode(body)
+            events = decode_all(body)
         except ValidationError as error:
             log.error("discarding a malformed message: %s", error)
             return
+        for event in events:
+            self._accept(event)
+
+    def _accept(self, event: OutputEvent) -> None:
         if event.event_id in self._seen:
             return
         self._seen[event.event_id] = None

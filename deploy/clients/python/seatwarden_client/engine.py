@@ -157,7 +157,8 @@ class Engine(Client):
             )
         if self._turns.find(event.table_id, event.seat, event.turn_id):
             raise ValueError(f"turn {event.turn_id} is already open; use a new turn_id")
-        start_id, start = uuid4().hex, event.validated(shadow=self._shadow or None)
+        start_id = uuid4().hex
+        start = event.validated(shadow=self._shadow or None, batch_decision=True)
         if self._turns.is_paused(event.table_id):  # The service forgets a pause in a power cut.
             self._publisher.publish(events.TablePaused(table_id=event.table_id))
         state = self._turns.add(event)

@@ -99,6 +99,7 @@ class TurnStarted(SeatEvent):
     connected: bool | None = None
     stack: Amount | None = None
     shadow: bool | None = None
+    batch_decision: bool | None = None
 
     def payload(self) -> dict[str, Any]:
         """Return the CloudEvent's `data` attribute, including the kind of turn."""

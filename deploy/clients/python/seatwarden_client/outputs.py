@@ -7,7 +7,7 @@ rules and codes are plain strings.
 from datetime import datetime
 from typing import Any
 
-from pydantic import BaseModel, ConfigDict, Field, field_validator
+from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, field_validator
 
 
 class OutputEvent(BaseModel):
@@ -160,6 +160,16 @@ class _Envelope(BaseModel):
         return _MODELS.get(name, OutputEvent).model_validate(fields)
 
 
+_BATCH = TypeAdapter(list[_Envelope])
+
+
 def decode(body: bytes) -> OutputEvent:
     """Parse a CloudEvent into the model for its type, or raise `ValidationError`."""
     return _Envelope.model_validate_json(body).unwrap()
+
+
+def decode_all(body: bytes) -> list[OutputEvent]:
+    """Parse a message that holds one CloudEvent or a batch, or raise `ValidationError`."""
+    if not body.startswith(b"["):
+        return [decode(body)]
+    return [envelope.unwrap() for envelope in _BATCH.validate_json(body)]
