@@ -80,8 +80,6 @@ class Table(Stored, frozen=True):
     """When the table was paused, or None if it is running."""
     future_events: tuple[tuple[int, int], ...] = ()
     """The timestamps and checksums of recent events that were dated after their arrival."""
-    discard_hand: tuple[str, int] | None = None
-    """The id of a running hand whose audit records may name cards, and its first discard's date."""
 
     def shift(self, offset: int) -> "Table":
         """Return the same table for a shard whose time has been moved by `offset`."""

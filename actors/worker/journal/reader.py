@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from actors.broker import streams
 from actors.broker.transport import Connection, Delivery
 from actors.shard import snapshots
+from actors.timeline.recorder import RecorderSnapshot
 from actors.worker.journal import records
 from actors.worker.journal.records import MARKER, Checkpoint, OutboxEntry, PartHeader, Record
 from statecharts.model.seat import SnapshotError
@@ -24,13 +25,12 @@ FIRST_WINDOW = 64
 YIELD_EVERY = 200
 """The number of seats to restore before yielding to the event loop."""
 RECOVERY_HINT = (
-    "; use the version that wrote it,"
-    " or discard it with `seatwarden topology apply --recreate-journals`"
+    "; use the version that wrote it, or discard it with `seatwarden topology recreate --force`"
 )
 
 
 class JournalError(Exception):
-    """A journal is missing, truncated or unreadable."""
+    """A journal is truncated or unreadable."""
 
 
 class CommittedRecord(NamedTuple):
@@ -236,7 +236,7 @@ async def _restore(
             raise JournalError(
                 f"the journal {stream} needs records from offset {since}, but starts at {oldest}:"
                 " its retention is too small. Its open turns cannot be recovered; discard them"
-                " with `seatwarden topology apply --recreate-journals`"
+                " with `seatwarden topology recreate --force`"
             )
     builder.merge(last.first, newest)
     policies = records.load_policies(builder.policies, loaded)
@@ -292,9 +292,11 @@ class _StateBuilder:
     async def build(self, policies: dict[str, Policy]) -> Record:
         """Decode the merged state, periodically yielding to the event loop."""
         last = self._last
-        seats = {}
+        seats, recordings = {}, {}
         for count, (key, seat) in enumerate(self._seats.items(), 1):
             seats[key] = snapshots.load_seat(seat, policies)
+            if recording := records.load_recording(seat, policies):
+                recordings[key] = recording
             if count % YIELD_EVERY == 0:
                 await asyncio.sleep(0)
         tables = {key: snapshots.load_table(table) for key, table in self._tables.items()}
@@ -308,4 +310,5 @@ class _StateBuilder:
             last["attempts"],
             records.load_owner(last["owner"]),
             last["expects_redelivery"],
+            recordings=RecorderSnapshot(recordings, records.load_hands(self._tables)),
         )

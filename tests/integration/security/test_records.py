@@ -25,7 +25,7 @@ SETTINGS = {"SEATWARDEN_SHARDS": "1"}
 @pytest.fixture(scope="module")
 def deployed(installation: Installation) -> Iterator[DeployedBroker]:
     with deploy(installation) as broker:
-        result = invoke("topology", "apply", "--amqp", broker.url("operator"), **SETTINGS)
+        result = invoke("topology", "apply", "--amqp", broker.url("seatwarden"), **SETTINGS)
         assert result.exit_code == 0, result.output
         yield broker
 
@@ -48,7 +48,7 @@ async def test_the_console_cannot_publish(deployed: DeployedBroker) -> None:
         ),
         ("queue_bind", {"queue": AUDIT, "exchange": EVENTS, "routing_key": "#"}),
         ("queue_delete", {"queue": AUDIT}),
-        ("queue_purge", {"queue": Layout(1, 1).queue(0)}),
+        ("queue_purge", {"queue": Layout(1).queue(0)}),
     ]
     async with await aio_pika.connect(deployed.url("console")) as connection:
         for operation, arguments in attempts:

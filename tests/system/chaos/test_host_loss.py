@@ -32,7 +32,7 @@ from tests.support.tools import require_program
 from tests.system.chaos.hosts import Network, can_create_namespaces, deploy_cluster
 from tests.system.chaos.plans import POLICY
 
-LAYOUT = Layout(1, 8)
+LAYOUT = Layout(8)
 TABLES = [f"table-{number}" for number in range(96)]
 TURN_SECONDS, BUFFER_SECONDS, GRACE_SECONDS = 3, 1, 1.5
 TOLERANCE_SECONDS = 0.05
@@ -264,7 +264,9 @@ async def test_decisions_resume(
         return ",".join(network.urls(user, first))
 
     async def command(*arguments: str) -> None:
-        result = await asyncio.to_thread(invoke, *arguments, "--amqp", network.urls("operator")[0])
+        result = await asyncio.to_thread(
+            invoke, *arguments, "--amqp", network.urls("seatwarden")[0]
+        )
         assert result.exit_code == 0, result.output
 
     async def start(name: str, service: Service) -> Service:
@@ -290,7 +292,7 @@ async def test_decisions_resume(
 
         lost_at = time.time()
         (network.isolate if case.is_reachable else network.silence)(network.hosts[case.lost])
-        assert network.hosts[case.lost].address in await diagnose(urls("operator", 0), report)
+        assert network.hosts[case.lost].address in await diagnose(urls("seatwarden", 0), report)
         if case.heals:
             await asyncio.sleep(lost_at + HEAL_SECONDS - time.time())
             network.heal()

@@ -13,7 +13,7 @@ from aio_pika.abc import AbstractChannel, AbstractIncomingMessage
 from actors.broker import streams, topology
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, Layout
-from actors.shard import audit_messages
+from actors.timeline import audit_messages
 from statecharts.messages.batches import MAX_BYTES
 from statecharts.messages.payloads import Producer
 from tests.conftest import Broker
@@ -23,7 +23,7 @@ from tests.support.service import Service
 from tests.support.workers import TURN, encode_event, key_for
 from tests.system.deployment.broker import RABBITMQ, VHOST, DeployedBroker
 
-LAYOUT = Layout(1, 2)
+LAYOUT = Layout(2)
 KEY = "55.engine"
 
 
@@ -36,8 +36,9 @@ async def service(deployed: DeployedBroker) -> AsyncIterator[Service]:
 
 @pytest.fixture
 async def channel(deployed: DeployedBroker) -> AsyncIterator[AbstractChannel]:
-    permit(deployed, "operator", ".*")
-    async with await aio_pika.connect(deployed.url("operator")) as connection:
+    """Provide an administrator's channel, without widening the rights of the workers' user."""
+    permit(deployed, "reader", ".*")
+    async with await aio_pika.connect(deployed.url("reader")) as connection:
         yield await connection.channel(on_return_raises=True)
 
 
@@ -81,7 +82,7 @@ async def test_idle_worker_restores_the_topology(
     await (await channel.get_queue(LAYOUT.queue(0))).unbind(EVENTS, "55.#")
     await publish(channel, b"{")
     await read(channel, DEAD_LETTERS, 1)
-    command = ("topology", "check", "--amqp", deployed.url("operator"))
+    command = ("topology", "check", "--amqp", deployed.url("seatwarden"))
     assert (await asyncio.to_thread(invoke, *command, SEATWARDEN_SHARDS="2")).exit_code == 0
 
 

@@ -100,10 +100,13 @@ def test_secrets_are_generated_and_mounted(tmp_path: Path) -> None:
     for service in config["services"].values():
         for item in service.get("secrets", ()):
             assert (item["source"] if isinstance(item, dict) else item) in config["secrets"]
-    for name in (*WORKERS, "archiver", "console", "operator"):
-        environment = config["services"][name]["environment"]
-        files = {value for key, value in environment.items() if key.endswith("_FILE")}
-        assert files == {f"/run/secrets/{item}" for item in config["services"][name]["secrets"]}
+    for name in config["services"].keys() - {"example"}:
+        service = config["services"][name]
+        files = {value for key, value in service.get("environment", {}).items() if "_FILE" in key}
+        names = [item for item in service.get("secrets", ()) if isinstance(item, str)]
+        assert files == {f"/run/secrets/{item}" for item in names}, name
+    (definitions,) = config["services"]["broker"]["secrets"]
+    assert f"path = {definitions['target']}\n" in (DEPLOY / "rabbitmq/rabbitmq.conf").read_text()
     writers = [n for n, s in config["services"].items() if "archive_writer" in s.get("secrets", ())]
     assert writers == ["archiver"]
 
@@ -158,7 +161,7 @@ def test_containers_are_hardened() -> None:
         assert service["read_only"] is True, name
         assert service["cap_drop"] == ["ALL"], name
         assert service["security_opt"] == ["no-new-privileges:true"], name
-        commands = {"operator": "no", "archive-owner": "on-failure"}
+        commands = {"operator": "no", "example": "no", "archive-owner": "on-failure"}
         assert service["restart"] == commands.get(name, "unless-stopped"), name
         assert re.search(r"(:v?\d+\.|^postgres:)\d+\.\d+$", service["image"]), name
         assert "mem_limit" in service, name

@@ -26,8 +26,8 @@ from tests.support.publishers import declare_queue
 from tests.system.deployment.broker import DeployedBroker
 
 SERVICE_QUEUES = (
-    *(Layout(1, 2).journal(shard) for shard in range(2)),
-    *(Layout(1, 2).queue(shard) for shard in range(2)),
+    *(Layout(2).journal(shard) for shard in range(2)),
+    *(Layout(2).queue(shard) for shard in range(2)),
     AUDIT,
     LAYOUT,
     WORKERS,
@@ -95,7 +95,6 @@ async def publish(
         ("reader", (), ENGINE_KEYS + GATEWAY_KEYS + OTHER_KEYS),
         ("archiver", (), ENGINE_KEYS + GATEWAY_KEYS),
         ("seatwarden", ENGINE_KEYS + GATEWAY_KEYS, ()),
-        ("operator", ENGINE_KEYS + GATEWAY_KEYS, ()),
     ],
 )
 async def test_event_routing_keys(
@@ -206,9 +205,8 @@ async def test_gateway_cannot_bind_to_decisions(connection: AbstractConnection) 
         ("backend", BACKEND_QUEUES[:2]),
         ("reader", ("reader.decisions",)),
         ("archiver", (AUDIT,)),
-        ("console", (AUDIT, LAYOUT, DEAD_LETTERS, *SERVICE_QUEUES[:2])),
+        ("console", (AUDIT, DEAD_LETTERS, *SERVICE_QUEUES[:2])),
         ("seatwarden", SERVICE_QUEUES),
-        ("operator", SERVICE_QUEUES),
     ],
 )
 async def test_queue_access(connection: AbstractConnection, readable: tuple[str, ...]) -> None:

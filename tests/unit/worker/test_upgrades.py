@@ -19,7 +19,6 @@ from actors.broker.memory import MemoryTransport
 from actors.broker.slots import BROADCAST_KEY
 from actors.broker.transport import Message
 from actors.shard import snapshots
-from actors.worker import layout
 from actors.worker.journal import records
 from actors.worker.options import Options
 from statecharts.policies.policy import Policies
@@ -91,7 +90,6 @@ async def take_over(lines: list[Line]) -> WorkerHarness:
     harness = WorkerHarness()
     await harness.connect_backend()
     connection = await MemoryTransport(harness.broker).connect()
-    await layout.prepare(connection, LAYOUT)
     await connection.declare(LAYOUT.journals())
     for line in lines:
         body = json.dumps(line["record"]).encode()
@@ -136,9 +134,13 @@ async def record_as_later_release() -> list[Line]:
         snapshots.merge_metadata(metadata, data["metadata"])
         add_unknown_fields(snapshots.load_metadata(metadata, {}, {}), data["metadata"])
         for seat in data["seats"]:
-            add_unknown_fields(snapshots.load_seat(seat, known), seat)
+            entry, recording = snapshots.load_seat(seat, known), records.load_recording(seat, known)
+            add_unknown_fields(recording, seat[2])
+            add_unknown_fields(entry.value, seat[0])
+            seat.append("added later")
         for table in data["tables"].values():
-            add_unknown_fields(snapshots.load_table(table), table)
+            add_unknown_fields(snapshots.load_table(table).value, table[0])
+            table.append("added later")
         for digest, keys in data["policies"].items():
             add_unknown_fields(known[digest], keys)
             keys["assumed"] = ["added_later"]
