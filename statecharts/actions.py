@@ -172,11 +172,14 @@ def start_bank(step: Step) -> None:
     turn.in_bank, turn.presence_at_end, turn.buffer = True, Presence.CONNECTED, 0
 
 
-def charge_bank(step: Step) -> None:
-    """Record how much of the time bank the player has used."""
+def charge_turn(step: Step) -> None:
+    """Record how much of the time bank the player has used, unless the turn is impaired."""
     turn = step.turn
     if turn.in_bank and not turn.impairment:
         turn.bank_used = min(turn.bank, max(0, step.used - turn.timer_end))
+    if turn.impairment and turn.policy.budget:
+        # Otherwise the next turn's grace period would count this time from the same disconnect.
+        step.store(replace(step.account, charged_until=step.at))
 
 
 def start_buffer(step: Step) -> None:

@@ -157,7 +157,7 @@ BUFFER = Node(
             Branch(
                 "time-bank-restored",
                 "the turn is impaired, so the time bank runs after all",
-                when=[guards.has_bank],
+                when=[guards.bank_denied],
                 target=State.TIME_BANK,
                 recovery=True,
             ),
@@ -299,7 +299,7 @@ OPEN = Node(
     "the player may act",
     children=[ACTING, TIME_BANK, DISCARDING, BUFFER, GRACE],
     entry=actions.open_turn,
-    exit=actions.charge_bank,
+    exit=actions.charge_turn,
     # Presence and impairment are data, which matter only once the turn time has ended.
     ignores=[Signal.DISCONNECT, Signal.RECONNECT, Signal.RECOVER, Signal.IMPAIR],
     on={Signal.CLOSE: [Branch("closed", "the engine closed the turn", target=State.IDLE)]},

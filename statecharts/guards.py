@@ -125,6 +125,11 @@ def _always_buffers(policy: Policy) -> bool:
 
 
 has_bank = Guard("has a time bank", entitlements.has_bank)
+bank_denied = Guard(
+    "time bank was denied",
+    entitlements.has_bank,
+    possible=lambda policy: policy.time_bank_while_disconnected != "always",
+)
 in_bank = Guard("in the time bank", lambda step: step.turn.in_bank)
 has_buffer = Guard(
     "events may be in transit",

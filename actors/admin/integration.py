@@ -51,7 +51,12 @@ MIN_OCCURRENCES = 3
 MAX_DELAY = 2 * SECOND
 """Two things that happen within this time of each other may have crossed in transit."""
 _REFUSAL = full_type(EventRefused.name)
-_BACKDATED = (Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_EXPIRED, Trigger.TABLE_PAUSED)
+_BACKDATED = (
+    Trigger.PLAYER_DISCONNECTED,
+    Trigger.GATEWAY_EXPIRED,
+    Trigger.GATEWAY_FORGOTTEN,
+    Trigger.TABLE_PAUSED,
+)
 """Events whose time may be backdated, and so says nothing about a clock."""
 
 
@@ -139,7 +144,7 @@ class Traffic:
                 if isinstance(event, EventEntry) and event.name and event.timestamp:
                     self._add_event(event.name, event.source, event.timestamp, event.arrival)
         for gateway in state.changes.gateways:
-            if gateway.status is GatewayStatus.LIVE and gateway.expires_at and gateway.published:
+            if gateway.status is GatewayStatus.LIVE and gateway.published:
                 ttl_start = gateway.expires_at - gateway.ttl  # No later than the arrival.
                 self._add_delay(gateway.source, gateway.published, ttl_start)
 

@@ -153,7 +153,7 @@ def _append(recording: SeatRecording, timeline: Timeline, outcome: Outcome) -> I
         if (effect.turn if isinstance(effect, Change) else effect).turn_id != timeline.turn_id:
             continue
         if not outcome.is_forecast(effect):
-            entries.append(_effect_entry(effect, outcome))
+            entries += _effect_entries(effect, outcome)
         if isinstance(effect, TurnUncovered):
             is_closed = is_complete = True
         elif isinstance(effect, Change) and effect.target not in OPEN_STATES:
@@ -289,15 +289,17 @@ def _recorded_payload(event: Event, timeline: Timeline, cards: tuple[str, ...]) 
     return payload
 
 
-def _effect_entry(effect: Change | TurnOutput, outcome: Outcome) -> Entry:
+def _effect_entries(effect: Change | TurnOutput, outcome: Outcome) -> Iterator[Entry]:
     at, cause = outcome.at, outcome.cause
     fired_at = cause.fired_at if isinstance(cause, TimerFired) else None
     if not isinstance(effect, Change):
-        return _output_entry(effect, fired_at)
+        yield _output_entry(effect, fired_at)
+        return
     if isinstance(cause, Outage):
-        return _outage_entry(at, cause.start, cause.end, effect.until)
-    change = at, effect.source, effect.target, outcome.trigger, effect.until, effect.transition
-    return TransitionEntry(*change, effect.presence, fired_at, effect.budget_left_ms)
+        yield _outage_entry(at, cause.start, cause.end, effect.until)
+    if not isinstance(cause, Outage) or effect.source is not effect.target:
+        change = at, effect.source, effect.target, outcome.trigger, effect.until, effect.transition
+        yield TransitionEntry(*change, effect.presence, fired_at, effect.budget_left_ms)
 
 
 def _outage_entry(at: int, start: int, end: int, until: int | None) -> JsonEntry:

@@ -31,6 +31,7 @@ _NOTATION = (
     "Arrows read: signal [guard]. A comma means AND. Numbered guards are tried in order.",
     "An arrow from a frame applies to every state in it. A state's timer, in blue, sends timeout.",
     "The engine sends close when the player acts, a decision is applied or the turn is cancelled.",
+    "After a failure of the operator, a turn is impaired: its time runs in full for any player.",
 )
 _DIFF_KEY = ", ".join(change.value + change.name.lower() for change in _CHANGE_COLORS)
 

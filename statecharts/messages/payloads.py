@@ -542,7 +542,7 @@ class GatewayHeartbeat(Payload):
     """The gateway identified by `source` is running.
 
     If the heartbeat expires, the presence of the gateway's players is unknown from this event's
-    `time`, until heartbeats resume or a `gateway.reset` ends their sessions.
+    `time`, until heartbeats resume, or a `gateway.reset` or five minutes end their sessions.
     """
 
     ttl_seconds: Seconds

@@ -27,7 +27,7 @@ class Account(Stored, frozen=True):
     hands: int = 0
     """Completed hands that count towards refilling the budget."""
     charged_until: Instant = _EPOCH
-    """The end of the last charged period, so that no time is charged twice."""
+    """The end of the last charged period or impaired turn. No earlier time can be charged."""
     hand: int = 0
     """The hand that `hand_spent` and `hand_uses` refer to."""
     hand_spent: int = 0

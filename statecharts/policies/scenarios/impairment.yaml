@@ -102,6 +102,16 @@ scenarios:
   - name: a grace period counts from the end of the turn instead of the disconnect
     events: [*connect, [0, turn.started, *ggpoker], [5, player.disconnected], [100, gateway.reset, *reset]]
     decisions: [[140, fold]]
+  - name: a later turn is not charged for the same time
+    events:
+      - *connect
+      - [0, turn.started, *ggpoker]
+      - [5, gateway.reset, *reset]
+      - [150, turn.started, {<<: *ggpoker, hand_id: h2}]
+      - [200, player.connected, {session_id: s2}]
+      - [200, turn.started, {<<: *ggpoker, hand_id: h3}]
+      - [205, player.disconnected, {session_id: s2}]
+    decisions: [[140, fold], [170, fold], [325, fold]]
   - name: a reconnect does not shorten the grace period
     events:
       - *connect
