@@ -110,7 +110,7 @@ def close_turn(step: Step) -> None:
         _refund(step)
     elif turn.decision and (by in ("player", "engine") or event.name is Trigger.TURN_CANCELLED):
         _refund(step)
-        charge_bank(step)  # The action may be dated before the deadline.
+        charge_turn(step)  # The action may be dated before the deadline.
         if turn.grace:
             charge_grace(step)
     step.seat.remember_closed(turn.turn_id, turn.fingerprint)

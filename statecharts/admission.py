@@ -399,12 +399,14 @@ def _record_reconnect(step: Step, before: Sessions) -> None:
     seat, turn = step.seat, step.turn
     turn.reconnects += 1
     if _is_after_turn_end(step) and turn.presence_at_end is Presence.CONNECTED:
-        # If this has overtaken the tick that starts the time bank, it must not deny the bank.
-        known = presence.find_presence(
-            before, seat.player, turn.engine_connected, turn_end_date(turn)
-        )
-        is_bank_due = seat.state is State.ACTING and turn.bank > 0
-        turn.presence_at_end = known if is_bank_due else Presence.DISCONNECTED
+        if seat.state is not State.ACTING or not turn.bank:
+            turn.presence_at_end = Presence.DISCONNECTED
+        elif step.used > turn.end:
+            # This has overtaken the tick that starts the time bank, and must not change its result.
+            end = turn_end_date(turn)
+            turn.presence_at_end = presence.find_presence(
+                before, seat.player, turn.engine_connected, end
+            )
     had_session = any(session.player == seat.player for session in before)
     is_return = had_session or turn.engine_connected is not None
     if seat.state in TURN_TIME_STATES and is_return and turn.policy.min_after_reconnect:

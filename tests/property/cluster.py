@@ -237,7 +237,7 @@ class Cluster:
         assert result.refusal is None, item
         if event.type == "turn.started" and result.outputs:
             next_tick = self.clock.real_time((self.last_tick or now) + TICK_INTERVAL)
-            self.start = self.now, self.clock.offset, min(self.now, next_tick)
+            self.start = self.now, self.clock.offset, min(self.now, max(next_tick, self.owned_from))
         return result.outputs
 
     def _result(self, outputs: list[Output]) -> Result | None:
