@@ -57,6 +57,19 @@ class JournalHistory:
     new_key_counts: list[int] = field(default_factory=list)
     """The number of deduplication keys that each record adds."""
 
+    def extend(self, operations: Iterable[Operation]) -> None:
+        """Add operations. A tick that a later lease finishes stays together and keeps its time."""
+        for operation in operations:
+            index = len(self.operations)
+            while index and isinstance(self.operations[index - 1], LeaseBegan):
+                index -= 1
+            previous = self.operations[index - 1] if index else None
+            is_unfinished = isinstance(previous, DeadlinesFired) and previous.has_more
+            if previous and is_unfinished and isinstance(operation, DeadlinesFired):
+                self.operations.insert(index, replace(operation, real=previous.real))
+            else:
+                self.operations.append(operation)
+
     @property
     def outbox(self) -> Iterator[Message]:
         """All committed outgoing messages."""
@@ -171,7 +184,7 @@ class Oracle:
                 history.records.append(records.parse(record.body))
                 first = record.number - (len(record.body) - 1) // part
                 key = journal, record.epoch, first
-                history.operations += self._world.recording.operations.get(key, ())
+                history.extend(self._world.recording.operations.get(key, ()))
                 history.new_key_counts.append(self._world.recording.new_key_counts.get(key, 0))
         return history
 
@@ -234,7 +247,7 @@ class Oracle:
     # -- Time
 
     def _check_ticks(self, queue: str, history: JournalHistory, arrivals: list[Arrival]) -> None:
-        """Check that a tick follows every earlier event, and that its lease finishes it first."""
+        """Check that a tick follows every earlier event, and that nothing interrupts it."""
         unread = [(item.at, item.event.id) for item in reversed(arrivals) if item.event]
         applied: set[str] = set()
         for operation in history.operations:
@@ -246,7 +259,7 @@ class Oracle:
                         self._report(f"{queue}: {operation}, but {event} was not read")
         for first, second in pairwise(history.operations):
             is_unfinished = isinstance(first, DeadlinesFired) and first.has_more
-            if is_unfinished and not isinstance(second, DeadlinesFired | LeaseBegan):
+            if is_unfinished and not isinstance(second, DeadlinesFired):
                 self._report(f"{queue}: {second} interrupted {first}")
 
     def _check_stops(self, queue: str, history: JournalHistory) -> None:
