@@ -46,6 +46,9 @@ async def test_each_backend_receives_its_own_messages_after_a_restart() -> None:
         await harness.stop()
         harness.restart()
         await harness.advance(5)
+        # The restart impaired the first turn, so only the next one leads to advice.
+        await harness.publish("turn.started", {**turn, "turn_id": "u2"}, attributes={"source": "a"})
+        await harness.advance(5)
     assert received(harness, "engine.a") == {
         "decision.made.t1",
         "seat.changed.t1",
