@@ -12,6 +12,7 @@ from actors.shard.published import user_of
 from actors.shard.result import Abandonment, Refusal
 from actors.timeline import shadow
 from actors.timeline import timeline as timelines
+from actors.timeline.facts import find_facts, used_time
 from actors.timeline.late_disconnects import (
     MAX_TIMEOUTS,
     RETENTION,
@@ -19,7 +20,6 @@ from actors.timeline.late_disconnects import (
     Timeout,
     find_timeout,
 )
-from actors.timeline.tally import find_facts, start_tally, update_tally, used_time
 from actors.timeline.timeline import (
     Entry,
     EventEntry,
@@ -124,7 +124,7 @@ def record_abandonment(recording: SeatRecording, step: Abandonment) -> Iterator[
     change = at, before.state, State.IDLE, Trigger.DEADLINE, None, ABANDONED, before.presence()
     timeline = timeline.add(_output_entry(notice), TransitionEntry(*change, None))
     if before.turn:
-        facts = find_facts(timeline.tally, before, before.turn.clock.reading(Instant(at)))
+        facts = find_facts(before, before.turn.clock.reading(Instant(at)))
         timeline = replace(timeline, facts=facts)
     yield replace(timeline, at=at)
 
@@ -140,8 +140,7 @@ def _new_timeline(recording: SeatRecording, outcome: Outcome) -> Timeline:
     started = turn.clock.started if turn else max(outcome.date, earliest)
     sessions = _summarize_sessions(outcome.seat, recording.users, data.player_id)
     ids = outcome.seat.table_id, outcome.seat.number, data.turn_id, data.hand_id, data.player_id
-    tally = start_tally(outcome.seat)
-    return Timeline(*ids, started, (policy.name, policy.digest), sessions, tally=tally)
+    return Timeline(*ids, started, (policy.name, policy.digest), sessions)
 
 
 def _append(recording: SeatRecording, timeline: Timeline, outcome: Outcome) -> Iterator[Timeline]:
@@ -149,19 +148,17 @@ def _append(recording: SeatRecording, timeline: Timeline, outcome: Outcome) -> I
     entries: list[Entry] = []
     if isinstance(outcome.cause, Event):
         entries.append(_event_entry(outcome.cause, outcome, timeline))
-    if (tally := update_tally(timeline.tally, outcome)) is not timeline.tally:
-        timeline = replace(timeline, tally=tally)
     is_closed = is_complete = False
     for effect in outcome.effects:
         if (effect.turn if isinstance(effect, Change) else effect).turn_id != timeline.turn_id:
             continue
         if not outcome.is_forecast(effect):
-            entries.append(_effect_entry(effect, outcome))
+            entries += _effect_entries(effect, outcome)
         if isinstance(effect, TurnUncovered):
             is_closed = is_complete = True
         elif isinstance(effect, Change) and effect.target not in OPEN_STATES:
             is_closed, is_complete = effect.target is State.IDLE, True
-            facts = timeline.facts or find_facts(tally, outcome.before, used_time(outcome))
+            facts = timeline.facts or find_facts(outcome.before, used_time(outcome))
             timeline = replace(timeline, facts=facts)
         elif isinstance(effect, Change) and effect.source is State.IDLE:
             started, outages = timeline.started_at, outcome.context.outages
@@ -180,7 +177,7 @@ def _ends_uneventfully(timeline: Timeline, outcome: Outcome) -> bool:
         outcome.admission is Admission.ACTED
         and isinstance(cause, Event)
         and cause.payload(TurnActed).by == "player"
-        and not (turn is None or turn.had_outage or timeline.omitted)
+        and not (turn is None or turn.impairment or timeline.omitted)
         and any(isinstance(e, TransitionEntry) and e.source == State.IDLE for e in timeline.entries)
         and all(map(_is_uneventful, timeline.entries))
     )
@@ -194,6 +191,7 @@ def _is_uneventful(entry: Entry) -> bool:
         isinstance(entry, EventEntry)
         and entry.verdict != "refused"
         and entry.name not in PRESENCE_TRIGGERS
+        and not entry.payload.get("shadow")  # The shadow report counts every turn.
     )
 
 
@@ -291,15 +289,17 @@ def _recorded_payload(event: Event, timeline: Timeline, cards: tuple[str, ...]) 
     return payload
 
 
-def _effect_entry(effect: Change | TurnOutput, outcome: Outcome) -> Entry:
+def _effect_entries(effect: Change | TurnOutput, outcome: Outcome) -> Iterator[Entry]:
     at, cause = outcome.at, outcome.cause
     fired_at = cause.fired_at if isinstance(cause, TimerFired) else None
     if not isinstance(effect, Change):
-        return _output_entry(effect, fired_at)
+        yield _output_entry(effect, fired_at)
+        return
     if isinstance(cause, Outage):
-        return _outage_entry(at, cause.start, cause.end, effect.until)
-    change = at, effect.source, effect.target, outcome.trigger, effect.until, effect.transition
-    return TransitionEntry(*change, effect.presence, fired_at, effect.budget_left_ms)
+        yield _outage_entry(at, cause.start, cause.end, effect.until)
+    if not isinstance(cause, Outage) or effect.source is not effect.target:
+        change = at, effect.source, effect.target, outcome.trigger, effect.until, effect.transition
+        yield TransitionEntry(*change, effect.presence, fired_at, effect.budget_left_ms)
 
 
 def _outage_entry(at: int, start: int, end: int, until: int | None) -> JsonEntry:

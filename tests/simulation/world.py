@@ -58,7 +58,9 @@ class Log:
     def error(self, event: str, **values: Any) -> None:
         self._write("ERROR", event, values)
         problem = f"{self._process}: {event} {values}"
-        if not self._world.is_over:
+        # A first owner that fails before its first commit leaves what a power cut would leave.
+        is_empty_journal = event == "shard_data_lost" and values["since"] is None
+        if not self._world.is_over and not is_empty_journal:
             self._world.problems.append(problem)
 
     def _write(self, level: str, event: str, values: dict[str, Any]) -> None:
@@ -135,9 +137,9 @@ class World:
             outbox = lease._outbox
             if waiting:
                 pending.append(f"shard {shard}: {len(waiting)} messages in the queue")
-            if (
-                lease._processor.shard.deadlines.next()
-                or lease._processor.shard.gateways.next_expiry()
+            state = lease._processor.shard
+            if state.deadlines.next() or len(state.gateways.snapshot()) > len(
+                state.gateways.silent
             ):
                 pending.append(f"shard {shard}: open deadlines")
             if outbox.sent_through != outbox._last:

@@ -50,8 +50,11 @@ async def test_finds_a_turn_by_any_id(harness: WorkerHarness, console: Client, i
     [turn] = result["turns"]
     assert turn == {
         "table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": "u1", "player_id": "p1",
-        "at": "2026-03-01T12:00:01.000000Z", "action": "check", "rule": "check-available",
-        "late_ms": turn["late_ms"], "open": False,
+        "at": "2026-03-01T12:00:01.000000Z", "late_ms": turn["late_ms"], "open": False,
+        "ending": {
+            "how": "applied", "shadow": False, "action": "check", "rule": "check-available",
+            "at": turn["at"],
+        },
     }  # fmt: skip
 
 
@@ -81,7 +84,7 @@ async def test_open_turns_come_first(harness: WorkerHarness, console: Client, id
     await harness.advance(1)
     result = (await console.get(f"/api/turns?q={id_}")).json
     first = result["turns"][0]
-    assert (first["turn_id"], first["open"], first["rule"]) == ("u2", True, None)
+    assert (first["turn_id"], first["open"], first["ending"]) == ("u2", True, None)
     closed = ["u1"] if id_ in ("t1", "p1") else []
     assert [item["turn_id"] for item in result["turns"][1:]] == closed
 

@@ -300,11 +300,10 @@ def test_truncation_keeps_first_and_last_entries() -> None:
         "disconnects": 70,
         "reconnects": 69,
         "lost_to_gateway": False,
-        "gateway_failed": False,
         "turn_time_ms": 20_000,
         "elapsed_ms": 48_000,
         "extra_time_ms": 28_000,
-        "excused": False,
+        "impairment": None,
         "disconnected_at": "2026-03-01T20:15:37.900000Z",
     }
 
