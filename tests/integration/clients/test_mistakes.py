@@ -41,7 +41,7 @@ async def test_invalid_calls_publish_nothing(seatwarden: Seatwarden) -> None:
                 with pytest.raises((TypeError, ValueError)):
                     mistake(client)
             assert (await client.query("t1")).seats == []
-        fields = TURN.model_dump(include=events.TurnStarted.model_fields.keys())
+        fields = TURN.model_dump(include=set(events.TurnStarted.model_fields))
         turn = engine.start_turn(DiscardTurn(**fields, cards=["As", "Kd"]))
         with pytest.raises(ValueError, match="cards"):
             turn.choose("2c")
