@@ -58,6 +58,7 @@ def open_turn(step: Step) -> None:
         clock=clock,
         bank=from_seconds(start.time_bank_seconds) if isinstance(start, TimeBankTurn) else 0,
         is_shadow=bool(start.shadow),
+        batch_decision=bool(start.batch_decision),
         trace=event.trace,
     )
     outages = [outage for outage in context.outages if outage[1] > clock.started]
@@ -108,7 +109,7 @@ def close_turn(step: Step) -> None:
         _refund(step)
     elif turn.decision and (by in ("player", "engine") or event.name is Trigger.TURN_CANCELLED):
         _refund(step)
-        charge_bank(step)  # The action may be dated before the deadline.
+        charge_turn(step)  # The action may be dated before the deadline.
         if turn.grace:
             charge_grace(step)
     step.seat.remember_closed(turn.turn_id, turn.fingerprint)
@@ -171,11 +172,14 @@ def start_bank(step: Step) -> None:
     turn.in_bank, turn.presence_at_end, turn.buffer = True, Presence.CONNECTED, 0
 
 
-def charge_bank(step: Step) -> None:
-    """Record how much of the time bank the player has used."""
+def charge_turn(step: Step) -> None:
+    """Record how much of the time bank the player has used, unless the turn is impaired."""
     turn = step.turn
     if turn.in_bank and not turn.impairment:
         turn.bank_used = min(turn.bank, max(0, step.used - turn.timer_end))
+    if turn.impairment and turn.policy.budget:
+        # Otherwise the next turn's grace period would count this time from the same disconnect.
+        step.store(replace(step.account, charged_until=step.at))
 
 
 def start_buffer(step: Step) -> None:
@@ -336,6 +340,7 @@ def decide(step: Step) -> None:
         late_ms=max(0, step.cause.fired_at - step.at) // MILLISECOND,
         budget_left_ms=None if budget_left is None else budget_left // MILLISECOND,
         protection_left=entitlements.protection_left(step),
+        is_batched=turn.batch_decision,
     )
     step.effects.append(turn.decision)
     seat.remember_closed(turn.turn_id, turn.fingerprint)

@@ -106,7 +106,7 @@ async def test_gateway_reset_disconnects_its_sessions() -> None:
         await harness.start_turn(to_call=0)
         await harness.advance(1)
         await harness.publish("gateway.reset", {"gateway": "/engine"}, subject="-", key="all")
-        await harness.advance(20)
+        await harness.advance(23)  # The turn is impaired, so the buffer runs.
         assert [rule for _, _, rule, _ in harness.decisions()] == ["check-available"]
 
 

@@ -247,12 +247,16 @@ export class Client {
   }
 
   #receive({ content, properties: { correlationId } }) {
-    let event;
+    let events;
     try {
-      event = decode(content);
+      events = decode(content);
     } catch (error) {
       return this._log('error', `Discarding a malformed message: ${error.message}`);
     }
+    return events.forEach((event) => this.#accept(event, correlationId));
+  }
+
+  #accept(event, correlationId) {
     if (correlationId) {
       this._observe(event);
       return this.#queries.get(correlationId)?.(event);
