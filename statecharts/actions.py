@@ -210,6 +210,7 @@ def start_grace(step: Step) -> None:
     period_end = entitlements.grace_period(step)[1] if entitlements.is_owed_grace(step) else START
     minimum_end = turn.minimum_end if entitlements.is_owed_minimum(step) else START
     turn.grace = Grace(
+        start=step.now,
         end=max(period_end, minimum_end, min(step.now, turn.buffer_end)),
         charged=_chargeable_period(step),
         is_settled=bool(minimum_end) and not period_end,
@@ -261,7 +262,7 @@ def charge_grace(step: Step) -> None:
     """Charge the grace time that the player has used to their account."""
     turn, grace = step.turn, step.grace
     used = min(max(step.used, grace.extended_until), return_end(turn))
-    if grace.charged and used >= turn.end + grace.extension:
+    if grace.charged and used >= grace.start + grace.extension:
         _charge(step, *grace.charged, used)
 
 

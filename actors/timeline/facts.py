@@ -21,8 +21,9 @@ def find_facts(seat: Seat, used: Reading) -> Facts:
     turn_time, extra_time = turn.end, 0
     if grace := turn.grace:  # Otherwise the player got only the buffer, which anyone gets.
         turn_time += grace.extension
-        if not turn.impairment:
-            extra_time = max(0, min(max(used, grace.extended_until), grace.end) - turn_time)
+        counted = min(max(used, grace.extended_until), grace.end)
+        if not turn.impairment and counted >= grace.start + grace.extension:
+            extra_time = max(0, counted - turn_time)
     session = _find_loss(seat) if turn.disconnects else None
     return Facts(
         presence=seat.presence().value,

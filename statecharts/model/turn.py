@@ -49,6 +49,8 @@ class Choice(Stored, frozen=True):
 class Grace(Stored, frozen=True):
     """The extra time after the buffer. All times are readings."""
 
+    start: Reading
+    """When the state `grace` was entered. An action dated earlier has used none of it."""
     end: Reading
     charged: tuple[Reading, Reading] | None = None
     """The part that counts against the player's limits, or None if all of it is free."""

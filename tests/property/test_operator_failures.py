@@ -106,3 +106,11 @@ def test_without_a_failure_no_time_is_free_or_unreported(name: str, data: st.Dat
         assert charges.time_bank + charges.reported_extra_time >= beyond - ROUNDING
         if world.policy.budget:
             assert charges.time_bank + charges.budget >= beyond - ROUNDING
+
+
+@given(action=st.sampled_from([20_100, 22_900]))
+def test_action_in_the_buffer_is_not_extra_time_however_late_it_arrives(action: int) -> None:
+    sockets = [Socket(BEGINNING, 16_000, is_closed=True), Socket(19_000, NEVER, is_closed=True)]
+    turn = Turn(to_call=100, contributed=50, bank=0)
+    world = World(POLICIES.by_name["pokermagnet"], turn, sockets, action)
+    assert world.play(Failure(Kind.ENGINE_STALL, 5000, 60_000)).charges == world.play().charges
