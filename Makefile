@@ -13,7 +13,7 @@ PARALLEL := --numprocesses $(JOBS) --dist worksteal
 PYTEST := .venv/bin/pytest $(PARALLEL)
 INSTALL := .venv/bin/uv pip install --quiet --python .venv
 COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
-	--no-emit-index-url --custom-compile-command "make lock" pyproject.toml
+	--no-emit-index-url --custom-compile-command "make lock"
 
 .PHONY: help demo dev reference test test-all test-python clients deployment browser chaos sim fuzz bench lint audit lock diagrams schemas clean
 
@@ -39,7 +39,7 @@ test: .venv/ready ## Run the fast tests, installing RabbitMQ and PostgreSQL if n
 
 # Chaos tests run separately: on an overloaded machine a slow worker looks like a failed one.
 # RabbitMQ 3.10 repeats only what depends on the broker's version, in the short form.
-test-all: .venv/ready ## Run every test on RabbitMQ 4.2 and Python 3.11 and 3.14, and the broker tests on 3.10
+test-all: .venv/bench/ready ## Run every test on RabbitMQ 4.2 and Python 3.11 and 3.14, and the broker tests on 3.10
 	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 postgresql browser node go namespaces tools
 	SEATWARDEN_TEST_RABBITMQ=4.2 SEATWARDEN_TEST_LONG=1 $(PYTEST) --ignore tests/system/chaos
 	SEATWARDEN_TEST_RABBITMQ=4.2 SEATWARDEN_TEST_LONG=1 $(PYTEST) tests/system/chaos
@@ -78,7 +78,7 @@ fuzz: .venv/ready ## Fuzz the decoder and the worker loop (MINUTES=n each)
 	.venv/bin/python -m tests.property.fuzz decoder --minutes $(or $(MINUTES),10)
 	.venv/bin/python -m tests.property.fuzz loop --minutes $(or $(MINUTES),10)
 
-bench: .venv/ready ## Run the benchmark
+bench: .venv/bench/ready ## Run the benchmark, installing Celery and Dramatiq for comparison
 	@tests/setup.sh rabbitmq postgresql
 	.venv/bin/python -m tests.bench $(ARGS)
 
@@ -94,9 +94,10 @@ audit: .venv/ready ## Check the locked dependencies for known vulnerabilities
 	.venv/bin/python -m tests.integration.security.audit
 
 lock: .venv/created ## Update the lock files from pyproject.toml (ARGS=--upgrade for new releases)
-	$(COMPILE) --all-extras --group dev --output-file requirements.lock $(ARGS)
-	$(COMPILE) --extra http --extra postgres --constraint requirements.lock \
+	$(COMPILE) pyproject.toml --all-extras --group dev --output-file requirements.lock $(ARGS)
+	$(COMPILE) pyproject.toml --extra http --extra postgres --constraint requirements.lock \
 		--no-annotate --output-file deploy/requirements.lock
+	$(COMPILE) --group bench --no-annotate --output-file tests/bench/requirements.lock $(ARGS)
 
 diagrams: .venv/ready ## Regenerate the statechart diagrams
 	.venv/bin/seatwarden diagram --write
@@ -127,6 +128,13 @@ clean: ## Remove the virtual environment and caches
 	@$(INSTALL) --require-hashes -r requirements.lock
 	@$(INSTALL) --no-deps --no-build-isolation --editable .
 	@.venv/bin/uv pip check --quiet --python .venv
+	@touch $@
+
+# Celery pins packages to other versions than requirements.lock does.
+.venv/bench/ready: .venv/ready tests/bench/requirements.lock
+	@echo "Installing Celery and Dramatiq"
+	@.venv/bin/python -m venv --clear --without-pip $(@D)
+	@.venv/bin/uv pip install --quiet --python $(@D) --require-hashes -r tests/bench/requirements.lock
 	@touch $@
 
 .venv/python-%/ready: .venv/ready

@@ -14,6 +14,7 @@ from rich.console import Console
 
 from seatwarden_client import ClientError
 from tests.bench.parts import DISTURBED, PARTS, Benchmark, Size
+from tests.bench.peers import task_queues
 from tests.bench.report import BenchmarkError, Figure, Result, tabulate_figures, tabulate_results
 from tests.support.rabbitmq.nodes import BrokerMissingError, find
 
@@ -23,10 +24,6 @@ QUICK = Size(
     latency_seconds=1,
     backlog_turns=2000,
     storm_turns=50,
-    workers=(1, 2),
-    shards=(8,),
-    gateways=3,
-    tables=100,
     archived_turns=100,
 )
 
@@ -40,7 +37,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument(
         "--profile",
         metavar="COMMAND",
-        help="run during each measurement, and then interrupt; {pid} is a worker's process id"
+        help="run during each measurement, and then interrupt; {pid} is the worker's process id"
         " and {name} is the measurement's name",
     )
     arguments = parser.parse_args()
@@ -60,6 +57,11 @@ def main() -> None:
         f"Python {platform.python_version()}, RabbitMQ {find()}, {os.cpu_count()} CPUs,"
         f" load average {os.getloadavg()[0]:.1f}\n"
     )
+    if "storm" in (arguments.parts or PARTS) and not task_queues.are_installed():
+        console.print(
+            "Warning: the storm is not compared with Celery and Dramatiq, which are not installed."
+            " `make bench` installs them.\n"
+        )
     report, figures = {}, list[Figure]()
     with ExitStack() as cleanup:
         benchmark = Benchmark(QUICK if arguments.quick else Size(), arguments.profile, cleanup)

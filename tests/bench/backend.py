@@ -8,11 +8,11 @@ import asyncio
 import time
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
-from itertools import count, cycle
+from itertools import count
 from random import Random
-from typing import Any, NamedTuple
+from typing import Any
 
 from seatwarden_client import (
     BettingTurn,
@@ -20,12 +20,11 @@ from seatwarden_client import (
     Engine,
     Gateway,
     OutputEvent,
-    SeatChanged,
     Session,
     Turn,
 )
 from tests.bench.harness import STALL_SECONDS, Service, wait_for
-from tests.bench.report import BenchmarkError
+from tests.bench.report import Arrival, BenchmarkError
 
 EXPIRING = "expiring"
 """The prefix of the id of a turn that is meant to expire."""
@@ -41,17 +40,6 @@ LANES = 8
 TURNS_AHEAD = 400
 
 
-class Arrival(NamedTuple):
-    """A decision's deadline and the time at which the engine had it, in seconds since the epoch."""
-
-    deadline: float
-    time: float
-
-    @property
-    def lateness_ms(self) -> float:
-        return (self.time - self.deadline) * 1000
-
-
 @dataclass
 class Table:
     id: str
@@ -63,25 +51,20 @@ class Table:
 
 
 class Backend:
-    """One engine and its gateways, which share the players.
+    """One engine and one gateway.
 
     Attributes:
         events: The number of turn and connection events published.
         turns: The number of turns started.
-        countdowns: The number of `seat.changed` messages that the gateways have received.
     """
 
-    def __init__(self, url: str, gateways: int, tasks: asyncio.TaskGroup) -> None:
+    def __init__(self, url: str, tasks: asyncio.TaskGroup) -> None:
         self.engine = Engine(url, name="bench", on_event=self._on_engine_event)
-        self.gateways = [
-            Gateway(url, name=f"bench-{number}", on_event=self._on_gateway_event)
-            for number in range(gateways)
-        ]
-        self.events = self.turns = self.countdowns = 0
+        self.gateway = Gateway(url, name="bench")
+        self.events = self.turns = 0
         self.arrivals: list[Arrival] = []
         self._tasks = tasks
         self._running: set[asyncio.Task[None]] = set()
-        self._next_gateway = cycle(self.gateways)
         self._table_numbers = count()
         self._idle: deque[Table] = deque()
         self._rng = Random(1)
@@ -89,7 +72,7 @@ class Backend:
         self._decided: list[tuple[str, str]] = []
 
     def counts(self) -> dict[str, int]:
-        return {"events": self.events, "turns": self.turns, "countdowns": self.countdowns}
+        return {"events": self.events, "turns": self.turns}
 
     def decided_since(self, start: float) -> bool:
         """Return whether the latest decision was due at or after `start`."""
@@ -119,7 +102,7 @@ class Backend:
 
     async def flush(self) -> None:
         """Wait until the broker has confirmed the events so far."""
-        for client in (self.engine, *self.gateways):
+        for client in (self.engine, self.gateway):
             await client.flush()
 
     async def play_at(self, events_per_second: float) -> None:
@@ -176,12 +159,15 @@ class Backend:
         )  # fmt: skip
         return self.engine.start_turn(event)
 
-    async def await_decision(self, turn: Turn) -> None:
-        """Record when a turn is decided. The client then closes it with one more event."""
+    async def await_decision(self, turn: Turn, due: float | None = None) -> None:
+        """Record when a turn is decided. The client then closes it with one more event.
+
+        Lateness counts from `due`, in seconds since the epoch, or else from the stated deadline.
+        """
         outcome = await turn
         if outcome.decision is None:
             raise BenchmarkError(f"the engine gave up waiting for {turn.event.turn_id}: {outcome}")
-        self.arrivals.append(Arrival(outcome.decision.deadline.timestamp(), time.time()))
+        self.arrivals.append(Arrival(due or outcome.decision.deadline.timestamp(), time.time()))
         self.events += 1
 
     async def finish(self) -> None:
@@ -190,16 +176,16 @@ class Backend:
         await self.flush()
 
     async def catch_up(self, service: Service) -> None:
-        """Wait until the workers have committed every event, and check that none was refused."""
+        """Wait until the worker has committed every event, and check that none was refused."""
 
         def has_caught_up() -> bool:
             metrics = service.metrics()
             if refused := metrics["refused_events_total"]:
-                raise BenchmarkError(f"the workers refused {refused:.0f} events")
+                raise BenchmarkError(f"the worker refused {refused:.0f} events")
             return metrics["play_events"] >= self.events
 
-        if service.workers:
-            await wait_for(has_caught_up, "the workers to process every event")
+        if service.worker:
+            await wait_for(has_caught_up, "the worker to process every event")
 
     async def verify(self, service: Service) -> None:
         """Raise `BenchmarkError` unless exactly the expected decisions were made and received."""
@@ -209,7 +195,7 @@ class Backend:
         if wrong := wrong_turns(self._decided, self._expected):
             raise BenchmarkError(f"{len(wrong)} turns were decided wrongly, such as {wrong[:3]}")
         made = (await asyncio.to_thread(service.metrics))["decisions_total"]
-        if service.workers and made != len(self._expected):
+        if service.worker and made != len(self._expected):
             raise BenchmarkError(f"{made:.0f} decisions were made for {len(self._expected)} turns")
 
     async def _play(
@@ -244,7 +230,7 @@ class Backend:
         await asyncio.sleep(self._rng.uniform(0.1, 0.9) * SHORT_TURN_SECONDS)
 
     def _connect(self, table: Table, seat: int) -> None:
-        session = table.sessions[seat] = next(self._next_gateway).watch(table.player(seat), bool)
+        session = table.sessions[seat] = self.gateway.watch(table.player(seat), bool)
         for task in session._tasks:  # noqa: SLF001 - pings would take the service's share of the CPU
             task.cancel()
         session.join(table.id, seat)
@@ -260,32 +246,16 @@ class Backend:
         if isinstance(event, Decision):
             self._decided.append((event.turn_id, event.action))
 
-    def _on_gateway_event(self, event: OutputEvent) -> None:
-        self.countdowns += isinstance(event, SeatChanged)
-
 
 @asynccontextmanager
-async def open_backend(service: Service, gateways: int = 1) -> AsyncIterator[Backend]:
+async def open_backend(service: Service) -> AsyncIterator[Backend]:
     """Connect a backend, and verify its decisions after the block."""
-    barrier = asyncio.Barrier(LANES + 1)
-
-    async def keep_open(clients: Iterable[Engine | Gateway]) -> None:
-        async with AsyncExitStack() as stack:
-            for client in clients:
-                await stack.enter_async_context(client)
-            await barrier.wait()
-            await barrier.wait()
-
     try:
         async with asyncio.TaskGroup() as tasks:
-            backend = Backend(service.url, gateways, tasks)
-            clients: list[Engine | Gateway] = [backend.engine, *backend.gateways]
-            for lane in range(LANES):  # One after another, many gateways would take minutes.
-                tasks.create_task(keep_open(clients[lane::LANES]))
-            await barrier.wait()
-            yield backend
-            await backend.verify(service)
-            await barrier.wait()
+            backend = Backend(service.url, tasks)
+            async with backend.engine, backend.gateway:
+                yield backend
+                await backend.verify(service)
     except ExceptionGroup as errors:
         raise errors.exceptions[0] from errors
 

@@ -23,10 +23,11 @@ def persistent(body: bytes) -> aio_pika.Message:
 
 async def publish_seconds(node: Node, count: int) -> float:
     """Return the time to publish `count` messages and receive their confirms."""
-    async with _quorum_queue(node) as queue:
-        start = time.perf_counter()
-        await _publish(queue, count)
-        return time.perf_counter() - start
+    with node.vhost() as url:
+        async with quorum_queue(url) as queue:
+            start = time.perf_counter()
+            await _publish(queue, count)
+            return time.perf_counter() - start
 
 
 async def consume_rate(node: Node, count: int) -> float:
@@ -39,22 +40,23 @@ async def consume_rate(node: Node, count: int) -> float:
         if message.delivery_tag == count:
             done.set()
 
-    async with _quorum_queue(node) as queue:
-        await _publish(queue, count)
-        await queue.channel.set_qos(prefetch_count=PREFETCH)
-        start = time.perf_counter()
-        await queue.consume(handle)
-        await done.wait()
-        return count / (time.perf_counter() - start)
+    with node.vhost() as url:
+        async with quorum_queue(url) as queue:
+            await _publish(queue, count)
+            await queue.channel.set_qos(prefetch_count=PREFETCH)
+            start = time.perf_counter()
+            await queue.consume(handle)
+            await done.wait()
+            return count / (time.perf_counter() - start)
 
 
 @asynccontextmanager
-async def _quorum_queue(node: Node) -> AsyncIterator[AbstractQueue]:
-    with node.vhost() as url:
-        async with await aio_pika.connect(url) as connection:
-            channel = await connection.channel()
-            arguments = {"x-queue-type": "quorum"}
-            yield await channel.declare_queue("baseline", durable=True, arguments={**arguments})
+async def quorum_queue(url: str) -> AsyncIterator[AbstractQueue]:
+    """Connect and declare a quorum queue."""
+    async with await aio_pika.connect(url) as connection:
+        channel = await connection.channel()
+        arguments = {"x-queue-type": "quorum"}
+        yield await channel.declare_queue("baseline", durable=True, arguments={**arguments})
 
 
 async def _publish(queue: AbstractQueue, count: int) -> None:

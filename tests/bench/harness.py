@@ -1,4 +1,4 @@
-"""Workers as ordinary processes, observed only through their metrics and the broker."""
+"""A worker as an ordinary process, observed only through its metrics and the broker."""
 
 import asyncio
 import os
@@ -11,7 +11,7 @@ import time
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import ExitStack, asynccontextmanager, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from urllib.request import ProxyHandler, build_opener
 
@@ -22,7 +22,7 @@ from tests.bench.report import BenchmarkError
 from tests.support.rabbitmq.nodes import Node
 
 EXECUTABLE = str(Path(sys.executable).with_name("seatwarden"))
-DEFAULT_SHARDS = 8
+SHARDS = 8
 STALL_SECONDS = 300
 POLL_SECONDS = 0.1
 
@@ -82,33 +82,28 @@ class Worker:
 
 @dataclass
 class Service:
-    """A virtual host with the service's topology, and the processes that consume its shards."""
+    """A virtual host with the service's topology, and the worker or relay that consumes it."""
 
     node: Node
     url: str
-    shards: int
     profiler: str | None
     _cleanup: ExitStack
     _log: int
-    workers: list[Worker] = field(default_factory=list)
-    _pids: list[int] = field(default_factory=list)
+    worker: Worker | None = None
+    _pid: int | None = None
 
-    def start_worker(self, **settings: str) -> Worker:
-        """Start a worker with a metrics endpoint. `settings` are environment variables."""
+    def launch_worker(self, **settings: str) -> Worker:
+        """Start the worker without waiting for it. `settings` are environment variables."""
         address = f"127.0.0.1:{free_ports(1)[0]}"
         command = EXECUTABLE, "run", "--amqp", self.url
         process = self._spawn(*command, SEATWARDEN_HEALTH=address, **settings)
-        self.workers.append(Worker(process, address))
-        return self.workers[-1]
+        self.worker = Worker(process, address)
+        return self.worker
 
-    async def start_workers(self, count: int) -> None:
-        """Start workers, and wait until each has an equal share of the shards."""
-        for _ in range(count):
-            self.start_worker()
-        await wait_for(
-            lambda: all(w.metrics()["live_shards"] == self.shards / count for w in self.workers),
-            "the workers to share the shards",
-        )
+    async def start_worker(self) -> None:
+        """Start the worker, and wait until it has every shard."""
+        worker = self.launch_worker()
+        await wait_for(lambda: worker.metrics()["live_shards"] == SHARDS, "the worker to start")
 
     async def start_relay(self) -> None:
         """Start the relay in place of a worker."""
@@ -118,12 +113,8 @@ class Service:
             await wait_for(ready.exists, "the relay to start")
 
     def metrics(self) -> Counters:
-        """Return the sums of the workers' metrics."""
-        totals = Counters(float)
-        for worker in self.workers:
-            for name, value in worker.metrics().items():
-                totals[name] += value
-        return totals
+        """Return the worker's metrics. The relay has none."""
+        return self.worker.metrics() if self.worker else Counters(float)
 
     def usage(self) -> Counters:
         """Return `metrics`, with the broker's message counts and the CPU time of each party."""
@@ -135,7 +126,7 @@ class Service:
             " Sum(messages_received_total), Sum(messages_delivered_total)}"
         )
         broker, totals["published"], totals["delivered"] = map(int, reply.strip("{}").split(","))
-        totals["worker_cpu"] = sum(map(cpu_seconds, self._pids))
+        totals["worker_cpu"] = cpu_seconds(self._pid) if self._pid else 0
         totals["broker_cpu"] = cpu_seconds(int(broker))
         totals["backend_cpu"] = time.process_time()
         totals["seconds"] = time.monotonic()
@@ -157,11 +148,11 @@ class Service:
 
     @contextmanager
     def profiling(self, name: str) -> Iterator[None]:
-        """Attach the profiler, if there is one, to the first worker."""
-        if not (self.profiler and self.workers):
+        """Attach the profiler, if there is one, to the worker."""
+        if not (self.profiler and self.worker):
             yield
             return
-        command = self.profiler.format(pid=self.workers[0].process.pid, name=name)
+        command = self.profiler.format(pid=self.worker.process.pid, name=name)
         with subprocess.Popen(shlex.split(command)) as profiler:
             try:
                 yield
@@ -169,32 +160,32 @@ class Service:
                 profiler.send_signal(signal.SIGINT)
 
     def _spawn(self, *command: str, **settings: str) -> subprocess.Popen[bytes]:
-        environment = _environment(self.shards) | settings
+        environment = _environment() | settings
         process = subprocess.Popen(command, env=environment, stdout=self._log, stderr=self._log)
         self._cleanup.enter_context(process)
         self._cleanup.callback(process.kill)
-        self._pids.append(process.pid)
+        self._pid = process.pid
         return process
 
 
 @contextmanager
-def open_service(node: Node, shards: int, profiler: str | None) -> Iterator[Service]:
-    """Create a service without workers. A `BenchmarkError` is extended with the end of its log."""
+def open_service(node: Node, profiler: str | None) -> Iterator[Service]:
+    """Create a service without a worker. A `BenchmarkError` is extended with the end of its log."""
     with node.vhost() as url, tempfile.TemporaryFile("a+") as log, ExitStack() as cleanup:
         command = [EXECUTABLE, "topology", "apply", "--amqp", url]
         applied = subprocess.run(
-            command, env=_environment(shards), capture_output=True, text=True, check=False
+            command, env=_environment(), capture_output=True, text=True, check=False
         )
         if applied.returncode:
             raise BenchmarkError(f"cannot create the topology: {applied.stderr}")
         try:
-            yield Service(node, url, shards, profiler, cleanup, log.fileno())
+            yield Service(node, url, profiler, cleanup, log.fileno())
         except BenchmarkError as error:
             log.seek(0)
             raise BenchmarkError(f"{error}\nWorker log:\n{log.read()[-2000:]}") from error
 
 
-def _environment(shards: int) -> dict[str, str]:
+def _environment() -> dict[str, str]:
     excluded = ("SEATWARDEN_", "PYTHONPATH")
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(excluded)}
-    return {**inherited, "SEATWARDEN_SHARDS": str(shards)}
+    return {**inherited, "SEATWARDEN_SHARDS": str(SHARDS)}

@@ -1,9 +1,10 @@
 """The latency baseline: a worker's three durable hops, and nothing else.
 
 At a deadline, the relay sends a tick through the shard's queue, writes it to the journal, reads it
-back and publishes a decision. Like a worker, it runs on uvloop, and journals all other messages in
-groups before it acknowledges them. It keeps no state, validates nothing, and sends no countdowns,
-replies or audit records. It only parses messages that mention an expiring turn.
+back and publishes a decision. Like a worker, it runs on uvloop, sends each commit's decisions as
+one batch, and journals all other messages in groups before it acknowledges them. It keeps no state,
+validates nothing, and sends no countdowns, replies or audit records. It only parses messages that
+mention an expiring turn, and serves one engine.
 
 Usage: python -m tests.bench.relay URL READY_FILE
 """
@@ -24,13 +25,13 @@ from aio_pika.abc import AbstractChannel, AbstractIncomingMessage
 from actors.broker.topology import DECISIONS, Layout
 from tests.bench.backend import EXPIRING
 from tests.bench.baselines import ACK_EVERY, PREFETCH, persistent
-from tests.bench.harness import DEFAULT_SHARDS
+from tests.bench.harness import SHARDS
 
-LAYOUT = Layout(shards=DEFAULT_SHARDS)
+LAYOUT = Layout(shards=SHARDS)
 
 
 class ShardRelay:
-    """Relays one shard. A tick has an no exchange, the decision as body and the engine as type."""
+    """Relays one shard. A tick has no exchange, the decision as body and the engine as type."""
 
     def __init__(self, shard: int, publisher: AbstractChannel, tasks: asyncio.TaskGroup) -> None:
         self._queue, self._journal = LAYOUT.queue(shard), LAYOUT.journal(shard)
@@ -79,9 +80,10 @@ class ShardRelay:
             record = persistent(b"\n".join(message.body for message in batch))
             self._tasks.create_task(self._publisher.default_exchange.publish(record, self._journal))
             await self._read_back.wait()
-            for tick in (message for message in batch if not message.exchange):
-                key = f"decision.made.relay.relay.{tick.type}"
-                self._tasks.create_task(decisions.publish(persistent(tick.body), key))
+            if ticks := [message for message in batch if not message.exchange]:
+                body = b"[%b]" % b",".join(tick.body for tick in ticks)
+                key = f"decision.made.relay.relay.{ticks[0].type}"
+                self._tasks.create_task(decisions.publish(persistent(body), key))
             self._tasks.create_task(batch[-1].ack(multiple=True))
 
     async def _on_record(self, record: AbstractIncomingMessage) -> None:

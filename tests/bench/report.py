@@ -13,6 +13,17 @@ class BenchmarkError(Exception):
     """A measurement is invalid, for example because the worker made a wrong decision."""
 
 
+class Arrival(NamedTuple):
+    """A decision's deadline and the time at which the engine had it, in seconds since the epoch."""
+
+    deadline: float
+    time: float
+
+    @property
+    def lateness_ms(self) -> float:
+        return (self.time - self.deadline) * 1000
+
+
 class Result(NamedTuple):
     """One measured value."""
 
@@ -22,20 +33,21 @@ class Result(NamedTuple):
 
 
 class Figure(NamedTuple):
-    """A value that has a target, and the measurement and baseline from which it is derived."""
+    """The ratio of a measurement to its baseline, and the target for that ratio."""
 
     name: str
-    value: float
-    bound: Literal["at most", "at least", "under"]
-    target: float
     measured: Result
     baseline: Result
+    bound: Literal["at most", "at least"]
+    target: float
+
+    @property
+    def value(self) -> float:
+        return self.measured.value / self.baseline.value
 
     @property
     def is_met(self) -> bool:
-        if self.value == self.target:
-            return self.bound != "under"
-        return (self.value > self.target) == (self.bound == "at least")
+        return self.value <= self.target if self.bound == "at most" else self.value >= self.target
 
 
 def percentile(values: Iterable[float], fraction: float) -> float:
@@ -62,9 +74,9 @@ def tabulate_figures(figures: Iterable[Figure]) -> Table:
     rounds = defaultdict[str, list[Figure]](list)
     for figure in figures:
         rounds[figure.name].append(figure)
-    table = Table("figure", "value", "target", "", "measured", "baseline", box=None)
+    table = Table("figure", "ratio", "target", "", "measured", "baseline", box=None)
     for name, each in rounds.items():
-        figure = sorted(each)[len(each) // 2]
+        figure = sorted(each, key=lambda other: other.value)[len(each) // 2]
         table.add_row(
             name,
             f"{_number(figure.value)} {_range([other.value for other in each])}",

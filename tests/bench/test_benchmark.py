@@ -11,6 +11,7 @@ import pytest
 from tests.bench.backend import open_backend, wrong_turns
 from tests.bench.harness import Service, open_service
 from tests.bench.parts import PARTS
+from tests.bench.peers import task_queues
 from tests.bench.report import BenchmarkError, Figure, Result
 from tests.support.rabbitmq.nodes import Node
 
@@ -22,12 +23,10 @@ def test_wrong_decisions_are_detected() -> None:
     assert wrong == ["changed", "extra", "missing", "twice"]
 
 
-@pytest.mark.parametrize(
-    ("bound", "met"), [("at most", [1, 2]), ("under", [1]), ("at least", [2, 3])]
-)
+@pytest.mark.parametrize(("bound", "met"), [("at most", [1, 2]), ("at least", [2, 3])])
 def test_figure_is_compared_with_its_target(bound: Any, met: list[int]) -> None:
-    result = Result("", 1)
-    assert [n for n in (1, 2, 3) if Figure("", n, bound, 2, result, result).is_met] == met
+    figures = [Figure("", Result("", 10 * n), Result("", 10), bound, 2) for n in (1, 2, 3)]
+    assert [figure.value for figure in figures if figure.is_met] == met
 
 
 @pytest.mark.slow
@@ -37,8 +36,8 @@ async def test_unexpected_decision_fails_the_measurement(shared_node: Node) -> N
             table = backend.open_table()
             await backend.start_turn(table, 0.1)
 
-    with open_service(shared_node, shards=1, profiler=None) as service:
-        await service.start_workers(1)
+    with open_service(shared_node, profiler=None) as service:
+        await service.start_worker()
         with pytest.raises(BenchmarkError, match=r"decisions|decided"):
             await let_a_turn_expire(service)
 
@@ -48,8 +47,10 @@ async def test_unexpected_decision_fails_the_measurement(shared_node: Node) -> N
 def test_quick_run_reports_every_part_and_figure(tmp_path: Path) -> None:
     output = tmp_path / "bench.json"
     command = [sys.executable, "-m", "tests.bench", "--quick", "--json", str(output)]
-    subprocess.run(command, cwd=Path(__file__).parents[2], check=True)
+    printed = subprocess.check_output(command, cwd=Path(__file__).parents[2], text=True)
     report = json.loads(output.read_text())
     assert [part for part, results in report.items() if results] == list(PARTS)
-    figures = [part for part, results in report.items() for each in results if "target" in each]
-    assert figures == ["latency", "storm", "throughput", "scale", "gateways"]
+    targets = [each["target"] for part in report.values() for each in part if "target" in each]
+    has_peers = task_queues.are_installed()
+    assert targets == [0.6] * has_peers + [2.5, 3, 0.47]
+    assert ("`make bench`" in printed) != has_peers

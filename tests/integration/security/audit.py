@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 ROOT = Path(__file__).parents[3]
-LOCKS = (ROOT / "requirements.lock", ROOT / "deploy" / "requirements.lock")
+LOCKS = [ROOT / directory / "requirements.lock" for directory in (".", "deploy", "tests/bench")]
 PIP_AUDIT_VERSION = "2.10.1"
 TIMEOUT_SECONDS = 180
 _ARGUMENTS = ("pip-audit", "--disable-pip", "--require-hashes", "--format", "json", "-r")

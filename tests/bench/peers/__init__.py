@@ -1,0 +1,1 @@
+"""The storm on Celery and Dramatiq, which run in processes of their own."""

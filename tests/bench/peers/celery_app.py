@@ -1,0 +1,31 @@
+"""Celery's worker and, when run as a script, its scheduler. See `task_queues.py`."""
+
+import os
+import sys
+from datetime import UTC, datetime
+
+from celery import Celery
+
+is_scheduler = __name__ == "__main__"
+app = Celery(broker=os.environ["BENCH_URL"])
+app.conf.update(
+    task_acks_late=True,  # Otherwise a crash could lose a decision.
+    task_ignore_result=True,
+    worker_prefetch_multiplier=0,  # No limit. A worker holds each delayed task until it is due.
+    worker_enable_remote_control=False,
+    broker_pool_limit=64,  # A connection for each thread.
+    broker_transport_options={"confirm_publish": not is_scheduler},
+)
+
+
+def publish(body: str) -> None:
+    with app.producer_or_acquire() as producer:
+        producer.publish(body.encode(), routing_key=os.environ["BENCH_QUEUE"], delivery_mode=2)
+
+
+task = app.task(publish, name="publish")
+
+if is_scheduler:
+    for line in sys.stdin:
+        task.apply_async([line], eta=datetime.fromtimestamp(float(line.split()[0]), UTC))
+    app.close()
