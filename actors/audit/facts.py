@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from actors.audit.ending import REPLACED, Ending, How, find_ending, find_opening
 from statecharts.base.formatting import process_name
-from statecharts.base.states import OPEN_STATES
+from statecharts.base.states import GRACE_STATES, OPEN_STATES
 from statecharts.base.time import MILLISECOND, from_rfc3339
 from statecharts.model.presence import Presence
 from statecharts.policies.rules import Action
@@ -53,7 +53,11 @@ def count_extra_ms(data: Event, ending: Ending) -> int:
     extra_ms = int(data["facts"]["extra_time_ms"])
     if ending.decision and ending.how in {How.PLAYER, How.ENGINE}:
         # The facts run up to the decision, but the report of an earlier action may have been late.
-        unused = from_rfc3339(ending.decision["deadline"]) - from_rfc3339(ending.at)
+        acted_at = from_rfc3339(ending.at)
+        changes = (entry for entry in data["entries"] if entry.get("to") in GRACE_STATES)
+        if all(acted_at < from_rfc3339(entry["at"]) for entry in changes):
+            return 0
+        unused = from_rfc3339(ending.decision["deadline"]) - acted_at
         return max(0, extra_ms - max(0, unused) // MILLISECOND)
     return extra_ms
 
