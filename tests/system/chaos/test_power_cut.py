@@ -2,7 +2,6 @@
 
 import asyncio
 import itertools
-import json
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import AsyncExitStack, ExitStack
@@ -19,6 +18,7 @@ from actors.broker.streams import subscribe
 from actors.broker.topology import DECISIONS, Layout
 from actors.broker.transport import Binding, Message, Queue, Topology
 from seatwarden_client import Engine, Gateway
+from statecharts.messages.batches import load_all
 from tests.support.archiver import archiver_process, new_archive
 from tests.support.clients import answer, betting_turn
 from tests.support.rabbitmq.nodes import Node
@@ -89,10 +89,10 @@ async def read_decisions(url: str) -> dict[tuple[str, str], set[tuple[str, str, 
     await connection.publish(Message("", READER, b""))
     async with subscribe(connection, READER, prefetch=0) as reader:
         while body := (await reader.next(TIMEOUT_SECONDS)).body:
-            event = json.loads(body)
-            data = event["data"]
-            decision = event["id"], data["action"], data["deadline"]
-            decisions[data["table_id"], data["turn_id"]].add(decision)
+            for event in load_all(body):
+                data = event["data"]
+                decision = event["id"], data["action"], data["deadline"]
+                decisions[data["table_id"], data["turn_id"]].add(decision)
     await connection.close()
     return decisions
 
