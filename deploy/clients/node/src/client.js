@@ -12,7 +12,7 @@ const QUERY_RETRY_MS = 2000;
 const MAX_QUERY_RETRY_MS = 30_000;
 const MAX_BACKLOG = 1000;
 const DROPS_PER_LOG_LINE = 1000;
-const DEFAULTS = { timeoutMs: 10_000, maxPending: 100_000, logger: console };
+const DEFAULTS = { timeoutMs: 10_000, maxPending: 100_000, allowanceSeconds: 300, timeScale: 1, logger: console };
 
 /**
  * What engines and gateways share. `index.d.ts` documents the public methods, and those with an
@@ -174,7 +174,7 @@ export class Client {
 
   async #close() {
     const drain = async () => {
-      while (this.#backlogs.size) await [...this.#backlogs.values()][0].handled;
+      while (this.#backlogs.size && !this.#stop.signal.aborted) await [...this.#backlogs.values()][0].handled;
       while (this.#outgoing.size) await this._flush();
     };
     this._isClosing = true;
@@ -204,7 +204,7 @@ export class Client {
         if (!this.#hasStarted) this._probe().then(() => connection.isOpen && this.#settled.resolve());
       }
       const error = await connection.ended;
-      if (!this.#hasStarted && denials.push(denial(error, this._options.role)) === this.#urls.length) {
+      if (!this.#hasStarted && denials.push(denial(error)) === this.#urls.length) {
         if (denials.every(Boolean)) this.#stop.abort(denials[0]);
         else this.#settled.resolve();
       }
@@ -247,29 +247,26 @@ export class Client {
   }
 
   #receive({ content, properties: { correlationId } }) {
-    let events;
+    let events = [];
     try {
       events = decode(content);
     } catch (error) {
-      return this._log('error', `Discarding a malformed message: ${error.message}`);
+      this._log('error', `Discarding a malformed message: ${error.message}`);
     }
-    return events.forEach((event) => this.#accept(event, correlationId));
+    for (const event of events) {
+      if (!correlationId && (this._isClosing || this.#seenIds.has(event.id))) continue;
+      this._observe(event);
+      if (correlationId) this.#queries.get(correlationId)?.(event);
+      else this.#enqueue(event);
+    }
   }
 
-  #accept(event, correlationId) {
-    if (correlationId) {
-      this._observe(event);
-      return this.#queries.get(correlationId)?.(event);
-    }
-    if (this._isClosing || this.#seenIds.has(event.id)) return undefined;
+  /** Remember an output, and pass it to the backend's handler after its table's earlier ones. */
+  #enqueue(event) {
     if (this.#seenIds.add(event.id).size >= 2 * REMEMBERED_IDS) {
       this.#seenIds = new Set([...this.#seenIds].slice(-REMEMBERED_IDS));
     }
-    this._observe(event);
-    return this._options.onEvent && this.#enqueue(event);
-  }
-
-  #enqueue(event) {
+    if (!this._options.onEvent) return;
     const { table_id } = event.data;
     const backlog = this.#backlogs.get(table_id);
     if (!backlog) {
@@ -283,14 +280,11 @@ export class Client {
   }
 
   async #handleTable(tableId, events) {
-    try {
-      while (events.length) {
-        const { type, data } = events.shift();
-        await this.#retry(`The handler for ${type}`, () => this._options.onEvent(type, data));
-      }
-    } finally {
-      this.#backlogs.delete(tableId);
+    while (events.length) {
+      const { type, data } = events.shift();
+      await this.#retry(`The handler for ${type}`, () => this._options.onEvent(type, data));
     }
+    this.#backlogs.delete(tableId);
   }
 
   /** Repeat an operation until it succeeds or the client stops. */

@@ -2,15 +2,21 @@ import { once } from 'node:events';
 import { checkServerIdentity } from 'node:tls';
 import amqp from 'amqplib';
 import { ClientError, withTimeout } from './errors.js';
-import { bindingKey } from './messages.js';
+import { tokenOf } from './messages.js';
 import { refuse } from './validation.js';
 
 const EVENTS = 'seatwarden.events';
 const OUTPUTS = 'seatwarden.decisions';
 const REPLIES = 'amq.rabbitmq.reply-to';
 const QUEUE_ARGUMENTS = { 'x-queue-type': 'quorum', 'x-expires': 300_000 };
-const ACCESS_REFUSED = 403;
 const PREFETCH = 1000;
+// By message, because amqplib gives handshake errors no code.
+const DENIALS = [
+  [/^Handshake terminated by server: 403/, 'authentication', 'Check the user name and password in the URL'],
+  [/got <ConnectionClose/, 'permission', 'Check that the virtual host exists, is running and admits this user'],
+  [/ACCESS_REFUSED/, 'permission', "Connect as a user with the permissions of this client's role"],
+  [/user_id property/, 'permission', 'Set userId to the authenticated user'],
+];
 
 /** Return the broker's URLs, with a default heartbeat. The error omits them, to hide the password. */
 export function parseUrls(role, url) {
@@ -26,22 +32,9 @@ export function parseUrls(role, url) {
 }
 
 /** Return a ClientError if an AMQP error means that the broker denied access, or else undefined. */
-export function denial(error, role) {
-  // amqplib gives handshake errors no code.
-  if (/^Handshake terminated by server: 403/.test(error.message)) {
-    return new ClientError('authentication', 'Check the user name and password in the URL', error);
-  }
-  if (/^Expected ConnectionOpenOk; got <ConnectionClose/.test(error.message)) {
-    const fix = "Check that the URL's virtual host exists, is running and admits this user";
-    return new ClientError('permission', fix, error);
-  }
-  if (error.code === ACCESS_REFUSED) {
-    return new ClientError('permission', `Connect as a user with ${role} permissions`, error);
-  }
-  if (/user_id property/.test(error.message)) {
-    return new ClientError('permission', 'Set userId to the authenticated user', error);
-  }
-  return undefined;
+export function denial(error) {
+  const [, code, fix] = DENIALS.find(([pattern]) => pattern.test(error.message)) ?? [];
+  return code && new ClientError(code, fix, error);
 }
 
 /** One AMQP connection. Any failure ends it, and the client then opens another. */
@@ -142,7 +135,7 @@ export class Connection {
     const channel = await this.#model.createChannel();
     channel.on('error', this.#destroy);
     await channel.assertQueue(queue, { arguments: QUEUE_ARGUMENTS });
-    await channel.bindQueue(queue, OUTPUTS, bindingKey(role, source));
+    await channel.bindQueue(queue, OUTPUTS, `${role === 'engine' ? '*.*.*.*' : 'gateway'}.${tokenOf(source)}`);
     await channel.prefetch(PREFETCH);
     const receive = (message) => {
       if (!message) return this.#destroy(new Error(`The broker cancelled the consumer of ${queue}`));

@@ -12,11 +12,10 @@ const PAUSE_EVENTS = ['table.paused', 'table.resumed', 'table.closed'];
 export class Engine extends Client {
   #answeredAt = -Infinity;
   #recovering = new Set(); // The tables whose pause this engine has not changed since `recover`.
-  #turns;
+  #turns = new OpenTurns(this);
 
   constructor(url, options) {
     super('engine', url, options);
-    this.#turns = new OpenTurns(this, this._options);
   }
 
   get isAnswering() {

@@ -14,11 +14,10 @@ const NO_PONGS =
 export class Gateway extends Client {
   #sessions = new Set(); // Those that are open, and those whose disconnects a power cut could undo.
   #isFirstPing = true;
-  #intervalMs;
+  #intervalMs = INTERVAL_MS / this._options.timeScale;
 
   constructor(url, options) {
     super('gateway', url, options);
-    this.#intervalMs = INTERVAL_MS / (this._options.timeScale ?? 1);
   }
 
   watch(player_id, pingOrSocket) {

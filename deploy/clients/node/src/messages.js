@@ -32,10 +32,6 @@ export function tokenOf(text) {
   return `%%${createHash('sha256').update(text).digest('hex').slice(0, 32)}`;
 }
 
-export function bindingKey(role, source) {
-  return role === 'engine' ? `*.*.*.*.${tokenOf(source)}` : `gateway.${tokenOf(source)}`;
-}
-
 /** Return a strictly increasing timestamp, because the service orders events by their time. */
 function timestamp() {
   lastMicroseconds = Math.max(Date.now() * 1000, lastMicroseconds + 1);

@@ -34,7 +34,6 @@ function adapt(target, { pong, close }) {
 /** One connection of one player, who may be seated at several tables. It is alive while pongs arrive. */
 export class Session {
   #seats = new Map(); // By table: the `ids` of the last connect, whether it `isOpen`, and its `end`.
-  #isAlive = true;
   #lastPong = new Date();
   #playerId;
   #gateway;
@@ -42,6 +41,7 @@ export class Session {
   #intervalMs;
   #pings;
   #timeout;
+  isAlive = true;
 
   constructor(playerId, pingOrSocket, gateway, intervalMs) {
     this.#playerId = playerId;
@@ -55,16 +55,12 @@ export class Session {
     if (this.#transport.isClosed) this.close();
   }
 
-  get isAlive() {
-    return this.#isAlive;
-  }
-
   join(table_id, seat, options) {
     const { sole } = checkCall('join', { table_id, seat }, options);
     this.leave(table_id);
-    this.#connect(table_id, seat, { sole: sole && this.#isAlive });
+    this.#connect(table_id, seat, { sole: sole && this.isAlive });
     // The socket may have died while the player was being seated.
-    if (!this.#isAlive) this.#disconnect(table_id, new Date());
+    if (!this.isAlive) this.#disconnect(table_id, new Date());
   }
 
   leave(table_id) {
@@ -78,7 +74,7 @@ export class Session {
     if (!this.#transport) return;
     this.#gateway._onPing(true);
     clearTimeout(this.#timeout);
-    [this.#timeout, this.#lastPong, this.#isAlive] = [undefined, new Date(), true];
+    [this.#timeout, this.#lastPong, this.isAlive] = [undefined, new Date(), true];
     for (const [tableId, { ids, isOpen }] of this.#seats) {
       if (!isOpen) this.#connect(tableId, ids.seat);
     }
@@ -97,7 +93,7 @@ export class Session {
   /** Repeat what the service should know, after a reset. It would assume an unknown player present. */
   _restate() {
     for (const [tableId, { ids, end }] of this.#seats) {
-      if (this.#isAlive) this.#connect(tableId, ids.seat, { force: true });
+      if (this.isAlive) this.#connect(tableId, ids.seat, { force: true });
       else if (end) this.#report(...end);
     }
   }
@@ -110,7 +106,7 @@ export class Session {
     try {
       await ping();
     } catch (error) {
-      if (this.#isAlive) this.#gateway._log('warn', `Pinging ${this.#playerId} failed: ${describe(error)}`);
+      if (this.isAlive) this.#gateway._log('warn', `Pinging ${this.#playerId} failed: ${describe(error)}`);
     }
   }
 
@@ -127,7 +123,7 @@ export class Session {
   }
 
   #lose(reason) {
-    this.#isAlive = false;
+    this.isAlive = false;
     for (const tableId of this.#seats.keys()) this.#disconnect(tableId, this.#lastPong, reason);
   }
 

@@ -15,10 +15,7 @@ export const CANCELLED = Object.freeze({ by: 'cancelled' });
 
 const now = () => performance.now();
 const toMonotonic = (time, reference = Date.now()) => now() + (new Date(time) - new Date(reference));
-const decided = (decision) => {
-  const { action, card } = decision;
-  return { by: 'decision', action, ...(card && { card }), decision };
-};
+const decided = (decision) => ({ by: 'decision', action: decision.action, card: decision.card, decision });
 
 export const idsOf = ({ table_id, seat, hand_id, turn_id }) => ({ table_id, seat, hand_id, turn_id });
 
@@ -30,7 +27,7 @@ class OpenTurn {
   result = deferred();
   notified = Promise.resolve(); // The latest call of `onDeadline`.
   isOpen = true;
-  wake = () => {};
+  recheckMs = RECHECK_MS;
 
   constructor(event, table, allowanceMs, start, onDeadline) {
     Object.assign(this, { event, table, allowanceMs, start, onDeadline });
@@ -45,6 +42,15 @@ class OpenTurn {
   get fallbackAt() {
     if (this.table.pausedAt !== undefined) return Infinity;
     return Math.max(this.actBy, this.ends + (this.reason === 'uncovered' ? 0 : this.allowanceMs));
+  }
+
+  get isDecidable() {
+    return this.reason === 'unavailable' && this.fallbackAt < Infinity;
+  }
+
+  /** When to query the table or, if no decision can come, to fall back. */
+  get dueAt() {
+    return this.isDecidable ? Math.min(this.fallbackAt, this.expected) + OVERDUE_MS : this.fallbackAt;
   }
 
   postpone(milliseconds) {
@@ -63,16 +69,6 @@ class OpenTurn {
     else this.given = actBy;
     if (this.until > now()) this.follows = 'service';
   }
-
-  /** Wait until a time, or until `wake` is called. */
-  async sleepUntil(time) {
-    let timer;
-    await new Promise((resolve) => {
-      this.wake = resolve;
-      timer = setTimeout(resolve, Math.min(time - now(), MAX_TIMER_MS));
-    });
-    clearTimeout(timer);
-  }
 }
 
 /** Follows an engine's events and the service's outputs, and ends each turn exactly once. */
@@ -80,13 +76,11 @@ export class OpenTurns {
   #tables = new Map();
   #policies;
   #client;
-  #queries = 0;
+  #querying = new Set(); // The turns that are waiting for a reply.
   #unqueried = new Set(); // The overdue turns that MAX_QUERIES has held back, oldest first.
-  #options;
 
-  constructor(client, { shadow = false, allowanceSeconds = 300 }) {
+  constructor(client) {
     this.#client = client;
-    this.#options = { shadow, allowanceSeconds };
   }
 
   /** Track a turn, which replaces any other at its seat. `start` is its buffered event. */
@@ -97,7 +91,6 @@ export class OpenTurns {
     const turn = new OpenTurn(event, table, this.#allowanceMs(event), start, onDeadline);
     table.turns.set(event.seat, turn);
     this.#refresh(turn);
-    if (!this.#options.shadow) this.#timeOut(turn);
     return turn;
   }
 
@@ -115,9 +108,7 @@ export class OpenTurns {
     if (!turn.isOpen) return false;
     const { by, action } = outcome;
     const [type, fields] = by === 'cancelled' ? ['turn.cancelled'] : ['turn.acted', { action, by }];
-    if (!turn.start.isDropped) {
-      this.#client._queue(type, { ...idsOf(turn.event), ...fields }, { force: true });
-    }
+    if (!turn.start.isDropped) this.#client._queue(type, { ...idsOf(turn.event), ...fields }, { force: true });
     turn.result.resolve(outcome);
     this.#remove(turn);
     return true;
@@ -159,7 +150,7 @@ export class OpenTurns {
   observeOutput({ type, data }) {
     if (type === 'table.state') this.#learnAllowances(data);
     const turn = this.find(data);
-    if (this.#options.shadow || !turn || turn.event.hand_id !== data.hand_id) return;
+    if (this.#client._options.shadow || !turn || turn.event.hand_id !== data.hand_id) return;
     if (type === 'decision.made') this.end(turn, decided(data));
     if (type === 'turn.uncovered') turn.reason = 'uncovered';
     if (type === 'event.refused' && data.refused_id === turn.start.id) {
@@ -170,17 +161,18 @@ export class OpenTurns {
     this.#refresh(turn);
   }
 
-  /** Reconsider a turn's timeout and its countdown, and report a change of the countdown. */
+  /** After any change, set the turn's one timer and report its countdown. */
   #refresh(turn) {
-    turn.wake();
     clearTimeout(turn.timer);
     if (!turn.isOpen) return;
-    if (turn.follows === 'service' && turn.fallbackAt < Infinity && !this.#options.shadow) {
+    if (turn.fallbackAt < Infinity && !this.#client._options.shadow) {
       // Once the player's time is over, wait for the service's next message only if one is likely.
-      const isWaiting = now() >= turn.given && turn.reason === 'unavailable' && this.#client.isAnswering;
-      const due = isWaiting ? Math.max(turn.given, turn.until) + OVERDUE_MS + QUERY_MS : turn.given;
-      if (now() >= due) turn.follows = 'fallback';
-      else turn.timer = setTimeout(() => this.#refresh(turn), Math.min(due - now(), MAX_TIMER_MS));
+      const isWaiting = now() >= turn.given && turn.isDecidable && this.#client.isAnswering;
+      const overdueAt = isWaiting ? Math.max(turn.given, turn.until) + OVERDUE_MS + QUERY_MS : turn.given;
+      if (turn.follows === 'service' && now() >= overdueAt) turn.follows = 'fallback';
+      const dueAt = this.#querying.has(turn) ? Infinity : turn.dueAt;
+      const delay = Math.min(dueAt, turn.follows === 'service' ? overdueAt : Infinity) - now();
+      turn.timer = setTimeout(() => this.#onTimer(turn), Math.min(Math.max(0, delay), MAX_TIMER_MS));
     }
     const times = { service: turn.given, fallback: turn.fallbackAt, pause: Infinity };
     const shown = turn.fallbackAt === Infinity ? Infinity : times[turn.follows];
@@ -193,43 +185,38 @@ export class OpenTurns {
       .catch((error) => this.#client._log('error', `onDeadline failed: ${describe(error)}`));
   }
 
-  async #timeOut(turn) {
-    for (let recheckMs = RECHECK_MS; turn.isOpen; ) {
-      const isDecidable = turn.reason === 'unavailable' && turn.fallbackAt < Infinity;
-      const due = isDecidable ? Math.min(turn.fallbackAt, turn.expected) + OVERDUE_MS : turn.fallbackAt;
-      if (now() < due) {
-        await turn.sleepUntil(due);
-        continue;
-      }
+  async #onTimer(turn) {
+    if (now() >= turn.dueAt && !this.#querying.has(turn)) {
+      const { isDecidable } = turn;
       if (isDecidable) await this.#catchUp(turn);
       // Unanswered queries stay in the service's queue, so ask less and less often.
-      if (turn.expected < now()) {
-        turn.expected = now() + recheckMs;
-        recheckMs *= 2;
-      }
+      if (turn.expected < now()) [turn.expected, turn.recheckMs] = [now() + turn.recheckMs, 2 * turn.recheckMs];
       if (turn.isOpen && (!isDecidable || now() >= turn.fallbackAt + OVERDUE_MS)) this.#fallBack(turn);
     }
+    this.#refresh(turn);
   }
 
   /** Query the table, in case a message was lost or went to another consumer. */
   async #catchUp(turn) {
-    if (this.#queries >= MAX_QUERIES && now() < turn.fallbackAt) {
+    if (this.#querying.size >= MAX_QUERIES && now() < turn.fallbackAt) {
       this.#unqueried.add(turn);
       return;
     }
     const { table_id, seat, turn_id } = turn.event;
-    this.#queries++;
+    this.#querying.add(turn);
+    this.#refresh(turn); // The countdown may change meanwhile.
     // Without a reply, the fallback logs the problem.
     const reply = await this.#client._query(table_id, QUERY_MS).catch(() => undefined);
-    this.#queries--;
+    this.#querying.delete(turn);
     const state = reply?.data.seats.find((it) => it.seat === seat && it.turn_id === turn_id);
     if (!state || !turn.isOpen) return;
     if (state.decision) {
-      if (!this.end(turn, decided(state.decision.data)) || !this.#unqueried.size) return;
+      this.end(turn, decided(state.decision.data));
+      if (!this.#unqueried.size) return;
       const [waiting] = this.#unqueried; // One decision was missing, so others may be.
       this.#unqueried.delete(waiting);
       waiting.expected = -Infinity;
-      waiting.wake();
+      this.#refresh(waiting);
     } else if (reply.data.paused && turn.fallbackAt < Infinity) {
       this.#client._log('warn', `Table ${table_id} is paused, but not by this engine: resume it`);
       turn.actBy = Math.max(turn.actBy, now() + turn.durationMs + turn.allowanceMs);
@@ -237,7 +224,6 @@ export class OpenTurns {
     } else {
       turn.announce(state.state, state, reply.time);
     }
-    this.#refresh(turn);
   }
 
   #fallBack(turn) {
@@ -271,7 +257,7 @@ export class OpenTurns {
     const find = (name) => allowances.find((allowance) => allowance.policy === name);
     // Until the turn is refused, its worker may have a policy that the probed one lacks.
     const known = find(policy || default_policy) ?? (isRefused && find(default_policy));
-    if (!known) return this.#options.allowanceSeconds * 1000;
+    if (!known) return this.#client._options.allowanceSeconds * 1000;
     return (known.seconds + known.turn_time_factor * turn_seconds) * 1000;
   }
 

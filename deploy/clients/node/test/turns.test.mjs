@@ -28,6 +28,7 @@ for (const { name, turn: fields, steps = [], ends, shows, ...options } of JSON.p
     const [reported, shown] = [[], []];
     let seat, ended;
     const client = {
+      _options: { shadow, allowanceSeconds: 300 },
       isAnswering: answering,
       _log() {},
       _queue: (_, { by, action }) => reported.push([by, action]),
@@ -37,7 +38,7 @@ for (const { name, turn: fields, steps = [], ends, shows, ...options } of JSON.p
         return output('table.state', { paused: seat.paused, seats: [state] });
       },
     };
-    const turns = new OpenTurns(client, { shadow, allowanceSeconds: 300 });
+    const turns = new OpenTurns(client);
     if (learned) turns.observeOutput(output('table.state'));
     const onDeadline = (date) => shown.push([Date.now() / 1000, date && date / 1000]);
     const turn = turns.add({ ...IDS, turn_seconds: 20, to_call: 100, ...fields }, { id: 'start' }, onDeadline);
@@ -70,7 +71,7 @@ test('a busy service gets few queries until the fallbacks', async ({ mock }) => 
     asked.push(Date.now());
     return new Promise((_, reject) => setTimeout(reject, timeoutMs));
   };
-  const turns = new OpenTurns({ _log() {}, _queue() {}, _query }, { allowanceSeconds: 30 });
+  const turns = new OpenTurns({ _log() {}, _queue() {}, _query, _options: { allowanceSeconds: 30 } });
   for (let number = 0; number < 100; number++) {
     turns.add({ ...IDS, table_id: `t${number}`, turn_seconds: 20, to_call: 100 }, { id: 'start' });
   }
@@ -86,7 +87,7 @@ test('many lost decisions are recovered promptly', async ({ mock }) => {
   const _query = () => new Promise((resolve) => setTimeout(resolve, 100, reply));
   const reported = [];
   const _queue = (_, { by }) => reported.push(by);
-  const turns = new OpenTurns({ _log() {}, _queue, _query }, { allowanceSeconds: 30 });
+  const turns = new OpenTurns({ _log() {}, _queue, _query, _options: { allowanceSeconds: 30 } });
   for (let number = 0; number < 100; number++) {
     turns.add({ ...IDS, table_id: `t${number}`, turn_seconds: 20, to_call: 100 }, { id: 'start' });
   }
