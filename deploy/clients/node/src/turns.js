@@ -216,7 +216,7 @@ export class OpenTurns {
       const [waiting] = this.#unqueried; // One decision was missing, so others may be.
       this.#unqueried.delete(waiting);
       waiting.expected = -Infinity;
-      this.#refresh(waiting);
+      this.#onTimer(waiting);
     } else if (reply.data.paused && turn.fallbackAt < Infinity) {
       this.#client._log('warn', `Table ${table_id} is paused, but not by this engine: resume it`);
       turn.actBy = Math.max(turn.actBy, now() + turn.durationMs + turn.allowanceMs);
