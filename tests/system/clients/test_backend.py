@@ -179,6 +179,6 @@ async def test_doctor_finds_no_mistake_in_the_guide(
         arguments = "doctor", "--json", "--timeout=120", "--amqp", seatwarden.amqp_url
         result = await asyncio.to_thread(invoke, *arguments)
     findings = json.loads(result.stdout)["findings"]
+    problems = {each["check"]: each["message"] for each in findings if each["level"] != "ok"}
     # These are true of a single worker with shortened durations.
-    expected = {"workers", "publishers", "policy usage"}
-    assert {finding["check"] for finding in findings if finding["level"] != "ok"} == expected
+    assert problems.keys() == {"workers", "policy usage"}, problems
