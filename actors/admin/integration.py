@@ -12,7 +12,8 @@ from dataclasses import dataclass, field
 from actors.admin import topology
 from actors.admin.dead_letters import get_remedy
 from actors.admin.findings import CheckContext, Finding, Level
-from actors.audit.facts import Event, find_decision, find_ending, has_no_session
+from actors.audit.ending import find_ending
+from actors.audit.facts import Event, has_no_session
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection
 from actors.shard.gateways import GatewayStatus
@@ -50,7 +51,12 @@ MIN_OCCURRENCES = 3
 MAX_DELAY = 2 * SECOND
 """Two things that happen within this time of each other may have crossed in transit."""
 _REFUSAL = full_type(EventRefused.name)
-_BACKDATED = (Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_EXPIRED, Trigger.TABLE_PAUSED)
+_BACKDATED = (
+    Trigger.PLAYER_DISCONNECTED,
+    Trigger.GATEWAY_EXPIRED,
+    Trigger.GATEWAY_FORGOTTEN,
+    Trigger.TABLE_PAUSED,
+)
 """Events whose time may be backdated, and so says nothing about a clock."""
 
 
@@ -138,7 +144,7 @@ class Traffic:
                 if isinstance(event, EventEntry) and event.name and event.timestamp:
                     self._add_event(event.name, event.source, event.timestamp, event.arrival)
         for gateway in state.changes.gateways:
-            if gateway.status is GatewayStatus.LIVE and gateway.expires_at and gateway.published:
+            if gateway.status is GatewayStatus.LIVE and gateway.published:
                 ttl_start = gateway.expires_at - gateway.ttl  # No later than the arrival.
                 self._add_delay(gateway.source, gateway.published, ttl_start)
 
@@ -155,8 +161,8 @@ class Traffic:
         self.recorded_policies[policy["digest"]] = policy["name"]
         if start and "policy" not in start["payload"]:
             self.defaults.add(policy["digest"])
-        decision, ending = find_decision(entries), find_ending(entries)
-        if ending is None:
+        ending = find_ending(entries)
+        if ending.by is None:
             return  # A decided turn is written again when it closes.
         for event in events:
             if event["type"]:  # An undecodable message has no type or time.
@@ -170,8 +176,10 @@ class Traffic:
         presence = [entry["presence"] for entry in entries if "presence" in entry][-1]
         if ending.by == "player" and presence == Presence.DISCONNECTED:
             self.acted_while_disconnected.append(seat)
-        if decision and start and ending.by != "decision" and not start["payload"].get("shadow"):
-            waited = from_rfc3339(ending.at) - from_rfc3339(decision["processed_at"])
+        if ending.decision and start and ending.by != "decision" and not ending.is_shadow:
+            waited = from_rfc3339(ending.reported_at) - from_rfc3339(
+                ending.decision["processed_at"]
+            )
             if waited > MAX_DELAY:
                 self.ignored[process_name(start["source"])].append(seat)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from fractions import Fraction
 from typing import Any
 
 import pydantic_core
@@ -10,7 +11,7 @@ import sqlalchemy as sa
 from actors.audit.chain import Record, find_players
 from actors.audit.facts import Event, extract_facts
 from actors.audit.schema import Kind, records
-from actors.timeline import audit_messages, hands, late_disconnects, shadow, timeline
+from actors.timeline import audit_messages, gaps, hands, late_disconnects, shadow, timeline
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
@@ -20,6 +21,7 @@ _KINDS = {
     timeline.TYPE: Kind.TURN,
     late_disconnects.TYPE: Kind.LATE_DISCONNECT,
     shadow.TYPE: Kind.COMPARISON,
+    gaps.TYPE: Kind.GAP,
     hands.HAND_END: Kind.HAND_END,
     audit_messages.POLICY_TYPE: Kind.POLICY,
     "seatwarden.decision.made.v1": Kind.DECISION,
@@ -58,10 +60,13 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
     Kind.MOVED_DEADLINE: {**_IDS, "to": str, "until": object},
     Kind.REFUSAL: {"turn_id": str, "code": str, "detail": str},
     Kind.POLICY: {"name": str, "digest": str, "text": str},
+    Kind.GAP: {"reason": str, "since": object, "until": str},
     Kind.HAND_END: {"table_id": str, "hand_id": str},
 }
+_MAX_POT = 10**9
+"""In hundredths of a big blind. A pot can have 38 digits, but the database must add them up."""
 _INTEGERS = {column.name for column in records.c if isinstance(column.type, sa.Integer)}
-MALFORMED = (AttributeError, LookupError, TypeError, ValueError)
+MALFORMED = (ArithmeticError, AttributeError, LookupError, TypeError, ValueError)
 """The errors that reading a malformed CloudEvent can raise."""
 
 
@@ -98,6 +103,9 @@ def to_record(event: Event, now: int = 0) -> Record | None:
     for name, value in (*row.items(), *players):
         if value is not None or name == "id":
             _check_value(name, value)
+    if kind is Kind.GAP:  # It is stored like the gaps that the archiver finds.
+        from_rfc3339(data["until"])
+        event = data
     return {**row, "kind": kind.value, "body": event}
 
 
@@ -116,6 +124,9 @@ def _own_columns(kind: Kind, data: Event) -> dict[str, Any]:
     if kind is Kind.COMPARISON:
         row |= {"comparison": data["result"], "engine_action": data["engine_action"]}
         row |= {"returned": int(data["returned"]), "entry_count": data["revision"]}
+        pot = data["pot_big_blinds"]
+        row |= {"shadow": 1, "wait_ms": data["wait_ms"]}
+        row["pot"] = None if pot is None else min(round(Fraction(pot) * 100), _MAX_POT)
     if kind in {Kind.POLICY, Kind.TURN, Kind.DECISION, Kind.COMPARISON}:
         policy = data.get("policy", data)
         row |= {"policy": policy["name"], "policy_digest": policy["digest"]}

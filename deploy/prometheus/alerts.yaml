@@ -83,11 +83,11 @@ groups:
       # The loss can be found at start-up, before the first scrape, which increase() would miss.
       - alert: ShardDataLost
         expr: >-
-          increase(seatwarden_shard_queues_lost_total[10m]) > 0
-          or (seatwarden_shard_queues_lost_total > 0 and time() - process_start_time_seconds < 600)
+          increase(seatwarden_shard_gaps_total[10m]) > 0
+          or (seatwarden_shard_gaps_total > 0 and time() - process_start_time_seconds < 600)
         labels: {severity: page}
         annotations:
-          summary: A shard queue was deleted or purged, and any events in it were lost.
+          summary: "The broker has lost part of a shard: {{ $labels.reason }}."
           runbook: deploy/runbooks.md#sharddatalost
 
       # The threshold is 50 more than three times the site's average minute in the last hour.
@@ -118,8 +118,19 @@ groups:
         expr: sum(increase(seatwarden_gateway_expiries_total[10m])) > 0
         labels: {severity: ticket}
         annotations:
-          summary: A gateway stopped sending heartbeats, and its players were counted as disconnected.
+          summary: A gateway stopped sending heartbeats, so its players' turns are impaired.
           runbook: deploy/runbooks.md#gatewayexpired
+
+      # One failure impairs turns for at most five minutes, which leave the window in five more.
+      - alert: TurnsImpaired
+        expr: >-
+          sum by (cause) (rate(seatwarden_impaired_turns_total[5m])) > 0.02 *
+          scalar(sum(rate(seatwarden_events_total{type="turn.started"}[5m])))
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Over 2% of turns are getting free extra time, with the cause {{ $labels.cause }}."
+          runbook: deploy/runbooks.md#turnsimpaired
 
       - alert: EventsRefused
         expr: sum by (code) (rate(seatwarden_refused_events_total[10m])) > 0.1

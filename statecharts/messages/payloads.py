@@ -205,6 +205,10 @@ class TurnStarted(PlayerPayload, TurnPayload, HandPayload):
     shadow: bool | None = None
     """Whether the engine's own timer is in charge, so that it will not apply the decision."""
 
+    batch_decision: bool | None = None
+    """Whether to send the decision in a batch, a JSON array of one or more `decision.made` events.
+    That is faster when many turns expire together."""
+
 
 class TimeBankTurn(TurnStarted):
     """A turn in which the player can use a time bank."""
@@ -328,9 +332,10 @@ class TurnActed(TurnPayload, HandPayload):
     action: Id | None = None
     """The engine's name for the action."""
 
-    by: Literal["player", "decision", "engine", "fallback"] = "player"
+    by: Literal["player", "decision", "engine", "fallback"] | None = None
     """The origin of the action: the player, a `decision.made` message, the engine itself, or the
-    engine's `fallback` when no decision reached it. A fallback uses no grace budget or protection.
+    engine's `fallback` when no decision reached it. If it is omitted, an undecided turn counts
+    as played by the player, and a decided one as closed by its decision.
     """
 
 
@@ -532,7 +537,7 @@ class GatewayHeartbeat(Payload):
     """The gateway identified by `source` is running.
 
     If the heartbeat expires, the presence of the gateway's players is unknown from this event's
-    `time`, until heartbeats resume or a `gateway.reset` ends their sessions.
+    `time`, until heartbeats resume, or a `gateway.reset` or five minutes end their sessions.
     """
 
     ttl_seconds: Seconds

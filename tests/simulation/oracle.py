@@ -12,7 +12,7 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
-from itertools import pairwise
+from itertools import chain, pairwise
 from typing import Any
 
 from actors.broker.memory import Stream
@@ -27,6 +27,7 @@ from actors.worker.journal.reader import FencingFilter
 from actors.worker.ticks import TICK_TYPE
 from statecharts.base.states import Trigger
 from statecharts.base.time import Instant, from_seconds
+from statecharts.messages.batches import load_all
 from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event, decode
 from statecharts.messages.payloads import Producer, TurnStarted
@@ -56,6 +57,19 @@ class JournalHistory:
     operations: list[Operation] = field(default_factory=list)
     new_key_counts: list[int] = field(default_factory=list)
     """The number of deduplication keys that each record adds."""
+
+    def extend(self, operations: Iterable[Operation]) -> None:
+        """Add operations. A tick that a later lease finishes stays together and keeps its time."""
+        for operation in operations:
+            index = len(self.operations)
+            while index and isinstance(self.operations[index - 1], LeaseBegan):
+                index -= 1
+            previous = self.operations[index - 1] if index else None
+            is_unfinished = isinstance(previous, DeadlinesFired) and previous.has_more
+            if previous and is_unfinished and isinstance(operation, DeadlinesFired):
+                self.operations.insert(index, replace(operation, real=previous.real))
+            else:
+                self.operations.append(operation)
 
     @property
     def outbox(self) -> Iterator[Message]:
@@ -111,7 +125,7 @@ class Oracle:
         by_id: dict[str | None, Message] = {}
         decided: dict[tuple[str, str], bytes] = {}
         numbers: dict[tuple[str, int, int], bytes] = {}
-        for message in self._published:
+        for message in _unbatch(self._published):
             event = json.loads(message.body)
             first = by_id.setdefault(message.id, message)
             # A duplicate of an invalid message is refused again, with a different time.
@@ -141,7 +155,7 @@ class Oracle:
         audit = audit_records(self._world.broker.messages(AUDIT))
         audited = {record["id"] for record in audit}
         expected = {
-            record["id"] for record in (*map(json.loads, committed), *audit_records(outbox))
+            record["id"] for record in (*chain(*map(load_all, committed)), *audit_records(outbox))
         }
         if audited != expected:
             self._report(f"the audit stream and the journals differ in {audited ^ expected}")
@@ -171,7 +185,7 @@ class Oracle:
                 history.records.append(records.parse(record.body))
                 first = record.number - (len(record.body) - 1) // part
                 key = journal, record.epoch, first
-                history.operations += self._world.recording.operations.get(key, ())
+                history.extend(self._world.recording.operations.get(key, ()))
                 history.new_key_counts.append(self._world.recording.new_key_counts.get(key, 0))
         return history
 
@@ -234,7 +248,7 @@ class Oracle:
     # -- Time
 
     def _check_ticks(self, queue: str, history: JournalHistory, arrivals: list[Arrival]) -> None:
-        """Check that a tick follows every earlier event, and that its lease finishes it first."""
+        """Check that a tick follows every earlier event, and that nothing interrupts it."""
         unread = [(item.at, item.event.id) for item in reversed(arrivals) if item.event]
         applied: set[str] = set()
         for operation in history.operations:
@@ -246,7 +260,7 @@ class Oracle:
                         self._report(f"{queue}: {operation}, but {event} was not read")
         for first, second in pairwise(history.operations):
             is_unfinished = isinstance(first, DeadlinesFired) and first.has_more
-            if is_unfinished and not isinstance(second, DeadlinesFired | LeaseBegan):
+            if is_unfinished and not isinstance(second, DeadlinesFired):
                 self._report(f"{queue}: {second} interrupted {first}")
 
     def _check_stops(self, queue: str, history: JournalHistory) -> None:
@@ -295,7 +309,7 @@ class Oracle:
         """Compare the committed outputs and dead letters with those of the replay."""
         outgoing = [message for message in history.outbox if message.exchange == DECISIONS]
         expected = self._normalize(output.cloudevent() for output in replay.outputs)
-        actual = self._normalize(json.loads(message.body) for message in outgoing)
+        actual = self._normalize(json.loads(message.body) for message in _unbatch(outgoing))
         for seat in sorted(expected.keys() | actual.keys()):
             if expected[seat] != actual[seat]:
                 self._report(f"{queue}: {seat}: {_difference(expected[seat], actual[seat])}")
@@ -350,6 +364,12 @@ class Oracle:
                 data |= {name: event[name] for name in TRACE_ATTRIBUTES if name in event}
                 by_subject[event["subject"]].append(json.dumps(data))
         return by_subject
+
+
+def _unbatch(outputs: Iterable[Message]) -> Iterator[Message]:
+    for message in outputs:
+        for body in _elements(message.body):
+            yield replace(message, body=body, id=json.loads(body)["id"])
 
 
 def _elements(body: bytes) -> list[bytes]:

@@ -18,9 +18,10 @@ from prometheus_client import (
     disable_created_metrics,
 )
 
+from actors.timeline.gaps import GapReason
 from actors.worker.journal import LeaseLossReason
 from statecharts.base.formatting import process_name
-from statecharts.base.states import Trigger
+from statecharts.base.states import Impairment, Trigger
 from statecharts.messages.errors import RefusalCode
 
 NAMESPACE = "seatwarden"
@@ -73,9 +74,10 @@ class Metrics:
             ["gateway", "missed"],
         )
         self.leases_lost = counter("leases_lost", "Leases lost, excluding handovers", ["reason"])
-        self.gateway_expiries = counter("gateway_expiries", "Gateway heartbeats that expired")
+        self.impaired = counter("impaired_turns", "Turns that a failure impaired", ["cause"])
+        self.gateway_expiries = counter("gateway_expiries", "Gateways that fell silent unannounced")
         self.outages = counter("outages", "Outages, which move deadlines")
-        self.queues_lost = counter("shard_queues_lost", "Shard queues found recreated or purged")
+        self.gaps = counter("shard_gaps", "Journals rolled back and queues lost", ["reason"])
         self.redeliveries = counter("redeliveries", "Messages redelivered by the broker")
         self.batches = counter("batches", "Batch messages accepted")
         self.unroutable = counter("unroutable_decisions", "Decisions that matched no queue")
@@ -89,10 +91,14 @@ class Metrics:
         # An alert on increase() misses the first increment unless the series starts at zero.
         self.events.labels(Trigger.PLAYER_DISCONNECTED, "applied")
         self.late_disconnects.labels(OTHER_GATEWAYS, "nothing")
+        for cause in Impairment:
+            self.impaired.labels(cause)
         for code in RefusalCode:
             self.refusals.labels(code)
         for reason in LeaseLossReason:
             self.leases_lost.labels(reason)
+        for gap in GapReason:
+            self.gaps.labels(gap)
 
     def _declare_histograms(self) -> None:
         histogram = partial(

@@ -207,6 +207,18 @@ async def test_fenced_lease() -> None:
         await stop_standby()
 
 
+async def test_impaired_turns_are_counted_once_by_cause() -> None:
+    async with running_worker() as harness:
+        await harness.advance(1)
+        await harness.start_turn("u1", connected=False)
+        await harness.start_turn("u2", subject="t2/1")
+        await harness.stop()
+        await harness.advance(10)
+        harness.restart()
+        await harness.advance(60)
+        assert +counts(harness.worker.metrics.impaired) == {"handover": 1}
+
+
 async def test_outages_and_redeliveries() -> None:
     async with running_worker(Options(commit_batch_size=1)) as harness:
         await harness.advance(1)
