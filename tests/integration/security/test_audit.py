@@ -55,7 +55,7 @@ def test_skipped_if_pip_audit_cannot_run(
 ) -> None:
     monkeypatch.setattr("sys.executable", "/nowhere/python")
     assert audit.main() == 0
-    assert capsys.readouterr().out.count("SKIPPED: cannot run") == 2
+    assert capsys.readouterr().out.count("SKIPPED: cannot run") == len(LOCKS)
 
 
 def test_lock_files_exist() -> None:
