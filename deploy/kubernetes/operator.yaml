@@ -1,5 +1,5 @@
 # An idle pod in which to run commands. Unlike a worker, it can read the archive:
-#   kubectl -n seatwarden exec -it deployment/seatwarden-operator -- seatwarden doctor
+#   kubectl -n seatwarden exec -i deployment/seatwarden-operator -- seatwarden doctor
 apiVersion: apps/v1
 kind: Deployment
 metadata:
