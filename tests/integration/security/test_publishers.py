@@ -17,6 +17,7 @@ from actors.broker.clock import SystemClock
 from actors.broker.node import Installation
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import HEARTBEAT_KEY, routing_key
+from actors.broker.streams import find_end_offset, read_range
 from actors.broker.topology import EVENTS, HEARTBEATS
 from actors.broker.transport import Delivery
 from tests.support.cli import invoke
@@ -96,45 +97,52 @@ async def test_forged_headers_give_a_gateway_no_right(served: DeployedBroker) ->
     await assert_refused(served, "headers", count=5)
 
 
-async def bind_exchange(channel: AbstractChannel, name: str, _key: str) -> None:
+async def bind_exchange(channel: AbstractChannel, name: str) -> None:
     await channel.exchange_declare(name, exchange_type="fanout")
     await channel.exchange_bind(EVENTS, name)
 
 
-async def use_alternate_exchange(channel: AbstractChannel, name: str, _key: str) -> None:
+async def use_alternate_exchange(channel: AbstractChannel, name: str) -> None:
     await channel.exchange_declare(name, arguments={"alternate-exchange": EVENTS})
 
 
-async def dead_letter(channel: AbstractChannel, name: str, key: str, kind: str = "classic") -> None:
-    arguments: Any = {
-        "x-queue-type": kind,
-        "x-message-ttl": 1,
-        "x-dead-letter-exchange": EVENTS,
-        "x-dead-letter-routing-key": key,
-    }
+async def dead_letter(channel: AbstractChannel, name: str, kind: str) -> None:
+    arguments: Any = {"x-queue-type": kind, "x-message-ttl": 1, "x-dead-letter-exchange": EVENTS}
     await channel.exchange_declare(name, exchange_type="fanout")
     await channel.queue_declare(name, durable=True, arguments=arguments)
     await channel.queue_bind(name, name)
 
 
-@pytest.mark.parametrize(
-    "route",
-    [bind_exchange, use_alternate_exchange, dead_letter, partial(dead_letter, kind="quorum")],
-    ids=["exchange binding", "alternate exchange", "dead-lettering", "quorum dead-lettering"],
-)
+ROUTES: dict[str, Callable[[AbstractChannel, str], Awaitable[None]]] = {
+    "exchange binding": bind_exchange,
+    "alternate exchange": use_alternate_exchange,
+    "classic dead-lettering": partial(dead_letter, kind="classic"),
+    "quorum dead-lettering": partial(dead_letter, kind="quorum"),
+}
+
+
+@pytest.mark.parametrize("route", ROUTES)
+@pytest.mark.parametrize("user", ["gateway", "engine"])
 async def test_route_past_the_topic_permissions_is_refused(
-    served: DeployedBroker, route: Callable[[AbstractChannel, str, str], Awaitable[None]]
+    served: DeployedBroker, user: str, route: str
 ) -> None:
+    """A CC header also sends a copy through the heartbeat stream, which stores other headers."""
     id_ = uuid4().hex
-    async with open_channel(served, "gateway") as channel:
-        await route(channel, f"gateway.{id_}", ENGINE_KEY)
-        await publish(channel, f"gateway.{id_}", ENGINE_KEY, forged_turn(id_))
-    await assert_refused(served, id_)
-    heartbeat = encode_event("gateway.heartbeat", id_, {"ttl_seconds": 1}, "", SystemClock().now())
-    async with open_channel(served, "engine") as channel:
-        await route(channel, f"engine.{id_}", HEARTBEAT_KEY)
-        await publish(channel, f"engine.{id_}", HEARTBEAT_KEY, heartbeat)
-    await assert_refused(served, id_)
+    key, copy, body = ENGINE_KEY, HEARTBEAT_KEY, forged_turn(id_)
+    if user == "engine":
+        key, copy, now = HEARTBEAT_KEY, ENGINE_KEY, SystemClock().now()
+        body = encode_event("gateway.heartbeat", id_, {"ttl_seconds": 1}, "", now)
+    async with open_channel(served, user) as channel:
+        await ROUTES[route](channel, f"{user}.{id_}")
+        await publish(channel, f"{user}.{id_}", key, body, {"CC": [copy]})
+    # RabbitMQ 3.10 drops a message that is dead-lettered to a stream.
+    is_stored = "dead-lettering" not in route or served.node.installation.version > (3, 10)
+    await assert_refused(served, id_, count=1 + is_stored)
+    connection = await RabbitTransport(served.url("seatwarden")).connect()
+    end = await find_end_offset(connection, HEARTBEATS)
+    async with read_range(connection, HEARTBEATS, "first", end) as deliveries:
+        assert (body in [delivery.body async for delivery in deliveries]) == is_stored
+    await connection.close()
 
 
 async def test_gateway_cannot_pose_as_a_worker_in_the_heartbeat_stream(
