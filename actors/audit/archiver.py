@@ -23,7 +23,7 @@ from prometheus_client import CollectorRegistry, Counter, Gauge
 from structlog.typing import FilteringBoundLogger
 
 from actors.audit.chain import Record, append
-from actors.audit.database import Archive, ArchiveError
+from actors.audit.database import Archive, ArchiveError, start_thread
 from actors.audit.records import MALFORMED, to_record
 from actors.audit.schema import Kind, records, state, unreadable
 from actors.audit.verification import Progress
@@ -44,6 +44,8 @@ CLOCK_MARGIN = 3600 * SECOND
 """How far the broker's clock may be behind, when a stream is searched by time."""
 STALL_SECONDS = 15.0
 """The archiver is not ready while a transaction has taken longer than this."""
+STOP_SECONDS = 5.0
+"""How long a transaction may delay stopping. One that is abandoned commits or rolls back whole."""
 
 
 class _Position(NamedTuple):
@@ -257,14 +259,15 @@ class Archiver:
 
     async def _in_thread(self, function: Callable[[], T]) -> T:
         """Call the database in a thread. If cancelled, let it finish, so that it can be closed."""
-        future = asyncio.get_running_loop().run_in_executor(None, function)
+        future = start_thread(function)
         try:
             # No connection timeout notices a frozen server, because its kernel still answers.
             while not (await asyncio.wait([future], timeout=STALL_SECONDS))[0]:
                 stall = f"the archive {self._archive.name} has not responded in {STALL_SECONDS:g} s"
                 self._fail("database", ArchiveError("archive_unavailable", stall))
         except asyncio.CancelledError:
-            await asyncio.gather(future, return_exceptions=True)
+            with suppress(TimeoutError):
+                await asyncio.wait_for(asyncio.gather(future, return_exceptions=True), STOP_SECONDS)
             raise
         return future.result()
 

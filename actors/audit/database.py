@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import re
 import sqlite3
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Self
+from typing import Self, TypeVar
 
 import sqlalchemy as sa
 
 from actors.audit.schema import REVISION
+
+T = TypeVar("T")
 
 TIMEOUT_SECONDS = 10
 """How long to wait for a connection or for the write lock."""
@@ -150,6 +154,24 @@ class Archive:
             raise ArchiveError(
                 "archive_unavailable", f"cannot use the archive {self.name}: {cause}"
             ) from error
+
+
+def start_thread(function: Callable[[], T]) -> asyncio.Future[T]:
+    """Call the database in a daemon thread. Cancelling the result abandons the call.
+
+    A frozen server never answers, and an executor's thread would keep the process from exiting.
+    """
+    future = Future[T]()
+    future.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            future.set_result(function())
+        except BaseException as error:  # noqa: BLE001 - raised again by whoever awaits it
+            future.set_exception(error)
+
+    threading.Thread(target=run, daemon=True).start()
+    return asyncio.wrap_future(future)
 
 
 def _parse_url(text: str) -> sa.URL:

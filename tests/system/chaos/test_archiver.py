@@ -18,6 +18,7 @@ from actors.timeline import audit_messages
 from tests.conftest import Broker
 from tests.support.archiver import archiver_process, simulated_records, wait_for_record
 from tests.support.cli import invoke
+from tests.support.postgres import Postgres
 from tests.support.timelines import START
 from tests.support.workload import MixedWorkload
 
@@ -105,3 +106,18 @@ async def test_every_record_is_stored_once(
             assert load_bodies(db, bodies) == events
     result = await asyncio.to_thread(invoke, "archive", "verify", "--archive", archive_url)
     assert result.exit_code == 0, result.output
+
+
+@pytest.mark.parametrize("archive_url", ["postgresql"], indirect=True)
+async def test_sigterm_stops_an_archiver_whose_database_is_frozen(
+    broker: Broker, archive_url: str, postgres: Postgres
+) -> None:
+    async with archiver_process(broker.url, archive_url) as archiver:
+        connection = await RabbitTransport(broker.url).connect()
+        await connection.declare(shared_topology())
+        await connection.close()
+        await archiver.wait_for("archive_ready")
+        seen = len(archiver.log_lines())
+        with postgres.frozen():
+            assert (await archiver.wait_for("archive_retrying", after=seen))["source"] == "database"
+            assert await archiver.stop() == 0

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
+import threading
+
 import pytest
 
 from actors.audit.chain import append
 from actors.audit.database import Archive
+from actors.audit.queries import coverage
 from actors.audit.schema import Kind, state
-from actors.console.archive import HOUR, MINUTE, read_statistics, transitions_taken
+from actors.console.archive import HOUR, MINUTE, query, read_statistics, transitions_taken
 from statecharts.base.time import to_rfc3339
 from tests.support.archiver import new_archive
 from tests.support.console.client import Client, in_state, running_console
+from tests.support.postgres import Postgres
 from tests.support.workers import WorkerHarness
 
 
@@ -67,6 +72,23 @@ async def test_archive_needs_no_broker(
         assert (await support.get("/api/report?since=2026-03-02T00:00")).json["turns"] == 0
         assert (await support.get("/api/dead-letters")).status == 503
     harness.broker.start()
+
+
+@pytest.mark.parametrize("archive_url", ["postgresql"], indirect=True)
+def test_a_frozen_database_does_not_keep_the_console_from_stopping(
+    archive_url: str, postgres: Postgres
+) -> None:
+    async def give_up(archive: Archive) -> None:
+        await asyncio.wait_for(query(archive, coverage), 0.1)
+
+    with new_archive(archive_url) as archive:
+        before = set(threading.enumerate())
+        with postgres.frozen():
+            with pytest.raises(TimeoutError):
+                asyncio.run(give_up(archive))  # This waits for an executor's threads.
+            [abandoned] = set(threading.enumerate()) - before
+        assert abandoned.daemon
+        abandoned.join()
 
 
 async def test_player_data_needs_the_token(secured: Client) -> None:
