@@ -114,19 +114,21 @@ def explain_sentences(data: TurnData) -> list[str]:
     """
     entries = data["entries"]
     ending = find_ending(entries)
-    decision, late = ending.decision, [*_describe_late_disconnect(entries)]
+    decision, late = ending.awaited_decision, [*_describe_late_disconnect(entries)]
     sentences = [*_describe_ending(entries, ending)]
     if ending.is_engine_timed:
         sentences += _describe_engine_timer(data, ending)
-    elif decision is None:
-        sentences += [*_describe_backlog(entries, ending), *late, *_describe_postponements(data)]
     else:
-        sentences += late or _describe_connection(data, decision)
-        sentences += [*_describe_wait(data, decision), *_describe_postponements(data)]
-    sentences += _describe_totals(data, ending)
-    if decision and not ending.is_engine_timed:
+        if decision:
+            sentences += late or _describe_connection(data, decision)
+            sentences += _describe_wait(data, decision)
+        elif ending.decision is None:
+            sentences += [*_describe_backlog(entries, ending), *late]
+        sentences += _describe_postponements(data, ending)
+    sentences += [*_describe_outages(entries, ending), *_describe_totals(data, ending)]
+    if decision:
         sentences += _describe_delivery(decision, ending)
-    if has_no_session(data) and (decision or ending.how in {How.ENGINE, How.FALLBACK}):
+    if has_no_session(data) and (ending.decision or ending.how in {How.ENGINE, How.FALLBACK}):
         sentences.append("No gateway had reported a connection for this player at this seat.")
     others = data.get("same_ids", ())
     sentences[1:1] = (f"Another turn with the same ids started at {start}." for start in others)
@@ -136,7 +138,7 @@ def explain_sentences(data: TurnData) -> list[str]:
 def _describe_ending(entries: list[Entry], ending: Ending) -> Iterator[str]:
     """State what happened at the table, and then any decision that it differs from."""
     decision = ending.decision
-    if decision is None:
+    if decision is None or (ending.is_shadow and ending.is_before_decision):
         yield _describe_closing(ending)
         return
     action, rule = decision["action"], decision["rule"]
@@ -154,8 +156,10 @@ def _describe_ending(entries: list[Entry], ending: Ending) -> Iterator[str]:
         yield f"Decided to {_INFINITIVES.get(action, action)}{card} at {deadline}: {reason}."
     else:
         yield _describe_closing(ending)
-        if ending.is_action:
+        if ending.is_action or ending.is_before_decision:
             yield f"Its report arrived {_format_late_arrival(ending.reported_at, decision)}."
+        if ending.is_before_decision:
+            reason = "that report had not arrived"
         fate = _FATES.get(ending.how, ", and was not applied")
         yield f"The decision ({action}{card}) was made at {deadline} because {reason}{fate}."
 
@@ -188,12 +192,18 @@ def _describe_engine_timer(data: TurnData, ending: Ending) -> Iterator[str]:
     if find_earlier_disconnect(data, ending):
         is_known = data["facts"]["presence"] == Presence.DISCONNECTED
         yield _describe_disconnect(data, data["entries"]) if is_known else _describe_silence(data)
-    for entry in data["entries"]:
-        if entry["kind"] == "outage" and entry["start"] < min(
-            entry["end"], ending.at or entry["end"]
-        ):
-            start, end = (format_time_of_day(entry[name]) for name in ("start", "end"))
-            yield f"A service outage or handover lasted from {start} to {end}."
+
+
+def _describe_outages(entries: list[Entry], ending: Ending) -> Iterator[str]:
+    """Describe the outages in a turn, and their new deadlines if those applied at the table."""
+    for entry in (entry for entry in entries if entry["kind"] == "outage"):
+        if ending.is_engine_timed or ending.precedes(entry["at"]):
+            if entry["start"] < min(entry["end"], ending.at or entry["end"]):
+                start, end = (format_time_of_day(entry[name]) for name in ("start", "end"))
+                yield f"A service outage or handover lasted from {start} to {end}."
+        elif entry["until"]:
+            until = format_time_of_day(entry["until"])
+            yield f"The deadline moved to {until}, because {describe_outage(entry)}."
 
 
 def _describe_backlog(entries: list[Entry], ending: Ending) -> Iterator[str]:
@@ -366,9 +376,9 @@ def session_name(data: TurnData, session: Entry) -> str:
     return session_ids(data).get(session["session"], f"#{session['session'][:8]}")
 
 
-def _describe_postponements(data: TurnData) -> Iterator[str]:
-    entries = data["entries"]
-    if (start := find_start(data)) != data["started_at"]:
+def _describe_postponements(data: TurnData, ending: Ending) -> Iterator[str]:
+    entries, start = data["entries"], find_start(data)
+    if start != data["started_at"] and not ending.precedes(data["started_at"]):
         yield (
             f"The turn started at {format_time_of_day(start)}, but was reported so late that its"
             f" clock started at {format_time_of_day(data['started_at'])}."
@@ -379,10 +389,6 @@ def _describe_postponements(data: TurnData) -> Iterator[str]:
         yield f"A reconnect shortly before the turn ended gave the player until {until} to act."
     if was_paused(entries):
         yield "The table was paused during the turn, which stopped its clock."
-    for entry in entries:
-        if entry["kind"] == "outage" and entry["until"]:
-            until = format_time_of_day(entry["until"])
-            yield f"The deadline moved to {until}, because {describe_outage(entry)}."
 
 
 def _describe_totals(data: TurnData, ending: Ending) -> Iterator[str]:

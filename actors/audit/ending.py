@@ -49,7 +49,7 @@ class Ending(NamedTuple):
     by: str | None = None
     """The `by` field of `turn.acted`, or whichever other trigger closed the turn."""
     at: str = ""
-    """When the turn closed. For an action this is the engine's time, as its report can be late."""
+    """When the turn closed. This is the engine's time, as its report can be late."""
     reported_at: str = ""
     action: str | None = None
     """The engine's name for its action, if it gave one."""
@@ -65,6 +65,21 @@ class Ending(NamedTuple):
     def is_engine_timed(self) -> bool:
         """Whether the engine's timer was in charge, so the service's clock meant nothing."""
         return self.is_shadow or self.how in {How.ENGINE, How.FALLBACK}
+
+    @property
+    def is_before_decision(self) -> bool:
+        """Whether the service decided only because the report of the closing was late."""
+        return self.decision is not None and self.precedes(self.decision["deadline"])
+
+    @property
+    def awaited_decision(self) -> Entry | None:
+        """The decision, if the table waited for it. Otherwise its deadline and rule are false."""
+        return None if self.is_engine_timed or self.is_before_decision else self.decision
+
+    def precedes(self, time: str) -> bool:
+        """Return whether the turn had already ended at the table at an RFC 3339 time."""
+        # A response follows the decision, whatever the engine's clock shows.
+        return self.by not in {None, "decision"} and self.at < time
 
 
 def find_opening(entries: Sequence[Entry]) -> Entry | None:
@@ -95,10 +110,11 @@ def find_ending(entries: Sequence[Entry]) -> Ending:
 
 def _close(ending: Ending, transition: Entry, event: Entry | None) -> Ending:
     """Add the transition that closed a turn, and the event that caused it, if any."""
-    ending = ending._replace(reported_at=transition["at"])
+    at = event["effective_time"] if event else transition["at"]
+    ending = ending._replace(at=at, reported_at=transition["at"])
     if event is None or event["type"] != Trigger.TURN_ACTED:
-        by, at, reason = transition["trigger"], transition["at"], (event or transition)["reason"]
-        return ending._replace(how=How.NO_ACTION, by=by, at=at, reason=reason)
+        by, reason = transition["trigger"], (event or transition)["reason"]
+        return ending._replace(how=How.NO_ACTION, by=by, reason=reason)
     by, action, decision = event["payload"]["by"], event["payload"].get("action"), ending.decision
     if by != "decision":
         how = How(by)
@@ -107,4 +123,4 @@ def _close(ending: Ending, transition: Entry, event: Entry | None) -> Ending:
     else:
         is_same = action is None or is_name_of(action, decision["action"])
         how = How.APPLIED if is_same else How.OTHER_ACTION
-    return ending._replace(how=how, by=by, at=event["effective_time"], action=action)
+    return ending._replace(how=how, by=by, action=action)

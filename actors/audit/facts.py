@@ -41,8 +41,7 @@ def find_earlier_disconnect(data: Event, ending: Ending) -> str | None:
     if not facts or facts["presence"] == Presence.CONNECTED or not facts["disconnected_at"]:
         return None
     # The service followed the connection until it learned of the engine's action.
-    is_later = ending.is_engine_timed and ending.is_action and facts["disconnected_at"] > ending.at
-    return None if is_later else str(facts["disconnected_at"])
+    return None if ending.precedes(facts["disconnected_at"]) else str(facts["disconnected_at"])
 
 
 def count_extra_ms(data: Event, ending: Ending) -> int:
@@ -51,14 +50,12 @@ def count_extra_ms(data: Event, ending: Ending) -> int:
     if is_excused:
         return 0
     extra_ms = int(data["facts"]["extra_time_ms"])
-    if ending.decision and ending.how in {How.PLAYER, How.ENGINE}:
-        # The facts run up to the decision, but the report of an earlier action may have been late.
-        acted_at = from_rfc3339(ending.at)
+    if ending.decision and ending.is_before_decision:  # The facts run up to the decision.
         changes = (entry for entry in data["entries"] if entry.get("to") in GRACE_STATES)
-        if all(acted_at < from_rfc3339(entry["at"]) for entry in changes):
+        if all(ending.precedes(entry["at"]) for entry in changes):
             return 0
-        unused = from_rfc3339(ending.decision["deadline"]) - acted_at
-        return max(0, extra_ms - max(0, unused) // MILLISECOND)
+        unused = from_rfc3339(ending.decision["deadline"]) - from_rfc3339(ending.at)
+        return max(0, extra_ms - unused // MILLISECOND)
     return extra_ms
 
 
@@ -90,10 +87,11 @@ def extract_facts(event: Event) -> dict[str, Any]:
     entries = data.get("entries", [])
     ending = find_ending(entries)
     decision = ending.decision or data
+    choice = {} if ending.is_before_decision else decision
     facts = data.get("facts") or {}  # only the timeline of a covered turn has them
     presence, extra_ms = facts.get("presence"), count_extra_ms(data, ending)
     is_protected = (
-        decision.get("action") == Action.ALL_IN
+        choice.get("action") == Action.ALL_IN
         and bool(facts)
         and not facts["impairment"]
         and ending.by not in REPLACED
@@ -102,15 +100,15 @@ def extract_facts(event: Event) -> dict[str, Any]:
     is_known = presence == Presence.DISCONNECTED or facts.get("reconnects")
     # A second session can earn what a disconnect earns, while the first appears to stay open.
     disconnects = max(facts["disconnects"] if is_known else 0, int(extra_ms > 0 or is_protected))
-    acted = ending.decision is None and ending.how is How.PLAYER
+    acted = "rule" not in choice and ending.how is How.PLAYER
     return {
         "started_at": from_rfc3339(data["started_at"]) if "started_at" in data else None,
         "entry_count": len(entries) + data.get("omitted_entries", 0),
         "decided_at": from_rfc3339(decision["deadline"]) if "deadline" in decision else None,
         "ended_by": ending.by,
         "shadow": int(ending.is_shadow),
-        "rule": decision.get("rule"),
-        "action": decision.get("action"),
+        "rule": choice.get("rule"),
+        "action": choice.get("action"),
         "gateway": process_name(data["gateway"]) if "gateway" in data else None,
         "disconnects": disconnects,
         "returned": int(disconnects > 0 and (acted or presence == Presence.CONNECTED)),

@@ -110,8 +110,8 @@ def _summary_fields(record: Event, *, verbose: bool) -> Iterator[tuple[str, str]
     yield "Player", f"{data['player_id']} at table {data['table_id']}, seat {data['seat']}"
     yield "Turn", f"{data['turn_id']} of hand {data['hand_id']}, {record['time'][:10]}"
     yield "Policy", f"{policy} (digest {data['policy']['digest']})" if verbose else policy
-    if (ending := find_ending(data["entries"])).decision and not ending.is_engine_timed:
-        yield "Rule", _format_rule(ending.decision)
+    if decision := find_ending(data["entries"]).awaited_decision:
+        yield "Rule", _format_rule(decision)
     if reply := write_reply(data):
         yield "Reply", f'"{reply}"'
     if verbose:

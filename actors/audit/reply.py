@@ -23,8 +23,7 @@ def write_reply(data: TurnData) -> str | None:
         Text that is safe to print, or None if the record shows no automatic action.
     """
     ending, start = find_ending(data["entries"]), find_start(data)
-    # The service's deadlines and pauses are false for a player whom the engine's timer stopped.
-    decision = None if ending.is_engine_timed else ending.decision
+    decision = ending.awaited_decision
     if data["facts"] is None or not (outcome := _describe_outcome(ending, decision)):
         return None
     time = f"{format_time_of_day(start)} UTC on {start[:10]}"

@@ -69,6 +69,8 @@ def end_of_turn(truth: Truth) -> int:
 def check_reason(reason: str, table: Table) -> bool:
     truth, can_check = table.truth, table.script.to_call == 0
     had_grace = truth.has_extra_time and truth.presence != "connected"
+    if truth.closing and truth.closing[2] < (truth.ended or 0):
+        return reason == "that report had not arrived"
     return {
         "the grace period expired": had_grace,
         "the extra time ran out": had_grace,

@@ -309,6 +309,40 @@ def test_action_ahead_of_the_timeout_in_a_backlog() -> None:
     assert "due at 20:15:20.000" in explain(driver)
 
 
+@pytest.mark.parametrize("is_shadow", [False, True], ids=["live", "shadow"])
+@pytest.mark.parametrize(
+    "closing",
+    [
+        TimedEvent("turn.acted", 6, RAISE, 60),
+        TimedEvent("turn.cancelled", 6, DECISION_APPLIED, 60),
+        TimedEvent("hand.ended", 6, {"hand_id": "h77"}, 60, subject="t1"),
+    ],
+    ids=lambda event: event.name,
+)
+def test_nothing_is_said_of_the_time_after_a_turn_ended_at_the_table(
+    closing: TimedEvent, is_shadow: bool
+) -> None:
+    started = TimedEvent("turn.started", 0, {**TURN, "shadow": is_shadow})
+    record = play(FOLDED[0], started, FOLDED[2], closing).records[-1]  # It disconnects at 7 s.
+    headline, *details = explain_sentences(record["data"])
+    assert "20:15:06.000" in headline
+    assert not re.search("disconnect|expired|extra time", " ".join(details))
+    assert is_shadow or "20:15:48.000" in " ".join(details), "the engine got that decision"
+    assert write_reply(record["data"]) is None
+    facts = extract_facts(record)
+    assert (facts["extra_ms"], facts["rule"]) == (0, None)
+    assert facts["returned"] == (closing.name == "turn.acted")
+
+
+@pytest.mark.parametrize("known", [[STARTED], []], ids=["start-known", "start-queued"])
+def test_an_outage_moves_no_deadline_of_a_turn_played_meanwhile(known: list[TimedEvent]) -> None:
+    driver = ShardDriver().send(*known).outage(1, 100, detected=100)
+    driver.send(replace(STARTED, arrives=100), TimedEvent("turn.acted", 15, RAISE, 100.1))
+    headline, outage = explain_sentences(driver.records[-1]["data"])
+    assert "(raise) at 20:15:15.000" in headline
+    assert re.findall(r"\d\d:[\d:]+", outage) == ["20:15:01", "20:16:40"]
+
+
 def test_clock_set_back_is_not_an_outage() -> None:
     text = explain(ShardDriver().send(STARTED).outage(15, 10, detected=10).finish())
     assert "set back by 5 s" in text
