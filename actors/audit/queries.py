@@ -45,6 +45,10 @@ _SIBLING = _SAME_TURN & (_other.c.kind == records.c.kind)
 _IS_FIRST_RECORD = ~sa.exists().where(_SIBLING, _other.c.seq < records.c.seq)
 IS_BEST_RECORD = ~sa.exists().where(_SIBLING, _rank(_other) > _rank(records))
 """Selects one record of each kind per turn: the most complete, and then the first written."""
+IS_LIVE = ~sa.exists().where(
+    _SAME_IDS, _other.c.shadow > 0, records.c.time.between(_other.c.started_at, _other.c.time)
+)
+"""Leaves out the decisions and moved deadlines of shadow turns, which only a timeline marks."""
 
 
 @dataclass(frozen=True)
@@ -192,8 +196,8 @@ def find_decisions(
 
 
 def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> list[Event]:
-    """Return up to `limit` state changes in which an outage moved a deadline, newest first."""
-    return _load(db, Kind.MOVED_DEADLINE, *turns.conditions(), limit=limit)
+    """Return up to `limit` changes in which an outage moved a live deadline, newest first."""
+    return _load(db, Kind.MOVED_DEADLINE, IS_LIVE, *turns.conditions(), limit=limit)
 
 
 def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:

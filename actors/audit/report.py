@@ -25,13 +25,14 @@ _PLAYER = sa.func.coalesce(players.c.player_id, ERASED).label("player_id")
 _WITH_PLAYERS = records.outerjoin(players, players.c.ref == _COLUMN.player_ref)
 _IS_LIVE = (_COLUMN.kind == Kind.TURN) & (_COLUMN.shadow == 0)
 _IS_SHADOW = (_COLUMN.kind == Kind.TURN) & (_COLUMN.shadow > 0)
+_IS_UNCOVERED = _COLUMN.ended_by.is_(None) & _COLUMN.decided_at.is_(None)
 _IS_TIMEOUT = _COLUMN.kind == Kind.COMPARISON
 _IS_AUTOMATIC = _COLUMN.rule.is_not(None) & sa.func.coalesce(_COLUMN.ended_by, "").not_in(REPLACED)
 _timeline = records.alias("timeline")
 _IS_COSTLY = (_COLUMN.missed != "nothing") & ~sa.exists().where(
     _timeline.c.turn_key == _COLUMN.turn_key,
     _timeline.c.started_at == _COLUMN.started_at,
-    _timeline.c.ended_by.in_(REPLACED) | (_timeline.c.shadow > 0),
+    _timeline.c.ended_by.in_(REPLACED),
 )
 """Selects the late disconnects that cost something. None did unless the decision was applied."""
 
@@ -42,7 +43,8 @@ class ShadowReport:
 
     Attributes:
         summary: The main figures as sentences, the most important first.
-        turns: The number of shadow turns.
+        turns: The number of shadow turns that the policy covers.
+        uncovered: The number of others, whose timeouts the service does not record.
         timeouts: The number of timeouts compared, which is the sum of the next three.
         same_action: Those at which the policy also acts, in the same way.
         other_action: Those at which the policy also acts, in another way.
@@ -62,6 +64,7 @@ class ShadowReport:
 
     summary: list[str]
     turns: int
+    uncovered: int
     timeouts: int
     same_action: int
     other_action: int
@@ -182,6 +185,7 @@ def build_report(
 def _compare_timeouts(period: _Period, top: int) -> ShadowReport | None:
     if not (turns := period.count(_IS_SHADOW)):
         return None
+    uncovered = period.count(_IS_SHADOW & _IS_UNCOVERED)
     keys = _COLUMN.comparison, _COLUMN.engine_action, _COLUMN.action, _COLUMN.rule
     actions, results = period.count_by(_IS_TIMEOUT, *keys), Counter[str]()
     for row in actions:
@@ -192,7 +196,8 @@ def _compare_timeouts(period: _Period, top: int) -> ShadowReport | None:
     acted_late = _IS_SHADOW & (_COLUMN.ended_by == "player") & _COLUMN.rule.is_not(None)
     report = ShadowReport(
         summary=[],
-        turns=turns,
+        turns=turns - uncovered,
+        uncovered=uncovered,
         timeouts=results.total(),
         same_action=results[Result.SAME_ACTION],
         other_action=results[Result.OTHER_ACTION],
@@ -225,7 +230,8 @@ def _find_examples(period: _Period, top: int) -> Iterator[dict[str, Any]]:
 def _summarize(shadow: ShadowReport) -> Iterator[str]:
     """Answer whether to switch to the policy: what players would gain, and what it would cost."""
     turns, timeouts, cut_off = shadow.turns, shadow.timeouts, shadow.cut_off
-    yield f"Your own timers ended {_format_share(timeouts, turns)} shadow turns."
+    if turns:
+        yield f"Your own timers ended {_format_share(timeouts, turns)} shadow turns."
     if timeouts:
         yield (
             f"{_format_share(cut_off, timeouts)} timeouts cut a player off early: the policy would"
@@ -238,7 +244,7 @@ def _summarize(shadow: ShadowReport) -> Iterator[str]:
     if timeouts:
         yield (
             f"The tables would have waited {format_wait(shadow.wait_ms)} longer in total:"
-            f" {format_wait(shadow.wait_ms // turns)} per turn, and at most"
+            f" {format_wait(shadow.wait_ms // max(1, turns))} per turn, and at most"
             f" {format_wait(shadow.longest_wait_ms)}."
         )
         yield (
@@ -250,6 +256,8 @@ def _summarize(shadow: ShadowReport) -> Iterator[str]:
             f"In {_format_share(shadow.acted_late, turns)} turns, the player acted after the"
             " policy would have acted for them."
         )
+    if shadow.uncovered:
+        yield f"Shadow turns not counted, as the policy does not cover them: {shadow.uncovered:,}."
 
 
 def format_wait(milliseconds: int) -> str:

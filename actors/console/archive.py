@@ -1,6 +1,5 @@
 """Queries on the archive, including the last hour's statistics. Times are in microseconds."""
 
-import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -9,7 +8,7 @@ from typing import Any, TypeVar
 import sqlalchemy as sa
 
 from actors.audit import queries
-from actors.audit.database import Archive, ArchiveError
+from actors.audit.database import Archive, ArchiveError, start_thread
 from actors.audit.facts import Event
 from actors.audit.records import MALFORMED
 from actors.audit.schema import Kind, records
@@ -39,7 +38,7 @@ async def query(archive: Archive | None, read: Callable[[sa.Connection], _T]) ->
             return read(db)
 
     try:
-        return await asyncio.to_thread(run)
+        return await start_thread(run)
     except ArchiveError as error:
         raise ApiError(503, "archive-unavailable", str(error), "Check the database.") from error
     except MALFORMED as error:
@@ -54,7 +53,7 @@ class Statistics:
     error: str | None = None
     since: int | None = None
     decisions: Sequence[sa.Row[Any]] = ()
-    """A row for each `minute` and `rule`, with `total`, `late` and `max_late_ms`."""
+    """Of live turns: a row for each `minute` and `rule`, with `total`, `late` and `max_late_ms`."""
     transitions: dict[str, Counter[str]] = field(default_factory=dict)
     moved: Sequence[tuple[int, TurnKey]] = ()
     """The turns whose deadline an outage moved, each with the time of that step."""
@@ -73,7 +72,7 @@ def read_statistics(db: sa.Connection, now: int) -> Statistics:
         sa.func.count().label("total"),
         sa.func.count().filter(records.c.late_ms > LATE_MS).label("late"),
         sa.func.max(records.c.late_ms).label("max_late_ms"),
-    ).where(records.c.kind == Kind.DECISION, records.c.time >= start)
+    ).where(records.c.kind == Kind.DECISION, records.c.time >= start, queries.IS_LIVE)
     transitions = defaultdict[str, Counter[str]](Counter)
     for turn in queries.find_turns(db, hour, MAX_TURNS).turns:
         for transition, late_ms in transitions_taken(turn["data"]):

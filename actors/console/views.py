@@ -37,6 +37,7 @@ def overview(monitor: Monitor) -> Json:
     waiting = [
         (shard, seat)
         for shard, seat in monitor.seats(*PAST_TURN_TIME, *IN_TURN_TIME)
+        if seat.turn and not seat.turn.is_shadow
         if seat.state in PAST_TURN_TIME or seat.presence() is not Presence.CONNECTED
     ]
     listed = nsmallest(MAX_SEATS, waiting, key=_urgency)
@@ -115,6 +116,7 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
         "to_call": None if to_call is None else str(to_call),
         "pending": decision and _describe_forecast(decision),
         "paused": turn is not None and turn.clock.paused_at is not None,
+        "shadow": turn is not None and turn.is_shadow,
     }
 
 

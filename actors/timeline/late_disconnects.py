@@ -29,6 +29,7 @@ from statecharts.model.stored import Stored
 TYPE = "seatwarden.turn.late_disconnect.v1"
 ENTRY_KIND = "late_disconnect"
 ID_FIELDS = ("table_id", "seat", "hand_id", "turn_id", "player_id")
+_ENTRY_FIELDS = ("trigger", "gateway", "disconnected_at", "missed", "user")
 MAX_TIMEOUTS = 8
 """The number of timeouts remembered per seat."""
 RETENTION = 900 * SECOND
@@ -119,6 +120,8 @@ def find_timeout(outcome: Outcome) -> Timeout | None:
     seat, turn, context = outcome.before, outcome.before.turn, outcome.context
     if turn is None or outcome.trigger is not Trigger.DEADLINE or outcome.seat.state in OPEN_STATES:
         return None
+    if turn.is_shadow:  # The engine's timer is in charge, so the player misses nothing.
+        return None
     step = Step(seat, outcome.cause, outcome.at, outcome.at, turn.policy, context, context.table)
     presence = seat.presence() if turn.grace else entitlements.presence_at_end(step)
     if presence is not Presence.CONNECTED:
@@ -136,12 +139,16 @@ def find_timeout(outcome: Outcome) -> Timeout | None:
 
 
 def merge(turn: Record, reports: Iterable[Record]) -> dict[str, Any]:
-    """Return a turn's record with its first late disconnect, if it has one, as a further entry."""
+    """Return a turn's record with its first late disconnect, if it has one, as a further entry.
+
+    Whoever can append to the archive can write a report. So it adds only its own fields, and only
+    to a turn that timed out while the player appeared connected.
+    """
     data = turn["data"]
-    for report in reports:
+    for report in reports if "connected_timeout" in data else ():
         # The player is not compared, because one of the records may have been erased.
         if all(report["data"][name] == data[name] for name in (*ID_FIELDS[:-1], "started_at")):
-            fields = {name: item for name, item in report["data"].items() if name not in ID_FIELDS}
+            fields = {name: item for name, item in report["data"].items() if name in _ENTRY_FIELDS}
             entry = {"kind": ENTRY_KIND, "at": report["time"], **fields}
             return {**turn, "data": {**data, "entries": [*data["entries"], entry]}}
     return {**turn}

@@ -34,7 +34,8 @@ class Reporter:
         self.log = log
         self.metrics = metrics
         self._counts = defaultdict[tuple[Counter, tuple[str, ...]], int](int)
-        self._decisions: list[DecisionMade] = []
+        self._decisions: list[tuple[DecisionMade, bool]] = []
+        """The uncommitted decisions, each with whether its turn is a shadow turn."""
         self._skewed_sources: set[str] = set()
 
     def count(self, counter: Counter, *labels: str, amount: int = 1) -> None:
@@ -48,14 +49,12 @@ class Reporter:
             if isinstance(step, GatewayExpiry):
                 self.count(metrics.gateway_expiries)
                 self.log.warning("gateway_expired", gateway=step.source)
-            elif isinstance(step, Outcome) and (cause := step.impairment):
-                self.count(metrics.impaired, cause)
+            elif isinstance(step, Outcome) and (turn := step.seat.turn):
+                self._report_step(step, is_shadow=turn.is_shadow)
             elif isinstance(step, Exception):
                 self.internal_error(step)
         for output in result.outputs:
-            if isinstance(output, DecisionMade):
-                self._decisions.append(output)
-            elif isinstance(output, TurnUncovered):
+            if isinstance(output, TurnUncovered):
                 self.count(metrics.uncovered, output.reason)
         for record in recorded.records:
             if isinstance(record, LateDisconnect):
@@ -116,17 +115,25 @@ class Reporter:
         for (counter, labels), amount in self._counts.items():
             (counter.labels(*labels) if labels else counter).inc(amount)
         self._counts.clear()
-        for decision in self._decisions:
-            self._report_decision(decision)
+        for decision, is_shadow in self._decisions:
+            self._report_decision(decision, is_shadow=is_shadow)
         self._decisions.clear()
 
-    def _report_decision(self, decision: DecisionMade) -> None:
-        # A discard's rule would tell a gateway whether the player held the card that it sent.
-        rule = decision.action if decision.card else decision.rule
-        self.metrics.decisions.labels(rule, decision.action, decision.policy.name).inc()
+    def _report_step(self, outcome: Outcome, *, is_shadow: bool) -> None:
+        if not is_shadow and (cause := outcome.impairment):
+            self.count(self.metrics.impaired, cause)
+        for effect in outcome.effects:
+            if isinstance(effect, DecisionMade):
+                self._decisions.append((effect, is_shadow))
+
+    def _report_decision(self, decision: DecisionMade, *, is_shadow: bool) -> None:
+        if not is_shadow:
+            # A discard's rule would tell a gateway whether the player held the card that it sent.
+            rule = decision.action if decision.card else decision.rule
+            self.metrics.decisions.labels(rule, decision.action, decision.policy.name).inc()
         self.metrics.lateness_until_made.observe(decision.late_ms / 1000)
         self.log.info(  # Logs include no card.
-            "decision",
+            "shadow_decision" if is_shadow else "decision",
             action=decision.action.value,
             rule=decision.rule.value,
             table=decision.table_id,

@@ -62,7 +62,8 @@ function renderDeadline(seat, deadline) {
   return deadline ? renderCountdown(deadline) : NO_VALUE;
 }
 
-function renderPendingAction({ pending, state, paused }) {
+function renderPendingAction({ pending, state, paused, shadow }) {
+  if (shadow) return "None: a shadow turn";
   if (pending) {
     const rule = printable(pending.rule);
     const reason = el("span", { class: "muted", title: rule }, RULE_SUMMARIES[rule] ?? rule);

@@ -121,7 +121,7 @@ class Dataset:
             "Your own timers ended 81 (7%) of 1,200 shadow turns.",
             "54 (67%) of 81 timeouts cut a player off early.",
         ]
-        figures = 1200, 81, 19, 8, 54, 31, "412.5", "96.5", 1_080_000, 28_000, 2
+        figures = 1200, 0, 81, 19, 8, 54, 31, "412.5", "96.5", 1_080_000, 28_000, 2
         shadow = ShadowReport(summary, *figures, examples, timeouts)
         protected = [{"player_id": player, "count": 2} for player in players]
         lists = days, actions, late, users, protected
@@ -147,6 +147,7 @@ def seat(number: int, state: str = State.DISCONNECTION_GRACE, seconds_left: floa
         "presence": "connected" if state in {State.RETURNED, State.TIME_BANK} else "disconnected",
         "until": timestamp(until),
         "paused": False,
+        "shadow": False,
         "pot_big_blinds": f"{3 + number * 0.5:g}",
         "to_call": "100",
         "shard": number % 8,

@@ -148,6 +148,19 @@ def test_a_turn_has_one_late_disconnect(tmp_path: Path) -> None:
     assert turn["entries"][-1]["missed"] == "grace"
 
 
+def test_a_late_disconnect_adds_nothing_else_and_only_to_a_connected_timeout(
+    tmp_path: Path,
+) -> None:
+    *timelines, report = records_of(play(*LATE))
+    forged = forge(report, kind="transition", to="idle", until=None, at="", reason="format")
+    for number, events in enumerate(([ACTED], [DECIDED, CLOSED])):
+        store(path := tmp_path / f"{number}.db", *events, forged)
+        assert look_up(path) == [events[-1]["data"]]
+    store(genuine := tmp_path / "genuine.db", *timelines, report)
+    store(path := tmp_path / "forged.db", *timelines, forged)
+    assert look_up(path) == look_up(genuine)
+
+
 def test_reused_ids_are_pointed_out_and_hide_nothing(tmp_path: Path) -> None:
     [later] = play(TimedEvent("turn.started", 200, TURN), replace(CALLED, seconds=201)).records
     store(path := tmp_path / "a.db", DECISION, DECIDED, CLOSED, later)

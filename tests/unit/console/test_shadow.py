@@ -16,9 +16,11 @@ import pytest
 from actors.admin.findings import CheckContext, Level
 from actors.admin.integration import check_integration
 from actors.broker.memory import MemoryTransport
+from actors.console.archive import read_statistics
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.cli import invoke
-from tests.support.console.client import Client
+from tests.support.console.client import Client, in_state
+from tests.support.telemetry import counts as count_by_label
 from tests.support.workers import START, TURN, WorkerHarness
 
 TURN_SECONDS, BUFFER_SECONDS = 10, 3
@@ -182,6 +184,48 @@ async def test_shadow_decision_is_not_listed_as_unapplied(
     command = "explain", "--since", to_rfc3339(START), "--archive", console.monitor.archive.name
     assert "1 decision, 0 unapplied" in invoke(*command).stderr
     assert invoke(*command, "--unapplied").exit_code == 1
+
+
+@pytest.mark.parametrize("shadow", [True, False], ids=["shadow", "live"])
+async def test_only_live_turns_are_in_the_live_figures(
+    harness: WorkerHarness, console: Client, shadow: bool
+) -> None:
+    session = {"player_id": "p1", "session_id": "s1"}
+    await harness.publish("player.connected", session)
+    await harness.start_turn(turn_seconds=5, shadow=shadow)
+    await harness.start_turn("u2", "t2/1", connected=False, shadow=shadow)
+    await harness.advance(9)
+    await harness.publish("player.disconnected", session, seconds=4)
+    overview = await console.wait_for(in_state("auto_action"))
+    [seat] = (await console.get("/api/turns?turn=u2")).json["turns"]
+    assert seat["shadow"] == shadow
+    metrics = harness.worker.metrics
+    figures = [len(overview["seats"])]
+    figures += (
+        count_by_label(each).total() for each in (metrics.decisions, metrics.late_disconnects)
+    )
+
+    await harness.kill()
+    await harness.advance(10)
+    harness.start()
+    await harness.advance(60)
+    await console.update_archive()
+    assert console.monitor.archive
+    with console.monitor.archive.read() as db:
+        statistics = read_statistics(db, harness.clock.now())
+    assert statistics.error is None
+    figures += [len(statistics.decisions), len(statistics.moved)]
+    figures.append(count_by_label(harness.worker.metrics.impaired).total())
+    assert [*map(bool, figures)] == [not shadow] * 6
+
+
+async def test_turns_left_to_the_engine_are_not_counted_as_compared(
+    harness: WorkerHarness, console: Client
+) -> None:
+    await harness.start_turn(format="tournament", shadow=True)
+    await harness.publish("turn.acted", {"hand_id": "h1", "turn_id": "u1", "by": "engine"})
+    shadow = (await read_report(harness, console))["shadow"]
+    assert (shadow["turns"], shadow["uncovered"], len(shadow["summary"])) == (0, 1, 1)
 
 
 async def test_fallback_is_not_compared(harness: WorkerHarness, console: Client) -> None:

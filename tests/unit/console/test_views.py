@@ -22,7 +22,7 @@ async def test_forecast_matches_the_later_decision(harness: WorkerHarness, conso
         "policy": "adda52", "since": "2026-03-01T12:00:00.000000Z", "state": "buffer",
         "presence": "disconnected",
         "until": "2026-03-01T12:00:23.000000Z", "paused": False, "pot_big_blinds": "1.5",
-        "to_call": "100", "shard": 0,
+        "to_call": "100", "shard": 0, "shadow": False,
         "pending": {
             "at": "2026-03-01T12:00:38.000000Z", "action": "fold", "rule": "grace-expired",
             "player_message": seat["pending"]["player_message"], "basis": "text",
