@@ -488,7 +488,7 @@ def _admit_choice(step: Step) -> Admission:
     if is_current:
         if seat.state not in OPEN_STATES:
             return Admission.TURN_CLOSED
-        if step.event.role is payloads.Producer.ENGINE:
+        if step.event.role is payloads.Role.ENGINE:
             _validate_card(step, chosen.card, step.turn.cards)
     if choice in seat.choices:
         return Admission.DUPLICATE

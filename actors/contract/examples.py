@@ -6,7 +6,7 @@ from typing import Any
 from actors.contract.messages import OUTPUTS, load_template
 from statecharts.base.time import from_rfc3339
 from statecharts.messages.outputs import Output
-from statecharts.messages.payloads import EVENT_TYPES, Producer, Scope, full_type
+from statecharts.messages.payloads import EVENT_TYPES, Role, Scope, full_type
 
 _EXAMPLES = load_template("examples.yaml")
 
@@ -22,7 +22,7 @@ def _event(
     event_type = EVENT_TYPES[name]
     subject = f"t1/{seat}" if event_type.scope is Scope.SEAT else "t1"
     payload = data or dict(event_type.example)
-    is_gateway = Producer.GATEWAY in event_type.producers
+    is_gateway = Role.GATEWAY in event_type.roles
     return {
         "specversion": "1.0",
         "id": id,

@@ -13,7 +13,7 @@ from actors.demo.game import BettingTurn, Game, Turn
 from actors.demo.hand_history import MAX_SEATS
 from statecharts.base.states import Trigger
 from statecharts.base.time import to_rfc3339
-from statecharts.messages.payloads import EVENT_TYPES, Producer
+from statecharts.messages.payloads import EVENT_TYPES, Role
 
 NAMES = (
     "Ada", "Aki", "Amir", "Ana", "Ben", "Bao", "Cleo", "Chidi", "Dana", "Dov", "Edna", "Emre",
@@ -79,8 +79,8 @@ class InputEvent:
     def message(self) -> Message:
         """The message for the broker."""
         is_broadcast = self.trigger is Trigger.GATEWAY_RESET
-        is_engine = Producer.ENGINE in EVENT_TYPES[self.trigger].producers
-        role = Producer.ENGINE if is_engine else Producer.GATEWAY
+        is_engine = Role.ENGINE in EVENT_TYPES[self.trigger].roles
+        role = Role.ENGINE if is_engine else Role.GATEWAY
         key = BROADCAST_KEY if is_broadcast else routing_key(self.table_id, role.value)
         return Message(EVENTS, key, json.dumps(self.cloud_event).encode())
 

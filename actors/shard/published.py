@@ -5,7 +5,7 @@ from typing import Self
 from msgspec.structs import astuple, replace
 
 from statecharts.messages.events import Event
-from statecharts.messages.payloads import Producer
+from statecharts.messages.payloads import Role
 
 
 class PublishedEvent(Event, frozen=True, gc=False):
@@ -21,7 +21,7 @@ class PublishedEvent(Event, frozen=True, gc=False):
     stored_after: int | None = None
 
     @classmethod
-    def of(cls, event: Event, role: Producer, user: str | None) -> Self:
+    def of(cls, event: Event, role: Role, user: str | None) -> Self:
         """Return a decoded event with its publisher's role and user."""
         return replace(cls(*astuple(event)), role=role, user=user)
 

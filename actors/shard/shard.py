@@ -31,7 +31,7 @@ from statecharts.machine import Outcome
 from statecharts.messages.errors import EventIdentity, EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import EventRefused, TableState
-from statecharts.messages.payloads import Producer, TurnStarted
+from statecharts.messages.payloads import Role, TurnStarted
 from statecharts.model.clock import Interval, TurnClock
 from statecharts.model.context import MAX_CLOCK_LAG, ShardContext
 from statecharts.model.seat import Seat
@@ -139,7 +139,7 @@ class Shard:
         A decision can name a card, so only an engine gets it.
         """
         table = self._store.table_state(event.table_id)
-        with_decisions = event.role is Producer.ENGINE
+        with_decisions = event.role is Role.ENGINE
         seats = tuple(
             actor.describe(self._context(event.table_id), with_decision=with_decisions)
             for actor in self._store.affected_actors(event)

@@ -23,7 +23,7 @@ from statecharts.messages.outputs import (
     SeatChanged,
     gateway_key,
 )
-from statecharts.messages.payloads import Producer
+from statecharts.messages.payloads import Role
 
 REROUTED = "seatwarden-rerouted"
 """Header that marks a rerouted event, which is refused if it reaches the wrong shard again."""
@@ -86,7 +86,7 @@ def refusal_message(notice: EventRefused, refused: Delivery) -> Message:
     A gateway can name an engine's source and turn, and that engine would then give the turn up. So
     only a publisher that the broker lets use an engine's keys is addressed as an engine.
     """
-    if roles.is_key_checked(refused) and roles.role_of(refused.routing_key) is not Producer.GATEWAY:
+    if roles.is_key_checked(refused) and roles.role_of(refused.routing_key) is not Role.GATEWAY:
         return output_message(notice)
     gateways = [notice.recipient] if notice.recipient else []
     return output_message(notice.model_copy(update={"recipient": None}), gateways)

@@ -12,22 +12,22 @@ from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery
 from actors.shard.published import PublishedEvent
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
-from statecharts.messages.payloads import Producer
+from statecharts.messages.payloads import Role
 
 _HEADER_PREFIX = "seatwarden-"
-_ROLES = {role.value: role for role in Producer}
+_ROLES = {role.value: role for role in Role}
 
 
-def role_of(routing_key: str) -> Producer | None:
+def role_of(routing_key: str) -> Role | None:
     """Return the role that a routing key names, if any.
 
     >>> [role_of(key) for key in ("55.engine.t1", "heartbeat", "55.t1")]
-    [<Producer.ENGINE: 'engine'>, <Producer.GATEWAY: 'gateway'>, None]
+    [<Role.ENGINE: 'engine'>, <Role.GATEWAY: 'gateway'>, None]
     """
     # The `$` in a topic permission also matches before a final newline, so a gateway can add one.
     key = routing_key.removesuffix("\n")
     if key in (BROADCAST_KEY, HEARTBEAT_KEY):
-        return Producer.GATEWAY
+        return Role.GATEWAY
     return _ROLES.get(key.partition(".")[2].partition(".")[0])
 
 
@@ -69,8 +69,8 @@ def authorize(event: Event, delivery: Delivery) -> PublishedEvent:
         detail = f"publish directly to {EVENTS}, not through another exchange or by dead-lettering"
     elif role is None:
         detail = "routing key: it has no role; use <slot>.engine or <slot>.gateway"
-    elif role not in event.type.producers:
-        [required] = event.type.producers
+    elif role not in event.type.roles:
+        [required] = event.type.roles
         detail = f"routing key: {event.name} needs the role {required.value}, not {role.value}"
     else:
         return PublishedEvent.of(event, role, delivery.user)

@@ -28,7 +28,7 @@ from statecharts.messages.payloads import (
     GatewayReset,
     Payload,
     PayloadT,
-    Producer,
+    Role,
     Scope,
     TurnStarted,
     full_type,
@@ -72,7 +72,7 @@ class Event(Struct, frozen=True, gc=False):
     data: Payload
     arrival: int | None = None
     trace: TraceContext | None = None
-    role: Producer = Producer.ENGINE
+    role: Role = Role.ENGINE
 
     def payload(self, model: type[PayloadT]) -> PayloadT:
         """Return the payload, typed as `model`.

@@ -59,7 +59,7 @@ class Scope(Enum):
     """All tables. The event has no subject and is routed to every shard."""
 
 
-class Producer(Enum):
+class Role(Enum):
     """A part of the poker backend that publishes events."""
 
     ENGINE = "engine"
@@ -75,7 +75,7 @@ class EventType:
     name: Trigger
     model: type[Payload]
     scope: Scope
-    producers: frozenset[Producer]
+    roles: frozenset[Role]
     audit_fields: tuple[str, ...]
     example: Mapping[str, JsonValue]
 
@@ -88,7 +88,7 @@ def event_type(
     name: Trigger,
     *,
     scope: Scope,
-    producers: Iterable[Producer],
+    roles: Iterable[Role],
     audit_fields: tuple[str, ...] = (),
     example: Mapping[str, JsonValue] | None = None,
 ) -> Callable[[type[PayloadT]], type[PayloadT]]:
@@ -97,7 +97,7 @@ def event_type(
     Args:
         name: The statechart trigger. The CloudEvents type is `seatwarden.<name>.v1`.
         scope: Whether the event applies to a seat, a table or all tables.
-        producers: The parts of the backend that are allowed to publish it.
+        roles: The parts of the backend that are allowed to publish it.
         audit_fields: The payload fields to copy into the timeline. Never list a field that
             reveals a player's hand.
         example: A valid payload, shown in the JSON Schema and the AsyncAPI document.
@@ -108,7 +108,7 @@ def event_type(
 
     def register(model: type[PayloadT]) -> type[PayloadT]:
         EVENT_TYPES[name] = EventType(
-            name, model, scope, frozenset(producers), audit_fields, example or {}
+            name, model, scope, frozenset(roles), audit_fields, example or {}
         )
         return model
 
@@ -161,7 +161,7 @@ class SessionPayload(PlayerPayload):
 @event_type(
     Trigger.TURN_STARTED,
     scope=Scope.SEAT,
-    producers={Producer.ENGINE},
+    roles={Role.ENGINE},
     audit_fields=(
         "hand_id", "turn_id", "player_id", "turn_seconds", "format", "kind", "variant", "street",
         "policy", "connected", "to_call", "contributed", "contributed_voluntarily", "pots",
@@ -322,7 +322,7 @@ TURN_MODELS: Mapping[str, type[TurnStarted]] = {
 @event_type(
     Trigger.TURN_ACTED,
     scope=Scope.SEAT,
-    producers={Producer.ENGINE},
+    roles={Role.ENGINE},
     audit_fields=("turn_id", "action", "by"),
     example={"hand_id": "h77", "turn_id": "h77-12", "action": "fold", "by": "decision"},
 )
@@ -342,7 +342,7 @@ class TurnActed(TurnPayload, HandPayload):
 @event_type(
     Trigger.TURN_CANCELLED,
     scope=Scope.SEAT,
-    producers={Producer.ENGINE},
+    roles={Role.ENGINE},
     audit_fields=("turn_id",),
     example={"turn_id": "h77-13", "hand_id": "h77"},
 )
@@ -356,7 +356,7 @@ class TurnCancelled(TurnPayload):
 @event_type(
     Trigger.TURN_EXTENDED,
     scope=Scope.SEAT,
-    producers={Producer.ENGINE},
+    roles={Role.ENGINE},
     audit_fields=("turn_id", "seconds"),
     example={"turn_id": "h77-13", "seconds": 30, "hand_id": "h77"},
 )
@@ -376,7 +376,7 @@ class TurnExtended(TurnPayload):
 @event_type(
     Trigger.CARD_CHOSEN,
     scope=Scope.SEAT,
-    producers={Producer.ENGINE, Producer.GATEWAY},
+    roles={Role.ENGINE, Role.GATEWAY},
     audit_fields=("hand_id", "turn_id"),
     example={"hand_id": "h78", "card": "7d", "turn_id": "h78-3"},
 )
@@ -402,7 +402,7 @@ class CardChosen(HandPayload):
 @event_type(
     Trigger.PLAYER_CONNECTED,
     scope=Scope.SEAT,
-    producers={Producer.GATEWAY},
+    roles={Role.GATEWAY},
     audit_fields=("player_id", "session_id", "sole"),
     example={"player_id": "p9", "session_id": "s-31", "sole": True},
 )
@@ -416,7 +416,7 @@ class PlayerConnected(SessionPayload):
 @event_type(
     Trigger.PLAYER_DISCONNECTED,
     scope=Scope.SEAT,
-    producers={Producer.GATEWAY},
+    roles={Role.GATEWAY},
     audit_fields=("player_id", "session_id", "reason"),
     example={"player_id": "p9", "session_id": "s-31", "reason": "ping-timeout"},
 )
@@ -434,7 +434,7 @@ class PlayerDisconnected(SessionPayload):
 @event_type(
     Trigger.SEAT_VACATED,
     scope=Scope.SEAT,
-    producers={Producer.ENGINE},
+    roles={Role.ENGINE},
     audit_fields=("player_id",),
     example={"player_id": "p9"},
 )
@@ -448,7 +448,7 @@ class SeatVacated(PlayerPayload):
 @event_type(
     Trigger.HAND_ENDED,
     scope=Scope.TABLE,
-    producers={Producer.ENGINE},
+    roles={Role.ENGINE},
     audit_fields=("hand_id",),
     example={"hand_id": "h77", "players": ["p9", "p2"]},
 )
@@ -463,7 +463,7 @@ class HandEnded(HandPayload):
     time after a number of hands."""
 
 
-@event_type(Trigger.TABLE_CLOSED, scope=Scope.TABLE, producers={Producer.ENGINE})
+@event_type(Trigger.TABLE_CLOSED, scope=Scope.TABLE, roles={Role.ENGINE})
 class TableClosed(Payload):
     """The table closed.
 
@@ -471,7 +471,7 @@ class TableClosed(Payload):
     """
 
 
-@event_type(Trigger.TABLE_PAUSED, scope=Scope.TABLE, producers={Producer.ENGINE})
+@event_type(Trigger.TABLE_PAUSED, scope=Scope.TABLE, roles={Role.ENGINE})
 class TablePaused(Payload):
     """The table was paused.
 
@@ -479,7 +479,7 @@ class TablePaused(Payload):
     """
 
 
-@event_type(Trigger.TABLE_RESUMED, scope=Scope.TABLE, producers={Producer.ENGINE})
+@event_type(Trigger.TABLE_RESUMED, scope=Scope.TABLE, roles={Role.ENGINE})
 class TableResumed(Payload):
     """The table was resumed.
 
@@ -487,7 +487,7 @@ class TableResumed(Payload):
     """
 
 
-@event_type(Trigger.TABLE_QUERY, scope=Scope.TABLE, producers={Producer.ENGINE, Producer.GATEWAY})
+@event_type(Trigger.TABLE_QUERY, scope=Scope.TABLE, roles={Role.ENGINE, Role.GATEWAY})
 class TableQuery(Payload):
     """A request for the table's state.
 
@@ -498,7 +498,7 @@ class TableQuery(Payload):
 @event_type(
     Trigger.PROTECTION_RESET,
     scope=Scope.TABLE,
-    producers={Producer.ENGINE},
+    roles={Role.ENGINE},
     audit_fields=("player_id",),
     example={"player_id": "p2"},
 )
@@ -512,7 +512,7 @@ class ProtectionReset(Payload):
 @event_type(
     Trigger.GATEWAY_RESET,
     scope=Scope.GLOBAL,
-    producers={Producer.GATEWAY},
+    roles={Role.GATEWAY},
     audit_fields=("gateway",),
     example={"gateway": "/gateways/eu-1"},
 )
@@ -529,7 +529,7 @@ class GatewayReset(Payload):
 @event_type(
     Trigger.GATEWAY_HEARTBEAT,
     scope=Scope.GLOBAL,
-    producers={Producer.GATEWAY},
+    roles={Role.GATEWAY},
     audit_fields=("ttl_seconds",),
     example={"ttl_seconds": 2.5},
 )

@@ -30,7 +30,7 @@ from statecharts.base.time import Instant, from_seconds
 from statecharts.messages.batches import load_all
 from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event, decode
-from statecharts.messages.payloads import Producer, TurnStarted
+from statecharts.messages.payloads import Role, TurnStarted
 from statecharts.model.clock import Interval, TurnClock
 from statecharts.model.context import MAX_CLOCK_LAG, TICK_INTERVAL
 from tests.simulation.plan import START
@@ -396,7 +396,7 @@ def _decode_arrival(message: Message, at: int) -> Arrival:
         event = decode(message.body)
     except EventRefusedError:
         return Arrival(message, at, None)
-    role = Producer.ENGINE if message.routing_key.endswith(".engine") else Producer.GATEWAY
+    role = Role.ENGINE if message.routing_key.endswith(".engine") else Role.GATEWAY
     event = PublishedEvent.of(event, role, None)
     is_correct = is_routed_correctly(message.routing_key, event.table_id)
     is_rerouted = not is_correct and messages.REROUTED not in message.headers

@@ -14,7 +14,7 @@ from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import DECISIONS, EVENTS, Layout
 from actors.broker.transport import Binding, Delivery, Message, PublishResult, Queue, Topology
 from statecharts.messages.outputs import gateway_key, routing_token
-from statecharts.messages.payloads import Producer
+from statecharts.messages.payloads import Role
 from tests.support.workers import TURN, WorkerHarness, encode_event, settle
 
 DISCARD = {
@@ -88,21 +88,21 @@ class Backend:
         return reply
 
 
-def backend_queue(role: Producer, source: str) -> str:
+def backend_queue(role: Role, source: str) -> str:
     """Return the name of an engine's or gateway's queue, as the protocol specifies it."""
     if re.fullmatch(r"[A-Za-z0-9_.:/@-]{1,96}", source):
         return f"{role.value}.{source}"
     return f"{role.value}.#{sha256(source.encode()).hexdigest()[:32]}"
 
 
-def backend_topology(role: Producer, source: str) -> Topology:
+def backend_topology(role: Role, source: str) -> Topology:
     """Return the queue and the binding that an engine or gateway declares, without an expiry."""
     queue = backend_queue(role, source)
-    key = f"*.*.*.*.{routing_token(source)}" if role is Producer.ENGINE else gateway_key(source)
+    key = f"*.*.*.*.{routing_token(source)}" if role is Role.ENGINE else gateway_key(source)
     return Topology(queues=(Queue(queue),), bindings=(Binding(queue, DECISIONS, key),))
 
 
-async def declare_queue(url: str, role: Producer, source: str) -> None:
+async def declare_queue(url: str, role: Role, source: str) -> None:
     """Declare an engine's or gateway's queue on RabbitMQ."""
     connection = await RabbitTransport(url).connect()
     await connection.declare(backend_topology(role, source))

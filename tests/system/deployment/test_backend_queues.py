@@ -8,7 +8,7 @@ from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import DECISIONS
 from actors.broker.transport import Delivery, Message, PublishResult
 from statecharts.messages.outputs import gateway_key, routing_token
-from statecharts.messages.payloads import Producer
+from statecharts.messages.payloads import Role
 from tests.support.publishers import backend_queue, declare_queue
 from tests.system.deployment.broker import DeployedBroker
 
@@ -23,7 +23,7 @@ async def publish(deployed: DeployedBroker, name: str, bodies: list[tuple[str, b
     await connection.close()
 
 
-async def peek(deployed: DeployedBroker, role: Producer, source: str) -> bytes:
+async def peek(deployed: DeployedBroker, role: Role, source: str) -> bytes:
     """Receive a queue's first message and disconnect without acknowledging it."""
     connection = await RabbitTransport(deployed.url(role.value)).connect()
     deliveries: asyncio.Queue[Delivery] = asyncio.Queue()
@@ -33,8 +33,8 @@ async def peek(deployed: DeployedBroker, role: Producer, source: str) -> bytes:
     return delivery.body
 
 
-@pytest.mark.parametrize("role", Producer)
-async def test_any_source_gets_its_own_messages(deployed: DeployedBroker, role: Producer) -> None:
+@pytest.mark.parametrize("role", Role)
+async def test_any_source_gets_its_own_messages(deployed: DeployedBroker, role: Role) -> None:
     names = ["a.b", "a-b", "a%2Eb", "#", "*", "桌", "桌" * 40]
     sources = [f"/{role.value}s/{name}" for name in names]
     for source in sources:
@@ -44,9 +44,9 @@ async def test_any_source_gets_its_own_messages(deployed: DeployedBroker, role: 
 
 
 async def test_full_gateway_queue_drops_only_its_own_messages(deployed: DeployedBroker) -> None:
-    for role in Producer:
+    for role in Role:
         await declare_queue(deployed.url("backend"), role, f"/{role.value}/1")
     bodies = [("/engine/1", bytes([number]) * 2**18) for number in range(80)]
     await publish(deployed, "seat.changed", bodies)
-    assert (await peek(deployed, Producer.GATEWAY, "/gateway/1"))[0] > 0
-    assert (await peek(deployed, Producer.ENGINE, "/engine/1"))[0] == 0
+    assert (await peek(deployed, Role.GATEWAY, "/gateway/1"))[0] > 0
+    assert (await peek(deployed, Role.ENGINE, "/engine/1"))[0] == 0

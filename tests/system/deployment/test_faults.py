@@ -15,7 +15,7 @@ from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, Layout
 from actors.timeline import audit_messages
 from statecharts.messages.batches import MAX_BYTES
-from statecharts.messages.payloads import Producer
+from statecharts.messages.payloads import Role
 from tests.conftest import Broker
 from tests.support.cli import invoke
 from tests.support.publishers import declare_queue
@@ -183,7 +183,7 @@ async def test_full_engine_queue_affects_nobody_else(
     (deployed.folder / "small.json").write_text(json.dumps({"policies": [policy]}))
     assert deployed.import_definitions("small.json") == "ok"
     for source in ("/engine/1", "/engine/2", "/gateway/1"):
-        await declare_queue(deployed.url("backend"), Producer(source.split("/")[1]), source)
+        await declare_queue(deployed.url("backend"), Role(source.split("/")[1]), source)
     for seat, engine in enumerate("1112"):
         data = {**TURN, "turn_id": f"u{seat}", "to_call": 0, "turn_seconds": 1}
         now, mark = time.time_ns() // 1000, len(service.log_lines())

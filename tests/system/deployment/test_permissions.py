@@ -21,7 +21,7 @@ from actors.broker.topology import (
     WORKERS,
     Layout,
 )
-from statecharts.messages.payloads import Producer
+from statecharts.messages.payloads import Role
 from tests.support.publishers import declare_queue
 from tests.system.deployment.broker import DeployedBroker
 
@@ -53,7 +53,7 @@ OTHER_KEYS = (
 
 @pytest.fixture
 async def connection(deployed: DeployedBroker, user: str) -> AsyncIterator[AbstractConnection]:
-    for role in Producer:
+    for role in Role:
         await declare_queue(deployed.url(role.value), role, f"/{role.value}/1")
     async with await aio_pika.connect(deployed.url(user)) as connection:
         yield connection

@@ -35,7 +35,7 @@ def test_decoding_follows_the_declaration(name: str) -> None:
     assert isinstance(decoded.data, declared.model)
     assert (decoded.seat is not None) == (declared.scope is Scope.SEAT)
     assert (decoded.table_id == "") == (declared.scope is Scope.GLOBAL)
-    assert declared.producers
+    assert declared.roles
 
 
 @pytest.mark.parametrize("name", EVENT_TYPES)

@@ -9,7 +9,7 @@ from actors.broker.topology import AUDIT, DECISIONS
 from actors.broker.transport import Binding, Message, Queue, Topology
 from actors.worker.messages import merge_batches
 from statecharts.messages import batches
-from statecharts.messages.payloads import Producer
+from statecharts.messages.payloads import Role
 from tests.support.audit import audit_records
 from tests.support.publishers import backend_topology
 from tests.support.schemas import strict_validator
@@ -21,7 +21,7 @@ from tests.support.workers import TURN, WorkerHarness, running_worker
 async def harness() -> AsyncIterator[WorkerHarness]:
     async with running_worker() as running:
         for engine in "ab":
-            await running.declare(backend_topology(Producer.ENGINE, engine))
+            await running.declare(backend_topology(Role.ENGINE, engine))
         binding = Binding("reader", DECISIONS, "decision.made.#")
         await running.declare(Topology(queues=(Queue("reader"),), bindings=(binding,)))
         yield running

@@ -16,7 +16,7 @@ from actors.worker.heartbeats import HeartbeatDecoder
 from actors.worker.options import Options
 from actors.worker.outbox import Outbox
 from statecharts.base.time import SECOND, from_seconds
-from statecharts.messages.payloads import Producer
+from statecharts.messages.payloads import Role
 from tests.support.clients import until
 from tests.support.publishers import backend_queue, backend_topology
 from tests.support.workers import START, WorkerHarness, encode_event, running_worker
@@ -265,7 +265,7 @@ async def test_countdowns_reach_only_the_gateways_of_their_table() -> None:
             ("second.tab", "player.connected", "t1/2", "p2"),
             ("elsewhere", "player.connected", "t2/1", "p3"),
         ]:
-            await harness.declare(backend_topology(Producer.GATEWAY, name))
+            await harness.declare(backend_topology(Role.GATEWAY, name))
             session = {"player_id": player, "session_id": name}
             await harness.publish(event, session, subject=subject, attributes={"source": name})
             await harness.advance(0.1)
@@ -273,7 +273,7 @@ async def test_countdowns_reach_only_the_gateways_of_their_table() -> None:
         await harness.advance(40)
 
         def states(name: str) -> set[str]:
-            messages = harness.broker.messages(backend_queue(Producer.GATEWAY, name))
+            messages = harness.broker.messages(backend_queue(Role.GATEWAY, name))
             return {json.loads(message.body)["data"]["to"] for message in messages}
 
         assert states("previous") == states("elsewhere") == set()

@@ -7,7 +7,7 @@ import pytest
 
 from actors import policy as policies
 from statecharts.messages.outputs import routing_token
-from statecharts.messages.payloads import Producer
+from statecharts.messages.payloads import Role
 from statecharts.policies.policy import Policies
 from tests.support.publishers import backend_queue, backend_topology
 from tests.support.workers import TURN, WorkerHarness, running_worker, turn_started
@@ -21,7 +21,7 @@ def received(harness: WorkerHarness, queue: str) -> set[str]:
 def test_published_vectors() -> None:
     vectors = Path(__file__).parents[3] / "deploy" / "clients" / "slots.json"
     for text, _, token, queue in json.loads(vectors.read_bytes()):
-        assert (routing_token(text), backend_queue(Producer.ENGINE, text)) == (token, queue)
+        assert (routing_token(text), backend_queue(Role.ENGINE, text)) == (token, queue)
 
 
 async def test_each_backend_receives_its_own_messages_after_a_restart() -> None:
@@ -30,9 +30,9 @@ async def test_each_backend_receives_its_own_messages_after_a_restart() -> None:
         "advising.yaml",
     )
     async with running_worker(policy_set=Policies({policy.name: policy}, policy.name)) as harness:
-        await harness.declare(backend_topology(Producer.GATEWAY, "g"))
+        await harness.declare(backend_topology(Role.GATEWAY, "g"))
         for engine in "ab":
-            await harness.declare(backend_topology(Producer.ENGINE, engine))
+            await harness.declare(backend_topology(Role.ENGINE, engine))
         turn = {**TURN, "turn_id": "u1", "turn_seconds": 1, "to_call": 0}
         events: list[tuple[str, str, str, dict[str, object]]] = [
             ("a", "turn.started", "t1/1", turn),
@@ -72,7 +72,7 @@ async def test_each_backend_receives_its_own_messages_after_a_restart() -> None:
 )
 async def test_unparsable_message_is_refused_to_its_sender(body: bytes, recipient: str) -> None:
     async with running_worker() as harness:
-        await harness.declare(backend_topology(Producer.ENGINE, "/engine"))
+        await harness.declare(backend_topology(Role.ENGINE, "/engine"))
         await harness.publish_raw(body, "55.engine")
         await harness.advance(0.1)
     assert len(harness.payloads("event.refused")) == 1
