@@ -90,10 +90,21 @@
 - name: a deadline that only a query reveals
   steps: [[0, state, "", {until: 80, act_by: 80}]]
   ends: [80.5, fallback, fold]
-- name: a pause by someone else
-  steps: [[0, state, "", {paused: true}], [200, receive, decision.made, {}]]
+- name: a pause by someone else during the turn
+  steps:
+    - [5, receive, seat.changed, {trigger: table.paused}]
+    - [5, state, "", {paused: true}]
+    - [200, receive, decision.made, {}]
   shows: [[0, 20], [20.5, null]]
   ends: [200, decision, fold]
+- name: an older pause, which recover missed and so nobody would end
+  steps: [[0, state, "", {paused: true}], [0.1, receive, seat.changed, {trigger: turn.started}]]
+  shows: [[0, 20], [21.5, 48]]
+  ends: [48.5, fallback, fold]
+- name: a turn that the service gives up keeps the time that the policy could add
+  steps: [[5, receive, turn.uncovered, {reason: failed}]]
+  shows: [[0, 20], [20, 48]]
+  ends: [48, fallback, fold]
 - name: an uncovered turn
   turn: {time_bank_seconds: 5}
   steps: [[0.1, receive, turn.uncovered, {}]]

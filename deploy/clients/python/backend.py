@@ -6,6 +6,7 @@ connects over TCP and sends the line `TABLE SEAT`, then `call` or `fold`, and `p
 """
 
 import os
+import signal
 import socket
 import sys
 from collections.abc import Iterable
@@ -108,5 +109,6 @@ def serve(url: str, listener: socket.socket) -> None:
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # So that the clients are closed.
     with suppress(KeyboardInterrupt):
         serve(sys.argv[1], socket.create_server(("127.0.0.1", int(sys.argv[2]))))

@@ -58,10 +58,16 @@ async def test_start_fails_only_if_every_node_refuses(
 ) -> None:
     refusing = broker.url.replace("@", "wrong@")
     with pytest.raises(AccessDeniedError, match="login"):
-        await Engine([refusing, f"{broker.url}-missing", refusing]).__aenter__()
+        await Engine([refusing, refusing]).__aenter__()
     async with Engine([refusing, url]) as engine:
         await until(lambda: "unroutable" in str(engine.last_error))
     await proxy.refuse()
     async with Engine([url, refusing]) as engine:
         await proxy.restore()
         await until(lambda: "unroutable" in str(engine.last_error))
+
+
+async def test_refused_virtual_host_is_retried_from_the_start(broker: Broker) -> None:
+    """The refusal is the same if the virtual host is stopped or has too many connections."""
+    async with Engine(f"{broker.url}-missing") as engine:
+        await until(lambda: "-missing' was refused" in str(engine.last_error))

@@ -15,11 +15,13 @@ TURN = betting_turn()
 IDS = TURN.model_dump(include={"table_id", "seat", "player_id"})
 ENGINE_MISTAKES: list[Callable[[Any], object]] = [
     lambda engine: engine.start_turn(TURN.model_copy(update={"turn_seconds": 20_000})),
+    lambda engine: engine.start_turn(TURN.model_copy(update={"time_bank_seconds": 30_000})),
     lambda engine: engine.start_turn(TURN.model_copy(update={"turn_id": 7})),
     lambda engine: engine.start_turn(TURN.model_dump()),
     lambda engine: engine.start_turn(TURN, on_deadline="show"),
     lambda engine: engine.start_turn(TURN, traceparent="1234"),
     lambda engine: engine.publish(TURN),
+    lambda engine: engine.publish(events.TurnCancelled(table_id="t1", seat=1, turn_id="u1")),
     lambda engine: engine.publish(events.GatewayReset(gateway="/gateways/1")),
     lambda engine: engine.publish(events.PlayerConnected(**IDS, session_id="s1")),
     lambda engine: engine.recover(7).send(None),
@@ -47,6 +49,10 @@ async def test_invalid_calls_publish_nothing(seatwarden: Seatwarden) -> None:
             turn.choose("2c")
         with pytest.raises(ValueError, match="seconds"):
             turn.extend(20_000)
+        act: Any = turn.act
+        for action, by in [(None, "player"), ("", "player"), ("discard", "decision")]:
+            with pytest.raises(ValueError, match="action"):
+                act(action, by=by)
         assert turn.act("discard")
 
 

@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from actors.broker.node import Installation
+from seatwarden_client import Engine
 from seatwarden_client.testing import Seatwarden
 from tests.support.cli import invoke
 from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, run
@@ -125,6 +126,17 @@ async def test_tables_keep_playing(server: str, seatwarden: Seatwarden) -> None:
             )
             await proxy.refuse()
             await fall_back(min(ports.values()), "outage")
+
+
+async def test_termination_leaves_no_turn_open(seatwarden: Seatwarden) -> None:
+    command = sys.executable, CLIENTS / "python" / "backend.py", seatwarden.amqp_url, "0"
+    process = await asyncio.create_subprocess_exec(*command, stdout=PIPE)
+    assert process.stdout
+    async with seated(int((await process.stdout.readline()).split()[-1]), "t1"):
+        process.terminate()
+        assert await process.wait() == 0
+    async with Engine(seatwarden.amqp_url) as engine:
+        assert {seat.state for seat in (await engine.query("t1")).seats} == {"idle"}
 
 
 @pytest.mark.slow

@@ -143,7 +143,6 @@ async def test_publisher_roles_are_enforced(deployed: DeployedBroker) -> None:
     ("user", "old", "new", "user_id", "cause"),
     [
         ("gateway", "@", "wrong@", None, "login"),
-        ("gateway", f"/{VHOST}", "/missing", None, "virtual host 'missing'"),
         ("gateway", "", "", "engine", "user_id"),
         ("engine", "", "", None, "permissions of this role"),
     ],

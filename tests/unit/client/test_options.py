@@ -16,7 +16,15 @@ def test_invalid_url_is_rejected_without_showing_the_password(url: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("option", "value"), [("name", ""), ("name", "/engines/1"), ("allowance_seconds", 30_000)]
+    ("option", "value"),
+    [
+        ("name", ""),
+        ("name", "/engines/1"),
+        ("allowance_seconds", 30_000),
+        ("confirm_seconds", 5000),
+        ("drain_seconds", 10_000),
+        ("max_pending", 0),
+    ],
 )
 def test_invalid_option_is_rejected(option: str, value: Any) -> None:
     with pytest.raises(ValueError, match=option):

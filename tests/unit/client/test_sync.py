@@ -5,11 +5,12 @@ import gc
 import threading
 import weakref
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from seatwarden_client import ClientClosedError
-from seatwarden_client.sync import _Loop
+from seatwarden_client.sync import _Loop, _Threads
 from tests.support.clients import until
 
 
@@ -36,3 +37,12 @@ async def test_call_that_fails_after_its_caller_left_logs_nothing(
     # asyncio logs an unretrieved exception when its task is collected.
     await until(is_collected)
     assert "failed late" not in caplog.text
+
+
+@pytest.mark.parametrize("error", [BaseException, SystemExit])
+async def test_callback_fails_whatever_it_raises(error: type[BaseException]) -> None:
+    """Otherwise a ping that raises `gevent.Timeout` is the last, and its player cannot return."""
+    threads = _Threads()
+    with pytest.raises(RuntimeError, match=error.__name__):
+        await asyncio.wait_for(threads.call(Mock(side_effect=error)), 30)
+    threads.stop()

@@ -24,9 +24,9 @@ ALLOWANCES = [
 OUTPUTS: dict[str, tuple[type[outputs.OutputEvent], dict[str, Any]]] = {
     "decision.made": (outputs.Decision, {"action": "fold"}),
     "event.refused": (outputs.EventRefused, {"refused_id": "start"}),
-    "seat.changed": (outputs.SeatChanged, {"to": "buffer", "until": None}),
+    "seat.changed": (outputs.SeatChanged, {"to": "buffer", "trigger": "deadline", "until": None}),
     "table.state": (TableState, {"default_policy": "house", "allowances": ALLOWANCES}),
-    "turn.uncovered": (outputs.TurnUncovered, {}),
+    "turn.uncovered": (outputs.TurnUncovered, {"reason": "format"}),
 }
 
 

@@ -151,7 +151,7 @@ export class Client {
 
   /** Return the connection once it is open, or throw if the client stops first. */
   async _connected() {
-    while (!this.#connection.isOpen) await this.#opened.promise;
+    while (!this.#connection?.isOpen) await this.#opened.promise;
     return this.#connection;
   }
 

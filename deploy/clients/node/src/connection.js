@@ -9,11 +9,11 @@ const EVENTS = 'seatwarden.events';
 const OUTPUTS = 'seatwarden.decisions';
 const REPLIES = 'amq.rabbitmq.reply-to';
 const QUEUE_ARGUMENTS = { 'x-queue-type': 'quorum', 'x-expires': 300_000 };
+const REFUSED_HOST = "Check that the URL's virtual host exists, is running, admits this user and is not full";
 const PREFETCH = 1000;
 // By message, because amqplib gives handshake errors no code.
 const DENIALS = [
   [/^Handshake terminated by server: 403/, 'authentication', 'Check the user name and password in the URL'],
-  [/got <ConnectionClose/, 'permission', 'Check that the virtual host exists, is running and admits this user'],
   [/ACCESS_REFUSED/, 'permission', "Connect as a user with the permissions of this client's role"],
   [/user_id property/, 'permission', 'Set userId to the authenticated user'],
 ];
@@ -63,7 +63,8 @@ export class Connection {
       await this.#guard(this.#connect(onMessage), 'connection');
       await this.#guard(this.#subscribe(onMessage), 'subscription');
     } catch (error) {
-      this.#destroy(error);
+      // Not a denial: amqplib drops the reason, so a wrong virtual host looks like one that is stopped or full.
+      this.#destroy(/got <ConnectionClose/.test(error.message) ? new Error(REFUSED_HOST) : error);
     }
     this.isOpen = !this.#abort.signal.aborted;
   }

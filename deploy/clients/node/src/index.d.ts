@@ -40,8 +40,8 @@ declare class Client<Events> {
   /** The name and a random suffix, such as `/engines/eu1@3fa94c0b17de`. */
   readonly source: string;
   /**
-   * Connect, and declare this process's queue. This rejects only if every node denies access. If the
-   * broker or the service is down, it resolves anyway. From then on, every failure is retried.
+   * Connect, and declare this process's queue. This rejects only if every node refuses the credentials.
+   * If the broker or the service is down, it resolves anyway. From then on, every failure is retried.
    */
   start(): Promise<this>;
   /**
@@ -156,7 +156,7 @@ export class ClientError extends Error {
   private constructor();
   readonly code:
     | 'authentication' // The user name or password is wrong.
-    | 'permission' // The broker refuses the virtual host, or the user lacks the role.
+    | 'permission' // The user lacks the role's permissions.
     | 'invalid' // An argument, option or field is wrong. The message names it.
     | 'buffer-full' // Too many events are unconfirmed, so this one was dropped.
     | 'timeout' // `query` or `close` took too long. An unconfirmed event may still take effect.

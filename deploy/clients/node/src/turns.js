@@ -9,6 +9,7 @@ const MAX_QUERIES = 8; // If this many are unanswered, only a fallback is worth 
 const MAX_TIMER_MS = 2 ** 31 - 1;
 const MIN_CHANGE_MS = 250; // A smaller move of a countdown comes from latency or the hosts' clocks.
 const OWN_TIME = ['acting', 'discarding', 'time_bank'];
+const GIVEN_UP = ['failed', 'expired']; // The policy covers such a turn, so it keeps its allowance.
 const FORCED_ACTIONS = { bring_in: 'post', draw: 'stand_pat' };
 
 export const CANCELLED = Object.freeze({ by: 'cancelled' });
@@ -27,6 +28,8 @@ class OpenTurn {
   result = deferred();
   notified = Promise.resolve(); // The latest call of `onDeadline`.
   isOpen = true;
+  isCovered = true;
+  wasPaused = false; // Whether the service has announced a pause that began during the turn.
   recheckMs = RECHECK_MS;
 
   constructor(event, table, allowanceMs, start, onDeadline) {
@@ -41,7 +44,7 @@ class OpenTurn {
   /** The earliest time for a fallback, which is infinite during a pause. */
   get fallbackAt() {
     if (this.table.pausedAt !== undefined) return Infinity;
-    return Math.max(this.actBy, this.ends + (this.reason === 'uncovered' ? 0 : this.allowanceMs));
+    return Math.max(this.actBy, this.ends + (this.isCovered ? this.allowanceMs : 0));
   }
 
   get isDecidable() {
@@ -152,11 +155,12 @@ export class OpenTurns {
     const turn = this.find(data);
     if (this.#client._options.shadow || !turn || turn.event.hand_id !== data.hand_id) return;
     if (type === 'decision.made') this.end(turn, decided(data));
-    if (type === 'turn.uncovered') turn.reason = 'uncovered';
+    if (type === 'turn.uncovered') [turn.reason, turn.isCovered] = ['uncovered', GIVEN_UP.includes(data.reason)];
     if (type === 'event.refused' && data.refused_id === turn.start.id) {
       turn.reason = 'refused';
       turn.allowanceMs = this.#allowanceMs(turn.event, { isRefused: true });
     }
+    turn.wasPaused ||= data.trigger === 'table.paused';
     if (type === 'seat.changed') turn.announce(data.to, data);
     this.#refresh(turn);
   }
@@ -219,6 +223,7 @@ export class OpenTurns {
       this.#onTimer(waiting);
     } else if (reply.data.paused && turn.fallbackAt < Infinity) {
       this.#client._log('warn', `Table ${table_id} is paused, but not by this engine: resume it`);
+      if (!turn.wasPaused) return; // Nobody would end an older pause, which `recover` missed.
       turn.actBy = Math.max(turn.actBy, now() + turn.durationMs + turn.allowanceMs);
       turn.follows = 'pause';
     } else {

@@ -18,7 +18,7 @@ const [id, card, flag] = [text(256), text(8), z.boolean()];
 const callback = z.custom((value) => typeof value === 'function', 'must be a function');
 const positive = z.number().positive().lt(2 ** 31);
 const seconds = z.number().positive().max(600, 'must be in seconds, and at most 600');
-const time_bank_seconds = z.number().min(0).max(1e9);
+const time_bank_seconds = z.number().min(0).max(3600, 'must be in seconds, and at most 3600');
 // The service could not detect an integer that JavaScript has already rounded.
 const amount = z.custom(
   (it) => (typeof it === 'string' ? DECIMAL.test(it) && it < 1e38 : Number.isSafeInteger(it) && it >= 0),

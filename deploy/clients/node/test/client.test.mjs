@@ -263,7 +263,7 @@ for (const [refusal, edit] of Object.entries({
     const engine = await startEngine({ url: proxy.url });
     proxy.edit = edit;
     proxy.cut();
-    await until(() => logged.some((line) => /ACCESS.REFUSED|ConnectionClose/.test(line)));
+    await until(() => logged.some((line) => /ACCESS.REFUSED|virtual host/.test(line)));
     const open = engine.startTurn(turn({ connected: false }));
     proxy.edit = ['', ''];
     assert.equal((await open.outcome).by, 'decision');
@@ -502,7 +502,7 @@ test('mistakes fail at the call, and publish nothing', async () => {
     ...['table_id', 'hand_id', 'turn_id', 'player_id'].map((name) => ({ [name]: 7 })),
     ...[0.1, 2 ** 53, NaN, 1n, 15].map((amount) => ({ pots: [amount] })),
     { seat: '1' }, { turn_seconds: 20_000 }, { timeBankSeconds: 30 }, { contributed: '0.151' }, { stack: '0.0' },
-    { hand_id: '\ud800' },
+    { hand_id: '\ud800' }, { time_bank_seconds: 30_000 },
   ];
   for (const mistake of [
     ...fields.map((field) => () => engine.startTurn(turn(field))),
@@ -557,7 +557,6 @@ test('a slow broker is not taken for a refused virtual host', async () => {
 test('start rejects with the cause', async () => {
   for (const [options, expected] of [
     [{ url: ENGINE_URL.replace('@', 'wrong@') }, { code: 'authentication' }],
-    [{ url: `${ENGINE_URL}-missing` }, { code: 'permission' }],
     [{ url: GATEWAY_URL }, { code: 'permission' }],
     [{ url: [GATEWAY_URL, ENGINE_URL.replace('@', 'wrong@')] }, { code: 'permission' }],
     [{ url: 'localhost' }, { code: 'invalid' }],
@@ -565,6 +564,17 @@ test('start rejects with the cause', async () => {
     await assert.rejects(startEngine(options), expected);
   }
   await assert.rejects(startGateway({ userId: 'engine' }), { code: 'permission' });
+});
+
+test('start retries a refused virtual host, which may be stopped or at its connection limit', async () => {
+  await startEngine({ url: `${ENGINE_URL}-missing` });
+  await until(() => logged.some((line) => line.includes('virtual host')));
+});
+
+test('a client that is closed before or while it starts does not start', async () => {
+  const [before, during] = [new Gateway(GATEWAY_URL), new Gateway(GATEWAY_URL)];
+  await before.close();
+  await Promise.all([before, during].map((it) => assert.rejects(it.start(), { code: 'closed' })).concat(during.close()));
 });
 
 test('start tries the other nodes when one refuses the password', async () => {

@@ -71,6 +71,7 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
     await sit(t, old.port, 'moving', 0).next('countdown');
     await sleep(TURN * 500);
     old.server.kill();
+    assert.deepEqual(await once(old.server, 'exit'), [0, null]); // It has closed its clients.
     const player = sit(t, replacement.port, 'moving', 0);
     const { seconds, at } = await player.next('countdown');
     const outcome = await player.next('action');

@@ -16,8 +16,8 @@ function withDates(data) {
 }
 
 function output(type, data = {}) {
-  const defaults = { to: 'buffer', action: 'fold', refused_id: 'start', default_policy: 'house', allowances };
-  return { type, time: new Date(), data: { ...IDS, ...defaults, ...withDates(data) } };
+  const defaults = { to: 'buffer', action: 'fold', reason: 'format', refused_id: 'start', default_policy: 'house' };
+  return { type, time: new Date(), data: { ...IDS, ...defaults, allowances, ...withDates(data) } };
 }
 
 for (const { name, turn: fields, steps = [], ends, shows, ...options } of JSON.parse(process.env.CASES)) {

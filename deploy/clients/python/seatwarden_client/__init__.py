@@ -23,8 +23,6 @@ from seatwarden_client.events import (
     TableClosed,
     TablePaused,
     TableResumed,
-    TurnActed,
-    TurnCancelled,
     TurnExtended,
     TurnStarted,
 )
@@ -70,8 +68,6 @@ __all__ = [
     "TableResumed",
     "TableState",
     "Turn",
-    "TurnActed",
-    "TurnCancelled",
     "TurnExtended",
     "TurnStarted",
     "TurnUncovered",

@@ -135,7 +135,8 @@ class Connector:
                 except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - retried
                     raise_if_cancelled()
                     reason = _denial_reason(url, error)
-                    denials += reason is not None
+                    # A wrong virtual host looks the same as one that is stopped or full.
+                    denials += reason is not None and not isinstance(error, InvalidFrameError)
                     # Later, a refusal proves nothing: a node with a full disk refuses any password.
                     if denials == len(self.urls) and not self.settled.is_set():
                         self.denial = AccessDeniedError(reason)

@@ -17,7 +17,7 @@ from aio_pika.exceptions import DeliveryError, PublishError
 
 from seatwarden_client._connection import Backoff, Connector, Link, Tasks, log, raise_if_cancelled
 from seatwarden_client.errors import BufferFullError, ClientError
-from seatwarden_client.events import MAX_STRING_LENGTH, InputEvent, TableEvent, TableQuery
+from seatwarden_client.events import InputEvent, TableEvent, TableQuery
 from seatwarden_client.outputs import OutputEvent, decode
 
 EXCHANGE = "seatwarden.events"
@@ -58,8 +58,6 @@ def encode(
     Raises:
         ValueError: If an attribute is invalid or the event exceeds the service's size limit.
     """
-    if type(event_id) is not str or not 0 < len(event_id) <= MAX_STRING_LENGTH:
-        raise ValueError(f"event_id must be a str of 1 to {MAX_STRING_LENGTH} characters")
     if time.utcoffset() is None:
         raise ValueError("time must be timezone-aware")
     envelope = {
@@ -161,8 +159,7 @@ class Publisher:
         If the buffer is full, the returned future has already failed. `force` exceeds the limit,
         for an event that closes what a queued event opened, which bounds their number.
         """
-        if event_id is None:
-            event_id = uuid4().hex
+        event_id = event_id or uuid4().hex
         body = encode(event, self._connector.source, event_id, time or self.now(), traceparent)
         confirmation: asyncio.Future[str] = asyncio.Future()
         if self.pending >= self._max_pending and not force:

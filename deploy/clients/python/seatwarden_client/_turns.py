@@ -76,6 +76,7 @@ class OpenTurn:
         given: When the time that the player currently has ends.
         countdown: `given` as a date, or the fallback's time once the service is overdue.
         reason: Why a fallback would apply. Unless it is `unavailable`, no decision will come.
+        was_paused: Whether the service has announced a pause that began during the turn.
     """
 
     def __init__(
@@ -93,7 +94,8 @@ class OpenTurn:
         self.paused_at: float | None = None
         self.reason: Reason = "unavailable"
         self.start_id: str | None = None
-        self.is_reported = True
+        self.is_reported = self.is_covered = True
+        self.was_paused = False
         self.changed = asyncio.Event()
         self.outcome: asyncio.Future[Outcome] = asyncio.Future()
         self._is_answering = is_answering
@@ -107,7 +109,7 @@ class OpenTurn:
         """The earliest time for a fallback, which is infinite during a pause."""
         if self.paused_at is not None:
             return math.inf
-        return max(self.act_by, self.ends + (0 if self.reason == "uncovered" else self.allowance))
+        return max(self.act_by, self.ends + (self.allowance if self.is_covered else 0))
 
     def postpone(self, seconds: float) -> None:
         """Move every time."""
@@ -263,8 +265,8 @@ class OpenTurns:
     def observe_input(self, event: events.TableEvent, time: datetime | None) -> None:
         """Apply an event that the engine has published."""
         for turn in list(self._table(event.table_id).turns.values()):
-            if outcome := _outcome_after(event, turn.event):
-                self._remove(turn, outcome)
+            if _closes(event, turn.event):
+                self._remove(turn, CANCELLED)
         table = self._table(event.table_id)
         match event:
             case events.TurnExtended(seat=seat, turn_id=turn_id):
@@ -293,8 +295,9 @@ class OpenTurns:
             case outputs.Decision():
                 self.end(turn, decided(event))
             case outputs.TurnUncovered():
-                turn.reason = "uncovered"
+                turn.reason, turn.is_covered = "uncovered", event.reason in ("failed", "expired")
             case outputs.SeatChanged():
+                turn.was_paused |= event.trigger == "table.paused"
                 turn.announce(event.to, event)
             case outputs.EventRefused() if event.refused_id == turn.start_id:
                 turn.reason = "refused"
@@ -346,7 +349,8 @@ class OpenTurns:
                     waiting.changed.set()
             elif table.paused and turn.paused_at is None:
                 log.warning("table %s is paused, but not by this engine; resume it", table_id)
-                turn.hold()
+                if turn.was_paused:  # Nobody would end an older pause, which `recover` missed.
+                    turn.hold()
             else:
                 turn.announce(state.state, state, table.time)
 
@@ -404,19 +408,13 @@ class OpenTurns:
             del self._tables[table_id]
 
 
-def _outcome_after(event: events.TableEvent, turn: events.TurnStarted) -> Outcome | None:
-    """Return how an engine's event ends a turn of its table, if it does."""
-    match event:
-        case events.TurnActed(seat=turn.seat, turn_id=turn.turn_id):
-            return Outcome(event.by or "player", event.action)
-        case (
-            events.TurnCancelled(seat=turn.seat, turn_id=turn.turn_id)
-            | events.SeatVacated(seat=turn.seat, player_id=turn.player_id)
-            | events.HandEnded(hand_id=turn.hand_id)
-            | events.TableClosed()
-        ):
-            return CANCELLED
-    return None
+def _closes(event: events.TableEvent, turn: events.TurnStarted) -> bool:
+    """Return whether an engine's event closes a turn of its table."""
+    if isinstance(event, events.SeatVacated):
+        return (event.seat, event.player_id) == (turn.seat, turn.player_id)
+    if isinstance(event, events.HandEnded):
+        return event.hand_id == turn.hand_id
+    return isinstance(event, events.TableClosed)
 
 
 def _pause(table: _Table, time: float) -> None:

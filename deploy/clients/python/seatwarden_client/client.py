@@ -21,6 +21,7 @@ from seatwarden_client.outputs import EventRefused, OutputEvent, TableState
 
 PROBE = events.TableQuery(table_id="probe")
 FIRST_REPLY_SECONDS = 2
+MAX_SECONDS = 600
 
 
 class Options(TypedDict, total=False):
@@ -47,8 +48,8 @@ class Client:
     """Base class of `Engine` and `Gateway`: an async context manager that can be entered once.
 
     Entering waits for the first attempt to connect. If the broker or the service is down, the block
-    runs anyway. Entering raises `AccessDeniedError` if every node refuses the client. After that,
-    the client retries every failure until it is closed.
+    runs anyway. Entering raises `AccessDeniedError` if every node refuses the credentials. The
+    client retries every other failure, and every later one, until it is closed.
     """
 
     _role: ClassVar[Role]
@@ -68,6 +69,10 @@ class Client:
             name = re.sub(r"[^A-Za-z0-9_.-]", "-", socket.gethostname())[:64] or self._role
         elif not re.fullmatch(r"[A-Za-z0-9_.-]{1,64}", name):
             raise ValueError(f"name must have 1 to 64 letters, digits, _, . or -, not {name!r}")
+        if not (0 < confirm_seconds <= MAX_SECONDS and 0 <= drain_seconds <= MAX_SECONDS):
+            raise ValueError(f"confirm_seconds and drain_seconds must be from 0 to {MAX_SECONDS}")
+        if max_pending < 1:
+            raise ValueError("max_pending must be at least 1")
         self._name = name
         self._on_event = on_event
         self._drain_seconds = drain_seconds
@@ -141,14 +146,13 @@ class Client:
         return self._connector.last_error
 
     def publish(
-        self, event: events.InputEvent, *, time: datetime | None = None, event_id: str | None = None
+        self, event: events.InputEvent, *, time: datetime | None = None
     ) -> asyncio.Future[str]:
         """Queue an event behind the earlier events of its table.
 
         Args:
             event: The event to publish.
             time: When it happened, with a time zone. Defaults to now.
-            event_id: An id that is unique for this source. Defaults to a random one.
 
         Returns:
             A future that resolves to the event id once the event is routed and confirmed.
@@ -163,7 +167,7 @@ class Client:
         self._check_open()
         self._check_event(event)
         force = isinstance(event, events.TableResumed)
-        return self._publisher.publish(event.validated(), time=time, event_id=event_id, force=force)
+        return self._publisher.publish(event.validated(), time=time, force=force)
 
     async def flush(self) -> None:
         """Wait until the events published so far are confirmed."""

@@ -69,6 +69,8 @@ class Turn:
         Returns:
             Whether the action counts. It does not if the turn has already ended.
         """
+        if not action or by not in ("player", "engine"):
+            raise ValueError(f"act needs an action by player or engine, not {action!r} by {by!r}")
         return self._turns.end(self._state, Outcome(by, action, data=data))
 
     def cancel(self) -> bool:
@@ -170,14 +172,14 @@ class Engine(Client):
         return Turn(self, self._turns, state)
 
     def publish(
-        self, event: events.InputEvent, *, time: datetime | None = None, event_id: str | None = None
+        self, event: events.InputEvent, *, time: datetime | None = None
     ) -> asyncio.Future[str]:
         """Publish an event, as `Client.publish` does, and apply it to the open turns.
 
         Pauses and extensions move their deadlines. Ending a hand, vacating a seat or closing a
         table cancels them.
         """
-        confirmation = super().publish(event, time=time, event_id=event_id)
+        confirmation = super().publish(event, time=time)
         if isinstance(event, events.TableEvent):
             self._turns.observe_input(event, time)
         if isinstance(event, events.TablePaused | events.TableResumed | events.TableClosed):
@@ -215,15 +217,15 @@ class Engine(Client):
         if not isinstance(table, TableState):
             return False  # The refusal has been logged.
         for seat in table.seats:
-            if seat.turn_id and not self._turns.find(table.table_id, seat.seat, seat.turn_id):
+            if seat.turn_id and seat.engine != self.source:
                 ids = seat.model_dump(include={"seat", "hand_id", "turn_id"})
                 cancellation = events.TurnCancelled(table_id=table.table_id, **ids)
                 self._publisher.publish(cancellation, force=True)
         return table.paused
 
     def _check_event(self, event: object) -> None:
-        if isinstance(event, events.TurnStarted):
-            raise TypeError("use start_turn, or the turn would have no outcome")
+        if isinstance(event, events.TurnStarted | events.TurnActed | events.TurnCancelled):
+            raise TypeError("use start_turn, and the methods of the turn that it returns")
         others = events.PlayerConnected | events.PlayerDisconnected | events.TableQuery
         if not isinstance(event, events.TableEvent) or isinstance(event, others):
             raise TypeError(f"an engine publishes events such as HandEnded, not {event!r}")

@@ -14,7 +14,7 @@ class ClientClosedError(ClientError):
 
 
 class AccessDeniedError(ClientError):
-    """At start-up, every node refused the login, the virtual host or the role's permissions."""
+    """At start-up, every node refused the login, or the user lacks the role's permissions."""
 
 
 class UnavailableError(ClientError, TimeoutError):

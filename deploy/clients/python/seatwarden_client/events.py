@@ -29,7 +29,7 @@ Amount = Annotated[int | str, AfterValidator(_check_amount)]
 Identifier = Annotated[str, Field(min_length=1, max_length=MAX_STRING_LENGTH)]
 Card = Annotated[str, Field(min_length=1, max_length=8)]
 TurnSeconds = Annotated[float, Field(gt=0, le=600)]
-TimeBankSeconds = Annotated[float, Field(ge=0, le=10**9)]
+TimeBankSeconds = Annotated[float, Field(ge=0, le=3600)]  # More must be milliseconds.
 
 
 class InputEvent(BaseModel):

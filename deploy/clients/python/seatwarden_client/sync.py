@@ -75,8 +75,9 @@ class _Threads(Backend):
         def run() -> None:
             try:
                 finish = partial(settle, result.set_result, function(*args))
-            except Exception as error:  # noqa: BLE001 - raised on the loop
-                finish = partial(settle, result.set_exception, error)
+            except BaseException as error:  # noqa: BLE001 - gevent.Timeout is not an Exception
+                failure = error if isinstance(error, Exception) else RuntimeError(repr(error))
+                finish = partial(settle, result.set_exception, failure)
             with suppress(RuntimeError):  # The loop has closed.
                 loop.call_soon_threadsafe(finish)
 
@@ -206,7 +207,7 @@ class _BlockingClient(Generic[_Client]):
         """Connect, or keep trying in the background if the broker is down.
 
         Raises:
-            AccessDeniedError: If every node refuses the client.
+            AccessDeniedError: If every node refuses the credentials.
         """
         if self._running:
             raise RuntimeError("a client can be started only once; create a new one")
