@@ -164,6 +164,8 @@ class Delivery(Struct, frozen=True, gc=False):
     correlation_id: str | None = None
     dead_lettered: bool = False
     """Whether the message has an `x-death` header, as after a queue has dead-lettered it."""
+    can_expire: bool = False
+    """Whether the publisher gave the message a TTL, so that it may never be redelivered."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -383,13 +383,13 @@ class Lease:
         return has_room and not self._is_batch_full(started)
 
     async def _acknowledge(self, deliveries: list[Delivery]) -> None:
-        """Acknowledge everything except the latest event or tick. A probe would expire.
+        """Acknowledge everything except the latest event or tick that cannot expire.
 
         Its redelivery activates a standby if this worker dies, and is checked by `recovery`.
         """
         self._watchdog.check()
         pending = [*self._retained, *deliveries]
-        while len(pending) > 1 and is_probe(pending[-1]):
+        while len(pending) > 1 and (pending[-1].can_expire or is_probe(pending[-1])):
             await self._consumer.acknowledge(pending.pop().tag)
         self._retained = [pending.pop()]
         if pending:

@@ -227,4 +227,5 @@ def _to_delivery(message: DeliveredMessage) -> Delivery:
         correlation_id=properties.correlation_id or None,
         # A stream keeps only the headers with simple values.
         dead_lettered="x-death" in headers or "x-first-death-reason" in headers,
+        can_expire=bool(properties.expiration),
     )

@@ -134,7 +134,11 @@ async def test_queued_message_expires(harness: Harness) -> None:
     await asyncio.sleep(0.5)
     inbox = Inbox(harness)
     await connection.consume("shard", inbox, prefetch=0)
-    assert await inbox.bodies(2) == [b"long", b"kept"]
+    deliveries = await inbox.receive(2)
+    assert [(each.body, each.can_expire) for each in deliveries] == [
+        (b"long", True),
+        (b"kept", False),
+    ]
     assert await inbox.stays_empty()
 
 

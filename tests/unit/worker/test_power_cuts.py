@@ -6,14 +6,25 @@ from collections.abc import Awaitable, Callable
 import pytest
 from structlog.testing import capture_logs
 
-from actors.broker.topology import AUDIT
+from actors.broker.memory import MemoryTransport
+from actors.broker.topology import AUDIT, EVENTS
+from actors.broker.transport import Message
 from actors.worker.options import Options
 from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.policies.policy import Policies, Policy
 from tests.support.audit import audit_records
 from tests.support.clients import until
 from tests.support.telemetry import counts
-from tests.support.workers import JOURNAL, START, TURN, WorkerHarness, running_worker, settle
+from tests.support.workers import (
+    JOURNAL,
+    START,
+    TURN,
+    WorkerHarness,
+    encode_event,
+    key_for,
+    running_worker,
+    settle,
+)
 
 ROLLED_BACK = "journal_rolled_back"
 
@@ -98,6 +109,21 @@ async def test_open_turn_is_left_to_the_engine_with_its_allowance(
         await harness.advance(12)
         assert (harness.decisions(), harness.payloads("turn.uncovered")) == ([], [])
         assert not gaps(harness)
+
+
+async def test_event_that_expires_during_a_handover_is_not_taken_for_a_rollback() -> None:
+    async with running_worker(Options(commit_interval_seconds=0.01)) as harness:
+        await harness.start_turn(turn_seconds=1)
+        await harness.advance(0.1)
+        backend = await MemoryTransport(harness.broker).connect()
+        body = encode_event("turn.extended", "x", {"turn_id": "u1", "seconds": 1})
+        await backend.publish(Message(EVENTS, key_for("turn.extended"), body, expires=0.5))
+        await backend.close()
+        await harness.advance(0.1)
+        await harness.publish("hand.ended", {"hand_id": "h"}, subject="t2")  # Awaits a commit.
+        await cut_power(harness, harness.broker.sync())
+        await harness.advance(8)
+        assert (gaps(harness), len(harness.decisions())) == ({}, 1)
 
 
 async def test_lost_resume_does_not_stop_the_table() -> None:
