@@ -78,7 +78,7 @@ def open_turn(step: Step) -> None:
     if outages or step.date < earliest:
         turn.reconnects = _count_returns(step)
         impairment.record_clock_fault(step, Impairment.OUTAGE if outages else Impairment.LATE_START)
-    impairment.update(step)
+    impairment.update(step, tuple(item for item in seat.sessions if item.opened <= step.date))
 
 
 def _count_returns(step: Step) -> int:
@@ -226,8 +226,8 @@ def grant_time_to_act(step: Step) -> None:
     earliest = grace.end if turn.impairment else turn.buffer_end + grace.extension
     end = max(end, earliest, grace.return_end or START)
     # A session from before the end of the turn may already be dead, so it forfeits no grace time.
-    if end < grace.end and step.used <= turn.end:
-        turn.grace = replace(grace, return_end=end)
+    if (end < grace.end or turn.impairment) and step.used <= turn.end:
+        turn.grace = replace(grace, end=max(end, grace.end), return_end=end)
     else:
         turn.grace = replace(grace, end=end, return_end=None, is_settled=True)
 

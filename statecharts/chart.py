@@ -203,6 +203,15 @@ DISCONNECTION_GRACE = Node(
     "waiting for the player to reconnect",
     timer=Timer("grace period", actions.grace_end),
     on={
+        Signal.TIMEOUT: [
+            Branch(
+                "reconnect-assumed",
+                "the player's gateway is silent, so they get the minimum time after a reconnect",
+                when=[guards.return_hidden],
+                do=actions.grant_time_to_act,
+                recovery=True,
+            ),
+        ],
         Signal.RECONNECT: [
             Branch(
                 "reconnected",

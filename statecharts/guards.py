@@ -104,9 +104,19 @@ def present(step: Step) -> bool:
 @guard("gateway silent")
 def unknown(step: Step) -> bool:
     """Return whether a silent gateway hides the player's presence, or did when the turn ended."""
+    return _is_hidden(step) or presence_at_end(step) is Presence.UNKNOWN
+
+
+@guard("may have just reconnected", possible=lambda policy: policy.min_after_reconnect)
+def return_hidden(step: Step) -> bool:
+    """Return whether a silent gateway may be hiding a reconnect that earns the minimum time."""
+    is_owed = step.turn.policy.min_after_reconnect > 0 and not step.grace.is_settled
+    return is_owed and _is_hidden(step)
+
+
+def _is_hidden(step: Step) -> bool:
     sessions = current_sessions(step.seat.sessions, step.seat.player)
-    is_hidden = any(impairment.is_silent(step, session) for session in sessions)
-    return is_hidden or presence_at_end(step) is Presence.UNKNOWN
+    return any(impairment.is_silent(step, session) for session in sessions)
 
 
 # -- The time bank and the buffer

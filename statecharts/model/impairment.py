@@ -27,7 +27,7 @@ def update(step: Step, before: Sessions = ()) -> None:
 
     Args:
         step: A step whose input has been applied to the seat's sessions.
-        before: The sessions before that, if the input is a presence event.
+        before: The sessions before a presence event, or those opened before the turn's start.
     """
     turn = step.turn
     # A new session counts as an interruption: the old one's disconnect may be reported much later.

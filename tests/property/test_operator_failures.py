@@ -3,7 +3,8 @@
 No service could detect the following, so they are left out:
 
 - a gateway's stall that is shorter than a heartbeat's TTL;
-- a gateway's failure that is not yet that old when the turn ends;
+- a gateway's failure that is not yet that old when the turn ends. A shutdown is reported at once,
+  but looks like a restart until then, which matters only for the minimum time after a reconnect;
 - the failure of a gateway that the player was about to use for the first time.
 """
 
@@ -77,7 +78,9 @@ def test_failure_costs_the_player_nothing(name: str, data: st.DataObject) -> Non
 
     ending = world.play(failure)
 
-    is_silent = failure.kind in (Kind.GATEWAY_STALL, Kind.GATEWAY_CRASH)
+    is_silent = failure.kind in (Kind.GATEWAY_STALL, Kind.GATEWAY_CRASH) or (
+        failure.kind is Kind.GATEWAY_STOP and world.policy.min_after_reconnect > 0
+    )
     ended = min(ending.decided, failure.delay(GATEWAY_LOSSES, world.action))
     if is_silent and ended < failure.start + TTL + TRANSIT:
         return

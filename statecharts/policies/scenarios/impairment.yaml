@@ -29,6 +29,13 @@ scenarios:
       - [25, player.connected, {session_id: s2}]
       - [0, turn.started, {<<: *adda52, arrives: 30}]
     decisions: [[66, fold]]
+  - name: a reset counts although the player was back before a punctual start arrived
+    events:
+      - *connect
+      - [0.5, gateway.reset, *reset]
+      - [1, player.connected, {session_id: s2}]
+      - [0, turn.started, {<<: *adda52, arrives: 1.5}]
+    decisions: [[38, fold]]
   - name: the gateway of either of two sessions counts
     events: [*connect, [-1, player.connected, *elsewhere], [0, turn.started, *adda52], [5, gateway.heartbeat, *ttl]]
     decisions: [[38, fold, {rule: turn-timeout}]]
@@ -130,6 +137,25 @@ scenarios:
       - [100, turn.started, {<<: *bet, policy: pokermagnet, hand_id: h2}]
       - [158, player.connected, *elsewhere]
     decisions: [[60, fold], [168, fold]]
+  - name: so does one that a silent gateway may be hiding, once
+    events:
+      - *connect
+      - [0, turn.started, {<<: *bet, policy: pokermagnet}]
+      - [5, player.disconnected]
+      - [6, gateway.heartbeat, *ttl]
+      - [55, player.connected, {session_id: s2, arrives: 68}]
+    decisions: [[70, fold]]
+  - name: a session from within the turn does not use up the minimum time by arriving late
+    events:
+      - *connect
+      - [0, turn.started, {<<: *bet, policy: pokermagnet}]
+      - [5, player.disconnected]
+      - [6, gateway.heartbeat, *ttl]
+      - [15, player.connected, {session_id: s2, arrives: 52}]
+      - [17, player.disconnected, {session_id: s2, arrives: 52}]
+      - [52, gateway.heartbeat, {ttl_seconds: 60}]
+      - [58, player.connected, {session_id: s3}]
+    decisions: [[68, fold]]
   - name: a player who may have returned unseen checks, although the policy folds absent players
     events: [*connect, [0, turn.started, {policy: ninestacks}], [5, player.disconnected], [6, gateway.heartbeat, *ttl]]
     decisions: [[95, check]]
