@@ -446,7 +446,7 @@ def erase(
     if not player or player.encode(errors="replace").decode() != player:
         exit_with_error("--player: must be a non-empty id in UTF-8")
     by = _require_attribution(user, reason)
-    if player in re.split(r"[\s,;:.()]+", by.reason):
+    if re.search(rf"(?<!\w){re.escape(player)}(?!\w)", by.reason):
         exit_with_error("--reason: must not contain the player id, because the reason is kept")
     with require_archive(url, writable=True) as archive:
         if not yes:

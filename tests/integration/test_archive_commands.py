@@ -252,6 +252,7 @@ def test_refused_commands_change_nothing(archive: Archive) -> None:
         f"prune --before {to_rfc3339(40)} --yes": 2,
         "erase --player bob --yes": 2,
         "erase --player bob --yes --reason=for:bob": 2,
+        "erase --player bob@example.org --yes --reason=<bob@example.org>": 2,
         "erase --player bob --reason=test": 1,
         "erase --player bo --yes --reason=test": 1,
         "erase --player= --yes": 2,
