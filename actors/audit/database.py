@@ -167,7 +167,7 @@ def start_thread(function: Callable[[], T]) -> asyncio.Future[T]:
     def run() -> None:
         try:
             future.set_result(function())
-        except BaseException as error:  # noqa: BLE001 - raised again by whoever awaits it
+        except BaseException as error:  # noqa: BLE001 - the awaiting task raises it
             future.set_exception(error)
 
     threading.Thread(target=run, daemon=True).start()

@@ -47,7 +47,7 @@ class ShadowReport:
         uncovered: The number of others, whose timeouts the service does not record.
         timeouts: The number of timeouts compared, which is the sum of the next three.
         same_action: Those at which the policy also acts, in the same way.
-        other_action: Those at which the policy also acts, in another way.
+        other_action: Those at which the policy also acts, in another way or under another name.
         cut_off: Those at which the policy would have given the player more time.
         back_in_time: The players among `cut_off` who reconnected within that time.
         pots: The sum of their pots in big blinds, as a decimal.
@@ -249,7 +249,7 @@ def _summarize(shadow: ShadowReport) -> Iterator[str]:
         )
         yield (
             f"At the other timeouts, the policy takes the same action in {shadow.same_action:,},"
-            f" and another in {shadow.other_action:,}."
+            f" and another, or one that your engine names differently, in {shadow.other_action:,}."
         )
     if shadow.acted_late:
         yield (

@@ -141,7 +141,7 @@ def find_timeout(outcome: Outcome) -> Timeout | None:
 def merge(turn: Record, reports: Iterable[Record]) -> dict[str, Any]:
     """Return a turn's record with its first late disconnect, if it has one, as a further entry.
 
-    Whoever can append to the archive can write a report. So it adds only its own fields, and only
+    The archiver's database role can forge a report. So a report adds only its own fields, and only
     to a turn that timed out while the player appeared connected.
     """
     data = turn["data"]

@@ -319,7 +319,7 @@ def test_action_ahead_of_the_timeout_in_a_backlog() -> None:
     ],
     ids=lambda event: event.name,
 )
-def test_nothing_is_said_of_the_time_after_a_turn_ended_at_the_table(
+def test_the_answer_omits_the_time_after_a_turn_ended_at_the_table(
     closing: TimedEvent, is_shadow: bool
 ) -> None:
     started = TimedEvent("turn.started", 0, {**TURN, "shadow": is_shadow})
