@@ -9,12 +9,12 @@ import aio_pika
 import pytest
 from aio_pika.abc import AbstractExchange, AbstractQueueIterator
 
-from actors.broker.slots import routing_key
 from actors.broker.topology import DECISIONS, EVENTS
 from actors.cli.settings import Settings
 from tests.conftest import Broker
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
+from tests.support.workers import key_for
 
 SETTINGS = {"SEATWARDEN_SHARDS": "1", "SEATWARDEN_ALL_CHANGES": "true"}
 TURN = {
@@ -40,7 +40,7 @@ async def publish(exchange: AbstractExchange, name: str, data: dict[str, Any]) -
         "subject": "t1/1",
         "data": data,
     }
-    await exchange.publish(aio_pika.Message(json.dumps(event).encode()), routing_key("t1"))
+    await exchange.publish(aio_pika.Message(json.dumps(event).encode()), key_for(name, "t1"))
 
 
 async def read_until(outputs: AbstractQueueIterator, **fields: str) -> list[dict[str, Any]]:

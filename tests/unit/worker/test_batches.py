@@ -174,7 +174,8 @@ async def test_commit_batch_size_counts_events() -> None:
         harness.restart()
         await harness.advance(1)
         # The messages hold 1, 4, 4, 1, 4, 4, ... events. A commit batch closes at 10 events.
-        assert deliveries_per_record(harness)[earlier:] == [4, 4, 4]
+        # The first also has the previous owner's last tick, and the last only a new tick.
+        assert deliveries_per_record(harness)[earlier:] == [1 + 4, 4, 4, 1]
         await harness.advance(60)
         assert len({turn for turn, *_ in harness.decisions()}) == 8 * 4 + 4
         assert observed(harness.worker.metrics.commit_batch_size, "sum") >= 36
@@ -190,7 +191,8 @@ async def test_commit_batch_is_limited_by_bytes(monkeypatch: pytest.MonkeyPatch)
         earlier = len(deliveries_per_record(harness))
         harness.restart()
         await harness.advance(1)
-        assert max(deliveries_per_record(harness)[earlier:]) == 2
+        # The first also has the previous owner's last tick.
+        assert deliveries_per_record(harness)[earlier:][:3] == [1 + 2, 2, 2]
 
 
 class FatalError(BaseException):
