@@ -5,7 +5,8 @@
 
 FOLDER receives definitions.json, archive.sql, a URL file for each archive role, and a password file
 for each broker user, Grafana and the PostgreSQL superuser, and the console's token.
-Existing passwords are kept. To rotate one, delete its file and run this script again.
+Existing passwords are kept. To rotate one, delete its file and run this script again. Then import
+the definitions or, for an archive role, set the new password with ALTER ROLE.
 
 Only the owner can open the folder. The files inside are world-readable, because they are mounted
 individually into containers that run as other users.
@@ -27,6 +28,7 @@ DEFINITIONS = Path(__file__).with_name("definitions.json")
 ARCHIVE_SQL = Path(__file__).resolve().parents[1] / "postgresql" / "archive.sql"
 OTHER_SECRETS = ("console_token", "grafana", "postgres")
 ARCHIVE_ROLES = ("archive_owner", "archive_writer", "archive_reader")
+COMPOSE_DATABASE = "database:5432"
 SALT_BYTES = 4
 READ_ONLY = 0o444
 
@@ -35,7 +37,7 @@ def main() -> int:
     """Return 0 on success, or 2 if a file is invalid or inaccessible."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("folder", type=Path, help="output directory, such as deploy/secrets")
-    parser.add_argument("--database", default="database:5432", help="host:port for new URL files")
+    parser.add_argument("--database", metavar="HOST:PORT", help="PostgreSQL, if not Compose's")
     arguments = parser.parse_args()
     try:
         for line in generate(arguments.folder, arguments.database):
@@ -46,7 +48,7 @@ def main() -> int:
     return 0
 
 
-def generate(folder: Path, database: str) -> list[str]:
+def generate(folder: Path, database: str | None) -> list[str]:
     """Create missing passwords, rewrite the definitions and return a report without secrets.
 
     Raises:
@@ -63,7 +65,7 @@ def generate(folder: Path, database: str) -> list[str]:
         if not (file := folder / name).exists():
             secret = secrets.token_urlsafe(32)
             if name in ARCHIVE_ROLES:
-                secret = f"postgresql://{name}:{secret}@{database}/seatwarden"
+                secret = f"postgresql://{name}:{secret}@{database or COMPOSE_DATABASE}/seatwarden"
             write_atomically(file, secret + "\n")
             report.append(f"created {file}")
     for user in definitions["users"]:
@@ -71,7 +73,13 @@ def generate(folder: Path, database: str) -> list[str]:
     write_in_place(folder / DEFINITIONS.name, json.dumps(definitions, indent=2) + "\n")
     sql = ARCHIVE_SQL.read_text()
     for role in ARCHIVE_ROLES:
-        password = unquote(urlsplit(read_password(folder / role)).password or "")
+        url = urlsplit(read_password(folder / role))
+        login, _, address = url.netloc.rpartition("@")
+        if database not in (None, address):
+            moved = url._replace(netloc=f"{login}@{database}")
+            write_atomically(folder / role, moved.geturl() + "\n")
+            report.append(f"changed the address in {folder / role}")
+        password = unquote(url.password or "")
         sql = sql.replace(f":'{role}'", "'{}'".format(password.replace("'", "''")))
     write_in_place(folder / ARCHIVE_SQL.name, sql)
     return [*report, f"wrote {folder / DEFINITIONS.name} and {folder / ARCHIVE_SQL.name}"]

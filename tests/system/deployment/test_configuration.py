@@ -113,6 +113,16 @@ def test_passwords_are_unique_private_and_preserved(tmp_path: Path) -> None:
     assert definitions.read_text() != before[1]
 
 
+def test_database_address_can_be_given_later(tmp_path: Path) -> None:
+    generate_passwords(tmp_path)
+    files = list(tmp_path.glob("archive_*"))
+    expected = [file.read_text().replace("@database:5432/", "@db:6432/") for file in files]
+    generate_passwords(tmp_path, "--database", "db:6432")
+    generate_passwords(tmp_path)
+    assert [file.read_text() for file in files] == expected
+    assert "".join(expected).count("@db:6432/") == 3
+
+
 def test_invalid_password_file_is_reported_and_kept(tmp_path: Path) -> None:
     (tmp_path / "engine").write_text("two\nlines\n")
     with pytest.raises(subprocess.CalledProcessError) as caught:
