@@ -5,7 +5,8 @@
 #   docker compose -f deploy/compose.yaml up --build --detach
 #   docker compose -f deploy/compose.yaml run --rm example
 #
-# Ports are bound to loopback: 5672 (RabbitMQ), 8642 (console), 9090 (Prometheus), 3000 (Grafana).
+# Ports are bound to loopback: 5672 (RabbitMQ), 8642 (console), 8651 and 8652 (the workers' health
+# checks), 9090 (Prometheus) and 3000 (Grafana).
 # A single broker node can lose data: see "Failures and backups" in deploy/README.md.
 name: seatwarden
 
@@ -21,12 +22,10 @@ x-hardened: &hardened
 x-worker: &worker
   <<: *hardened
   image: seatwarden:0.1.0
-  build:
-    context: ..
-    dockerfile: deploy/Dockerfile
+  pull_policy: never
   environment: &settings
     SEATWARDEN_AMQP_URL: amqp://broker:5672/seatwarden
-    # For TLS, use amqps:// and port 5671, and put the files in deploy/secrets/tls.
+    # For TLS, use amqps:// and port 5671, and put world-readable files in deploy/secrets/tls.
     # SEATWARDEN_AMQP_CA_FILE: /etc/seatwarden/tls/ca.pem
     SEATWARDEN_AMQP_USER: seatwarden
     SEATWARDEN_AMQP_PASSWORD_FILE: /run/secrets/seatwarden
@@ -58,6 +57,8 @@ services:
       - ./rabbitmq/rabbitmq.conf:/etc/rabbitmq/rabbitmq.conf:ro
       - ./rabbitmq/advanced.config:/etc/rabbitmq/advanced.config:ro
       - ./rabbitmq/enabled_plugins:/etc/rabbitmq/enabled_plugins:ro
+      # For TLS, mount the broker's certificate and key, and publish port 5671 instead.
+      # - ./secrets/broker-tls:/etc/rabbitmq/tls:ro
     secrets:
       - source: definitions
         target: /etc/rabbitmq/definitions.json
@@ -78,9 +79,15 @@ services:
 
   worker-1:
     <<: *worker
+    # Only one service builds the image: parallel builds of one tag fail with "already exists".
+    build:
+      context: ..
+      dockerfile: deploy/Dockerfile
+    ports: ["127.0.0.1:8651:8641"]
 
   worker-2:
     <<: *worker
+    ports: ["127.0.0.1:8652:8641"]
 
   database:
     <<: *hardened
@@ -158,6 +165,8 @@ services:
       <<: *settings
       SEATWARDEN_ARCHIVE_URL_FILE: /run/secrets/archive_reader
     secrets: [seatwarden, archive_reader]
+    # Commands are needed most when the broker is unhealthy, and must not start a stopped one.
+    depends_on: []
 
   # Plays one turn as the broker user `backend`, and prints the decision.
   example:

@@ -206,7 +206,7 @@ def on_compose(site: Site) -> Platform:
     programs = [
         _compose_program(site, name)
         for name, service in compose()["services"].items()
-        if "build" in service and "profiles" not in service
+        if service["image"].startswith("seatwarden:") and "profiles" not in service
     ]
     (migrate,) = [program for program in programs if "migrate" in program.command]
     programs.remove(migrate)

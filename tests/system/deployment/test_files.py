@@ -77,6 +77,23 @@ def test_compose_ports_bind_to_loopback() -> None:
             assert port.startswith("127.0.0.1:"), name
 
 
+def test_compose_can_be_diagnosed_during_a_failure() -> None:
+    services = compose()["services"]
+    assert not services["operator"]["depends_on"]
+    runbooks = (DEPLOY / "runbooks.md").read_text()
+    for name in WORKERS:
+        (_, published, port) = services[name]["ports"][0].split(":")
+        assert port == HEALTH
+        assert published in runbooks
+
+
+def test_compose_servers_get_their_passwords() -> None:
+    """No test starts these images, which would ignore a misspelled variable."""
+    services = compose()["services"]
+    assert "POSTGRES_PASSWORD_FILE" in services["database"]["environment"]
+    assert "GF_SECURITY_ADMIN_PASSWORD__FILE" in services["grafana"]["environment"]
+
+
 def test_mounted_paths_exist() -> None:
     config = compose()
     for service in config["services"].values():
@@ -217,6 +234,15 @@ def test_image_tag_matches_the_version() -> None:
         (container,) = manifest("Deployment", name)["spec"]["template"]["spec"]["containers"]
         assert container["image"] == image
     assert image in (DEPLOY / "Dockerfile").read_text()
+
+
+def test_compose_builds_the_image_once_and_never_pulls_it() -> None:
+    services = compose()["services"].values()
+    (built,) = [service for service in services if "build" in service]
+    assert "profiles" not in built
+    assert {each["pull_policy"] for each in services if each["image"] == built["image"]} == {
+        "never"
+    }
 
 
 def test_image_uses_tested_dependencies() -> None:
