@@ -32,12 +32,12 @@ def deployed(installation: Installation) -> Iterator[DeployedBroker]:
 
 def test_the_console_is_deployed_with_its_own_user() -> None:
     service = files.compose()["services"]["console"]
-    assert service["environment"]["SEATWARDEN_AMQP_URL"].startswith("amqp://console@")
+    assert service["environment"]["SEATWARDEN_AMQP_USER"] == "console"
     assert set(service["secrets"]) == {"console", "console_token", "archive_reader"}
     pod = files.manifest("Deployment", "seatwarden-console")["spec"]["template"]["spec"]
     settings = {item["name"]: item["value"] for item in pod["containers"][0]["env"]}
-    assert settings["SEATWARDEN_AMQP_URL"].startswith("amqp://console@")
-    assert [volume["secret"]["secretName"] for volume in pod["volumes"]] == ["seatwarden-console"]
+    assert settings["SEATWARDEN_AMQP_USER"] == "console"
+    assert {item["key"] for item in pod["volumes"][0]["secret"]["items"]} == set(service["secrets"])
 
 
 async def test_the_console_cannot_publish(deployed: DeployedBroker) -> None:

@@ -94,6 +94,7 @@ async def publish(
         ("backend", ENGINE_KEYS + GATEWAY_KEYS, OTHER_KEYS),
         ("reader", (), ENGINE_KEYS + GATEWAY_KEYS + OTHER_KEYS),
         ("archiver", (), ENGINE_KEYS + GATEWAY_KEYS),
+        ("console", (), ENGINE_KEYS + GATEWAY_KEYS),
         ("seatwarden", ENGINE_KEYS + GATEWAY_KEYS, ()),
     ],
 )
@@ -125,8 +126,8 @@ async def test_user_id_cannot_be_forged(connection: AbstractConnection) -> None:
         await publish(channel, EVENTS, "4.engine", Basic.Properties(user_id="gateway"))
 
 
-@pytest.mark.parametrize("user", BACKEND_USERS)
-async def test_backends_cannot_publish_to_other_exchanges(connection: AbstractConnection) -> None:
+@pytest.mark.parametrize("user", [*BACKEND_USERS, "archiver", "console"])
+async def test_only_workers_publish_to_other_exchanges(connection: AbstractConnection) -> None:
     for exchange in (
         DECISIONS,
         DEAD_LETTER_EXCHANGE,

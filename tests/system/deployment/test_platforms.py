@@ -190,8 +190,12 @@ async def test_turn_is_decided_and_shown(
                 await check_console(program, process, site, turn_id)
             elif program.command[1] == "run":
                 assert "house" in process.logged("starting")[0]["custom_policies"]
+                assert not process.logged("shard_data_lost")  # A first start must page nobody.
         assert turn_id in await operate("explain", "--turn", turn_id)
-        await operate("archive", "verify")
+        head = await operate("archive", "verify")
+        await operate("archive", "verify", "--head", head.strip())
+        settings = dict(line.split("=", 1) for line in (await operate("config")).splitlines())
+        assert urlsplit(settings["SEATWARDEN_ARCHIVE_URL"]).username == "archive_reader"
         report = json.loads(await operate("doctor", "--json", "--timeout=120"))
         levels = {finding["check"]: finding["level"] for finding in report["findings"]}
         assert levels["settings"] == levels["permissions"] == levels["topology"] == "ok"
