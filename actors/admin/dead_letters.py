@@ -29,7 +29,7 @@ from actors.broker.transport import (
 )
 from actors.worker.messages import PUBLISHER
 from statecharts.base.digests import digest128
-from statecharts.base.formatting import escape_unprintable, pluralize
+from statecharts.base.formatting import escape_unprintable, pluralize, process_name
 from statecharts.base.time import from_rfc3339
 from statecharts.messages.events import TABLE_ID_PATTERN
 
@@ -116,6 +116,7 @@ class Filter(NamedTuple):
     """Dead-letter ids or event ids."""
     codes: tuple[str, ...] = ()
     source: str | None = None
+    """A `source`, with or without its process's random suffix."""
     table: str | None = None
     type: str | None = None
     """The event type, with or without `seatwarden.` and `.v1`."""
@@ -134,11 +135,14 @@ class Filter(NamedTuple):
         return (
             (not self.ids or letter.id in self.ids or attributes.get("id") in self.ids)
             and (not self.codes or letter.code in self.codes)
-            and self.source in (None, attributes.get("source"))
+            and self._matches_source(attributes.get("source"))
             and self.table in (None, letter.table)
             and self._matches_type(attributes.get("type", ""))
             and self._matches_time(letter.refused_at)
         )
+
+    def _matches_source(self, source: str | None) -> bool:
+        return self.source in (None, source, source and process_name(source))
 
     def _matches_type(self, type_: str) -> bool:
         return self.type in (None, type_, type_.removeprefix("seatwarden.").removesuffix(".v1"))
@@ -243,7 +247,7 @@ def summarize_by_code(letters: Iterable[DeadLetter]) -> list[dict[str, Any]]:
             "newest": max((letter.received for letter in group if letter.received), default=None),
             "sources": dict(
                 Counter(
-                    letter.attributes.get("source", "unreadable") for letter in group
+                    process_name(letter.attributes.get("source", "unreadable")) for letter in group
                 ).most_common()
             ),
             "remedy": get_remedy(code),

@@ -81,6 +81,17 @@ async def test_filters_are_combined(connection: MemoryConnection) -> None:
     assert await matching_ids(ids=("e2", "e9")) == ["e2"]
 
 
+async def test_sources_are_named_without_their_random_suffix(connection: MemoryConnection) -> None:
+    sources = ["/engines/ring-3@0123456789ab", "/engines/ring-3@ba9876543210"]
+    bodies = (make_event().replace(b"/engines/ring-3", source.encode()) for source in sources)
+    await populate_broker(connection, map(make_dead_letter, bodies))
+    letters = await read_letters(connection, Filter(source="/engines/ring-3"))
+    assert [letter.attributes["source"] for letter in letters] == sources
+    assert await read_letters(connection, Filter(source=sources[0])) == letters[:1]
+    [group] = dead_letters.summarize_by_code(letters)
+    assert group["sources"] == {"/engines/ring-3": 2}
+
+
 async def test_arbitrary_messages_are_tolerated(
     connection: MemoryConnection,
 ) -> None:
