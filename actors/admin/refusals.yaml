@@ -14,8 +14,8 @@ too-large:
   remedy: Keep events within 64 KiB, 16 nesting levels and 256 characters per string, and batches
     within 256 KiB and 256 events.
 unknown-card:
-  cause: The chosen card is not part of an open discard.
-  remedy: Send a chosen card only while its discard turn is open, and one of its cards.
+  cause: The chosen card is not one of the discard turn's cards.
+  remedy: Name the card exactly as in the cards field of turn.started.
 stale:
   cause: The start of the turn arrived too late to be applied.
   remedy: These turn.started events arrived too late. Check the engine's clock and any publishing

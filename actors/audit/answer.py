@@ -1,7 +1,7 @@
 """Explain in plain English how a turn ended.
 
 Queue order decides whether an event was in time. An event's arrival is when the worker took it from
-the queue. Where the producer's timestamp differs, both are given, because most complaints concern
+the queue. Where the event's timestamp differs, both are given, because most complaints concern
 that gap. Totals come from a record's `facts`, because a long timeline omits entries.
 """
 

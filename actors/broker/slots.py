@@ -29,11 +29,6 @@ def slot_of(table_id: str) -> int:
     return crc32(table_id.encode()) % SLOTS
 
 
-def group_of(table_id: str) -> str:
-    """Return the name of a table's slot group, such as `32-63`."""
-    return [*GROUPS][slot_of(table_id) // GROUP_SIZE]
-
-
 def routing_key(table_id: str, role: str = "engine") -> str:
     """Return the routing key with which an `engine` or a `gateway` publishes a table's events."""
     return f"{slot_of(table_id)}.{role}"

@@ -158,7 +158,7 @@ def doctor(
     *,
     as_json: JsonOption = False,
 ) -> None:
-    """Check the settings, broker and workers, and suggest fixes.
+    """Check the settings, broker, workers and backend, and suggest fixes.
 
     Run it with the workers' settings. It is safe in production: it publishes only probes.
 

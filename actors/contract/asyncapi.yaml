@@ -95,7 +95,7 @@ output_channel:
         The table id. The characters `%.*#` become `%25`, `%2E`, `%2A` and `%23`. If the result is
         over $MAX_TOKEN_BYTES bytes, use `%%` and the first 32 hex digits of the original's SHA-256.
       examples: [t1]
-    seat: {description: "The seat number, starting at 1.", examples: ["4"]}
+    seat: {description: "The seat number, from 0 to 10.", examples: ["4"]}
     recipient:
       description: >-
         The `source` of the turn's engine, or of an engine's refused event, encoded like `table`. A

@@ -29,13 +29,13 @@ MAX_BYTES = 4 << 20
 """The limit on a message's uncompressed size."""
 
 
-def collect(outgoing: Iterable[Message], turns: Iterable[AuditRecord]) -> list[Any]:
+def collect(outgoing: Iterable[Message], records: Iterable[AuditRecord]) -> list[Any]:
     """Return a commit's CloudEvents. A decision is included even if its timeline was lost."""
     # Binding the stream to the exchange instead of copying the outputs would make every decision
     # routable, and so hide a missing engine queue.
     bodies = (message.body for message in outgoing if message.exchange == DECISIONS)
     outputs = (event for body in bodies for event in load_all(body))
-    return [*outputs, *(turn.as_json() for turn in turns)]
+    return [*outputs, *(record.as_json() for record in records)]
 
 
 def encode(records: Sequence[Mapping[str, Any]], policies: Mapping[str, Policy]) -> list[Message]:

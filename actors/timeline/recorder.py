@@ -82,7 +82,7 @@ class Recorder:
         )
 
     def restore(self, snapshot: RecorderSnapshot, shard: ShardSnapshot) -> None:
-        """Replace the recorder's state with the snapshot of a full snapshot of the shard."""
+        """Replace the recorder's state, given the full snapshot of the shard that it goes with."""
         self._seats, self._hands = {}, dict(snapshot.hands)
         for key, entry in shard.seats.items():
             if entry is not None:

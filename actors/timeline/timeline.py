@@ -63,7 +63,7 @@ class EventEntry(_Entry, frozen=True):
     id: str
     source: str
     timestamp: int | None
-    """The event time, set by the producer."""
+    """The event time, set by the publisher."""
     arrival: int
     """When the worker took the event from its queue."""
     effective_time: int

@@ -101,7 +101,7 @@ class Output(_Model):
     """The table's id."""
 
     seat: Omissible[SeatNumber]
-    """The seat number, starting at 1."""
+    """The seat number, from 0 to 10."""
 
     trace: TraceContext | None = None
     """The trace context to publish with the message."""
@@ -150,7 +150,7 @@ class TurnOutput(Output):
     """The table's id."""
 
     seat: SeatNumber
-    """The seat number, starting at 1."""
+    """The seat number, from 0 to 10."""
 
     hand_id: str
     """The `hand_id` from `turn.started`."""
@@ -334,7 +334,7 @@ class SeatState(_Model):
     act_by: Timestamp | None = None
     """When the service will decide the turn if no more events arrive, or null if it will not."""
     decision: dict[str, Any] | None = None
-    """The unapplied `decision.made` event, with its original id. Only the table's owner gets it."""
+    """The unapplied `decision.made` event, with its original id. Only an engine gets it."""
 
 
 class Allowance(_Model):

@@ -1,1 +1,1 @@
-"""Seat and poker table state, and the types that make up the transition table."""
+"""The state of seats, turns and tables, and the rules that guards and actions share."""

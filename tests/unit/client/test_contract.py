@@ -9,7 +9,7 @@ import pytest
 from jsonschema import Draft202012Validator
 from pydantic import ValidationError
 
-from actors.broker.slots import group_of, slot_of
+from actors.broker.slots import GROUPS, slot_of
 from seatwarden_client import Decision, HandEnded, InputEvent, OutputEvent, events, outputs
 from seatwarden_client._consumer import token
 from seatwarden_client._publisher import encode, group_key, routing_key
@@ -152,5 +152,6 @@ def test_slots_match_the_published_vectors() -> None:
     for table_id, slot, word, *_ in json.loads((CLIENTS / "slots.json").read_text()):
         assert slot_of(table_id) == slot
         assert routing_key(table_id, "engine") == f"{slot}.engine"
-        assert group_key(table_id, "engine") == f"{group_of(table_id)}.engine"
+        [group] = (name for name, slots in GROUPS.items() if slot in slots)
+        assert group_key(table_id, "engine") == f"{group}.engine"
         assert token(table_id) == word

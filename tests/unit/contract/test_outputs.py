@@ -96,7 +96,7 @@ def test_examples_and_scenarios_have_the_same_fields() -> None:
 
 
 def test_optional_fields_occur_present_and_absent() -> None:
-    """Scenarios have no broker users, so `worker/test_attacks.py` covers `refused_user`."""
+    """Scenarios have no broker users, so `worker/test_roles.py` covers `refused_user`."""
     for name in OUTPUTS:
         data = load_schema(name)["properties"]["data"]
         for optional in data["properties"].keys() - {*data["required"], "refused_user"}:
