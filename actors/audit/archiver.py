@@ -313,7 +313,8 @@ class Archiver:
         for notice in notices:
             self._totals[notice["kind"]].inc()
             if notice["kind"] == Kind.GAP:
-                self._log.error("archive_gap", **notice["body"])
+                fields = {name: notice["body"][name] for name in ("reason", "since", "until")}
+                self._log.error("archive_gap", **fields)
             else:
                 self._log.error("archive_record_unreadable", id=notice["id"], **notice["body"])
         return position
@@ -368,7 +369,9 @@ class _Decoder:
                 content = pydantic_core.to_json(event)
                 self._note(Kind.UNREADABLE, delivery, {"reason": reason[:200]}, content)
             else:
-                if record is not None:
+                if record is not None and record["kind"] == Kind.GAP:  # A worker has lost data.
+                    self.notices.append((record, None))
+                elif record is not None:
                     yield record
 
     def _observe(self, time: int) -> None:

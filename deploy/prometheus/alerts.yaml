@@ -193,7 +193,7 @@ groups:
           (last_over_time(max(seatwarden_archive_gaps >= 0)[7d:5m] offset 1h) or vector(0))
         labels: {severity: page}
         annotations:
-          summary: Audit records were removed from the broker before they were archived.
+          summary: The broker lost audit records before they were archived.
           runbook: deploy/runbooks.md#archivegap
 
       - alert: ArchiveRecordsUnreadable

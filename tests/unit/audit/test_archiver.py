@@ -140,6 +140,7 @@ async def test_a_workers_gap_is_a_gap_in_the_coverage(setup: Setup) -> None:
     await setup.catch_up()
     with setup.archive.read() as db:
         assert coverage(db).gaps == [gap.data()]
+    assert setup.metric("gaps") == 1  # Otherwise its alert would fire at the next restart.
 
 
 async def test_another_broker_needs_confirmation_but_a_new_address_does_not(setup: Setup) -> None:
