@@ -217,6 +217,10 @@ class Outbox:
     def _next_batch(self) -> list[int]:
         """Return the messages to publish next, in order. None overtakes an urgent one."""
         urgent = [*self._urgent.take(URGENT_WINDOW)]
+        # A channel sends one message per pass of the event loop, and a pass is long while shards
+        # fire deadlines. Behind their own countdowns, a storm's decisions would wait for its end.
+        if any(_is_decision(message) for _, message in self._uncommitted):
+            return urgent
         before = self._urgent.waiting[0] if self._urgent.waiting else math.inf
         refusals = self._refusals.take(REFUSAL_WINDOW, before)
         return sorted([*urgent, *self._others.take(MAX_WINDOW, before), *refusals])

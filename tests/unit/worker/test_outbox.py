@@ -2,7 +2,7 @@
 
 import asyncio
 import json
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterable
 from unittest.mock import Mock
 
 import pytest
@@ -37,11 +37,14 @@ class SlowBroker:
         await self.confirming.wait()
         return PublishResult.CONFIRMED
 
-    async def commit(self, messages: list[Message]) -> list[Message]:
-        """Commit messages, and return what is published as a result."""
+    async def commit(
+        self, messages: list[Message], uncommitted: Iterable[Message] = ()
+    ) -> list[Message]:
+        """Commit messages, start the next commit, and return what is published as a result."""
         self._published = []
         self.outbox.add(messages)
         self.outbox.mark_committed()
+        self.outbox.add(uncommitted)
         for _ in range(20):
             await asyncio.sleep(0)
         return self._published
@@ -64,6 +67,11 @@ async def test_urgent_messages_do_not_wait_for_earlier_confirms(slow: SlowBroker
 async def test_decisions_in_flight_do_not_starve_other_messages(slow: SlowBroker) -> None:
     await slow.commit(URGENT_WINDOW * [DECISION])
     assert await slow.commit([RECORD]) == [RECORD]
+
+
+async def test_other_messages_wait_while_further_decisions_are_committed(slow: SlowBroker) -> None:
+    assert await slow.commit([RECORD, DECISION], uncommitted=[DECISION]) == [DECISION]
+    assert await slow.commit([]) == [RECORD, DECISION]
 
 
 async def test_refusals_hold_up_nothing_and_are_bounded(slow: SlowBroker) -> None:
