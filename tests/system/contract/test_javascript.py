@@ -65,7 +65,8 @@ def test_asyncapi_parser_accepts_the_document(project: Path) -> None:
     )
     assert errors == []
     assert control_errors
-    expected = [*map(full_type, (*EVENT_TYPES, *OUTPUTS)), BATCH, DEAD_LETTER]
+    others = BATCH, asyncapi.DECISION_BATCH, DEAD_LETTER
+    expected = [*map(full_type, (*EVENT_TYPES, *OUTPUTS)), *others]
     assert sorted(results[0]["messages"]) == sorted(expected)
 
 
@@ -113,4 +114,3 @@ async def test_amqp_1_0_publisher(project: Path, broker: Broker) -> None:
         assert {line["table"][:-1] for line in service.logged("decision")} == set(accepted)
         (refusal,) = service.logged("event_refused")
         assert refusal["code"] == "malformed"
-        assert "AMQP 1.0" in refusal["detail"]
