@@ -183,6 +183,9 @@ def _clear_copies(db: sa.Connection, table: sa.Table) -> None:
     if db.dialect.name != "sqlite":
         db.exec_driver_sql(f"ANALYZE {table.name}")  # The planner's statistics hold sample values.
         return
+    # In some builds of SQLite, ANALYZE keeps sample values too.
+    if db.exec_driver_sql("SELECT 1 FROM sqlite_master WHERE name = 'sqlite_stat4'").scalar():
+        db.exec_driver_sql("DELETE FROM sqlite_stat4")
     # `secure_delete` misses copies left by page splits. Emptying the table zeroes all its pages,
     # without rewriting the whole archive as VACUUM would.
     copy = sa.table("remaining", *map(sa.column, table.c.keys()))
