@@ -207,9 +207,9 @@ def _sqlite_engine(path: Path, *, writable: bool) -> sa.Engine:
             raise
         return connection
 
-    return sa.create_engine(
-        "sqlite://", creator=connect, poolclass=sa.QueuePool, hide_parameters=True
-    )
+    # An abandoned read can outlast the archive, and a disposed pool would never close it.
+    pool = sa.QueuePool if writable else sa.NullPool
+    return sa.create_engine("sqlite://", creator=connect, poolclass=pool, hide_parameters=True)
 
 
 def _enable_wal(connection: sqlite3.Connection) -> None:
