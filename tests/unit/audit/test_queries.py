@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 from functools import partial
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -15,7 +16,15 @@ import yaml
 from actors.audit.answer import explain_outcome
 from actors.audit.facts import extract_facts
 from actors.audit.formatting import format_decision
-from actors.audit.queries import TurnFilter, coverage, describe_refusals, find_decisions, find_turns
+from actors.audit.queries import (
+    Cursor,
+    TurnFilter,
+    coverage,
+    describe_refusals,
+    find_decisions,
+    find_moved_deadlines,
+    find_turns,
+)
 from actors.audit.reply import write_reply
 from actors.audit.report import build_report
 from actors.cli import archive
@@ -153,9 +162,10 @@ def test_lookups_and_paging(archive_url: str) -> None:
 @pytest.mark.parametrize(
     ("turns", "index"),
     [
+        (TurnFilter(turn="u"), "turn_id"),
         (TurnFilter(turn="u", table="t", player="p"), "turn_id"),
         (TurnFilter(hand="h", table="t"), "hand_id"),
-        (TurnFilter(player="p", table="t", since=0, until=1), "player_ref"),
+        (TurnFilter(player="p", table="t"), "player_ref"),
         (TurnFilter(table="t"), "table_id"),
     ],
 )
@@ -165,8 +175,13 @@ def test_lookups_use_the_most_selective_index(
     calls: list[Any] = []
     with archived(tmp_path / "a.db") as db:
         sa.event.listen(db, "before_cursor_execute", lambda *call: calls.append(call[2:4]))
-        find_turns(db, turns, 10)
-        find_decisions(db, turns, 10, unapplied=True)
+        for since, until in product((None, 0), (None, 1)):
+            period = replace(turns, since=since, until=until)
+            find_turns(db, period, 10)
+            find_turns(db, period, 10, Cursor(1, 1))
+            find_decisions(db, period, 10, unapplied=True)
+            find_moved_deadlines(db, period, 10)
+            describe_refusals(db, period)
         for statement, values in calls.copy():
             plan = str(db.exec_driver_sql(f"EXPLAIN QUERY PLAN {statement}", values).all())
             assert f"records_by_{index}" in plan

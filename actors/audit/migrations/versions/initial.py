@@ -18,6 +18,14 @@ BEGIN
 END $$;
 CREATE TRIGGER append_only BEFORE INSERT ON records FOR EACH ROW EXECUTE FUNCTION check_append()
 """
+# SQLite gathers no statistics by itself. Without them it expects ten records of each kind, so a
+# lookup by id and period would read every turn in the period. These state 10,000 instead.
+# https://www.sqlite.org/optoverview.html#manual_control_of_query_plans_using_sqlite_stat_tables
+_STATISTICS = (
+    "ANALYZE sqlite_master",  # creates sqlite_stat1
+    "INSERT INTO sqlite_stat1 VALUES ('records', 'records_by_kind', '1000000 10000 1')",
+    "ANALYZE sqlite_master",  # reloads it
+)
 
 
 def upgrade() -> None:
@@ -67,6 +75,9 @@ def upgrade() -> None:
     )
     if op.get_bind().dialect.name == "postgresql":
         op.execute(_APPEND_ONLY)
+    else:
+        for statement in _STATISTICS:
+            op.execute(statement)
     op.create_table(
         "players",
         sa.Column("ref", sa.Text, primary_key=True),
