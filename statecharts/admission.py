@@ -42,7 +42,7 @@ from statecharts.model.seat import (
 )
 from statecharts.model.step import Outage, Step, TimerFired
 from statecharts.model.table import PlayerEvent, add_if_newer
-from statecharts.model.turn import Choice, Turn
+from statecharts.model.turn import CardChoice, Turn
 from statecharts.policies.fields import DISCONNECT_REASONS
 
 _IGNORE = "ignore"
@@ -500,7 +500,7 @@ def _admit_choice(step: Step) -> Admission:
     return Admission.CARD_CHOSEN
 
 
-def choice_at_start(step: Step, start: payloads.DiscardTurn) -> Choice | None:
+def choice_at_start(step: Step, start: payloads.DiscardTurn) -> CardChoice | None:
     """Select the initial choice for a discard from stored choices and the start event.
 
     Within a source the latest date wins; between sources, the latest arrival (assumption 7).
@@ -525,7 +525,7 @@ def _release_choices(step: Step, turn_id: str) -> None:
     )
 
 
-def _valid_choices(step: Step) -> list[Choice]:
+def _valid_choices(step: Step) -> list[CardChoice]:
     """Return the stored choices that are for the open discard and its player's cards."""
     turn = step.turn
     return [
@@ -546,10 +546,10 @@ def _has_later_choice(step: Step) -> bool:
 
 def _as_choice(
     step: Step, data: payloads.CardChosen | payloads.DiscardTurn, card: str | None
-) -> Choice:
+) -> CardChoice:
     turn = None if data.turn_id is None else digest64(data.turn_id)
     is_initial = isinstance(data, payloads.DiscardTurn)
-    return Choice(digest64(data.hand_id), turn, card, step.source, step.date, is_initial)
+    return CardChoice(digest64(data.hand_id), turn, card, step.source, step.date, is_initial)
 
 
 def _validate_card(step: Step, card: str | None, held: tuple[str, ...]) -> None:

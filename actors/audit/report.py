@@ -13,7 +13,7 @@ from actors.audit.chain import ERASED
 from actors.audit.ending import REPLACED
 from actors.audit.queries import IS_BEST_RECORD, Condition, TurnFilter, coverage
 from actors.audit.schema import Kind, players, records
-from actors.timeline.shadow import Result
+from actors.timeline.shadow import ComparisonResult
 from statecharts.base.money import in_big_blinds
 from statecharts.base.time import SECOND, to_rfc3339
 
@@ -199,9 +199,9 @@ def _compare_timeouts(period: _Period, top: int) -> ShadowReport | None:
         turns=turns - uncovered,
         uncovered=uncovered,
         timeouts=results.total(),
-        same_action=results[Result.SAME_ACTION],
-        other_action=results[Result.OTHER_ACTION],
-        cut_off=results[Result.CUT_OFF],
+        same_action=results[ComparisonResult.SAME_ACTION],
+        other_action=results[ComparisonResult.OTHER_ACTION],
+        cut_off=results[ComparisonResult.CUT_OFF],
         back_in_time=period.count(is_back),
         pots=_format_pot(pots or None),
         largest_pot=_format_pot(largest_pot or None),
@@ -219,7 +219,7 @@ def _find_examples(period: _Period, top: int) -> Iterator[dict[str, Any]]:
     query = (
         sa.select(*ids, _COLUMN.started_at, _COLUMN.pot, _COLUMN.returned, _COLUMN.wait_ms)
         .select_from(_WITH_PLAYERS)
-        .where(_IS_TIMEOUT, _COLUMN.comparison == Result.CUT_OFF)
+        .where(_IS_TIMEOUT, _COLUMN.comparison == ComparisonResult.CUT_OFF)
         .order_by(_COLUMN.returned.desc(), _COLUMN.pot.desc().nulls_last(), _COLUMN.seq)
     )
     for row in period.fetch(query.limit(top)):

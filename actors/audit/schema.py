@@ -74,7 +74,7 @@ records = sa.Table(
     sa.Column("protected", sa.Integer),  # 1 if the player's own disconnect earned protection
     sa.Column("missed", EscapedText),  # what a late disconnect cost the player
     sa.Column("gateway", EscapedText),
-    sa.Column("comparison", EscapedText),  # a `shadow.Result`
+    sa.Column("comparison", EscapedText),  # a `shadow.ComparisonResult`
     sa.Column("engine_action", EscapedText),
     sa.Column("pot", sa.BigInteger),  # in hundredths of a big blind
     sa.Column("wait_ms", sa.BigInteger),  # how much longer the policy would have waited

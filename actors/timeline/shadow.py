@@ -41,7 +41,7 @@ TOLERANCE = SECOND // 2
 _FOLLOWED = {*PRESENCE_TRIGGERS, Trigger.TABLE_PAUSED, Trigger.TABLE_RESUMED}
 
 
-class Result(StrEnum):
+class ComparisonResult(StrEnum):
     """How an engine's timeout compares with the policy."""
 
     SAME_ACTION = "same_action"
@@ -53,7 +53,7 @@ class Result(StrEnum):
 class Finding(Stored, frozen=True):
     """The result for one timeout, with the policy's decision if it would have made one."""
 
-    result: Result
+    result: ComparisonResult
     action: str | None = None
     rule: str | None = None
     deadline: int | None = None
@@ -190,12 +190,13 @@ def _judge(shadow: Shadow, outcome: Outcome) -> Finding:
     if is_paused or end.time_ended > shadow.closed_at + TOLERANCE:
         was_lost = seat.state is State.RETURNED or (seat.turn and seat.turn.disconnects)
         if was_lost and seat.presence() is Presence.CONNECTED:
-            return Finding(Result.CUT_OFF, returned_at=outcome.date)
-        result = Result.CUT_OFF
+            return Finding(ComparisonResult.CUT_OFF, returned_at=outcome.date)
+        result = ComparisonResult.CUT_OFF
     elif not decision or is_name_of(shadow.engine_action or "", decision.action):
-        result = Result.SAME_ACTION  # Without a decision, the policy leaves it to the engine.
+        # Without a decision, the policy leaves it to the engine.
+        result = ComparisonResult.SAME_ACTION
     else:
-        result = Result.OTHER_ACTION
+        result = ComparisonResult.OTHER_ACTION
     if not decision:
         return Finding(result)
     return Finding(

@@ -20,7 +20,7 @@ from statecharts.messages.outputs import DecisionMade
 from statecharts.model.presence import Presence, Sessions, find_presence
 from statecharts.model.stored import Stored
 from statecharts.model.table import PlayerEvent
-from statecharts.model.turn import Choice, Turn
+from statecharts.model.turn import CardChoice, Turn
 from statecharts.policies.policy import Policy
 
 MAX_TURNS = 32
@@ -60,7 +60,7 @@ class Seat(Struct, array_like=True, gc=False):
     """The latest timestamp of an event that closed a turn before its start arrived."""
     latest_starts: tuple[tuple[str, int], ...] = ()
     """Pairs of a source and the date of its latest `turn.started`."""
-    choices: tuple[Choice, ...] = ()
+    choices: tuple[CardChoice, ...] = ()
     """Recent card choices in arrival order, whether applied or not."""
     choices_from: int = 0
     """Choices up to this date belong to a player who has left."""

@@ -34,7 +34,7 @@ class Stakes(Stored, frozen=True):
     """Remaining uses of all-in protection, if the engine reports them."""
 
 
-class Choice(Stored, frozen=True):
+class CardChoice(Stored, frozen=True):
     """A card chosen for a discard. A `card` of None withdraws the previous choice."""
 
     hand: int
@@ -120,7 +120,7 @@ class Turn(Struct, array_like=True, gc=False):
     """The failure that impaired the turn, if any. It is set once and never cleared."""
 
     cards: tuple[str, ...] = ()
-    choice: Choice | None = None
+    choice: CardChoice | None = None
     trace: TraceContext | None = None
     """The trace context of `turn.started`, which the turn's outputs carry."""
 

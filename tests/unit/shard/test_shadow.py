@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from actors import policy as policies
-from actors.timeline.shadow import Comparison, Result
+from actors.timeline.shadow import Comparison, ComparisonResult
 from actors.worker.journal.records import policies_in_use
 from statecharts.base.time import from_seconds, to_rfc3339
 from statecharts.messages.events import decode
@@ -84,18 +84,18 @@ def test_comparison_has_the_decision_of_a_turn_that_stays_open(name: str) -> Non
 @pytest.mark.parametrize(
     ("events", "result", "returned"),
     [
-        ([started(), timed_out(10, action="ACTION_FOLD")], Result.SAME_ACTION, False),
-        ([started(), timed_out(10, action=None)], Result.OTHER_ACTION, False),
-        ([started(), timed_out(9)], Result.CUT_OFF, False),
-        ([started(time_bank_seconds=30), timed_out(10)], Result.CUT_OFF, False),
-        ([started(), LOST, timed_out(27.9)], Result.SAME_ACTION, False),
-        ([started(), LOST, back(12), timed_out(15)], Result.CUT_OFF, True),
-        ([started(), LOST, timed_out(10), back(12, "p2")], Result.CUT_OFF, False),
-        ([started(), timed_out(10), back(12)], Result.CUT_OFF, True),
-        ([started(), (5, "table.paused", {}), timed_out(10)], Result.CUT_OFF, False),
+        ([started(), timed_out(10, action="ACTION_FOLD")], ComparisonResult.SAME_ACTION, False),
+        ([started(), timed_out(10, action=None)], ComparisonResult.OTHER_ACTION, False),
+        ([started(), timed_out(9)], ComparisonResult.CUT_OFF, False),
+        ([started(time_bank_seconds=30), timed_out(10)], ComparisonResult.CUT_OFF, False),
+        ([started(), LOST, timed_out(27.9)], ComparisonResult.SAME_ACTION, False),
+        ([started(), LOST, back(12), timed_out(15)], ComparisonResult.CUT_OFF, True),
+        ([started(), LOST, timed_out(10), back(12, "p2")], ComparisonResult.CUT_OFF, False),
+        ([started(), timed_out(10), back(12)], ComparisonResult.CUT_OFF, True),
+        ([started(), (5, "table.paused", {}), timed_out(10)], ComparisonResult.CUT_OFF, False),
         (
             [started(), LOST, timed_out(10), (11, "seat.vacated", {"player_id": "p1"}), back(20)],
-            Result.CUT_OFF,
+            ComparisonResult.CUT_OFF,
             True,
         ),
     ],
@@ -112,7 +112,7 @@ def test_comparison_has_the_decision_of_a_turn_that_stays_open(name: str) -> Non
         "vacated",
     ],
 )
-def test_result(events: list[TimedEvent], result: Result, returned: bool) -> None:
+def test_result(events: list[TimedEvent], result: ComparisonResult, returned: bool) -> None:
     data = Run(CONNECTED, *events).latest["u1"]
     assert (data["result"], data["returned"]) == (result, returned)
 
