@@ -91,10 +91,14 @@ groups:
           runbook: deploy/runbooks.md#sharddatalost
 
       # The threshold is 50 more than three times the site's average minute in the last hour.
+      # That average is too low when traffic returns after downtime, so the alert is inactive
+      # while turns start at more than twice their average rate.
       - alert: DisconnectRateHigh
         expr: >-
           sum(increase(seatwarden_events_total{type="player.disconnected"}[1m])) > 50 + 3 * avg_over_time(
           sum(increase(seatwarden_events_total{type="player.disconnected"}[1m]))[1h:1m] offset 2m)
+          and sum(rate(seatwarden_events_total{type="turn.started"}[1m]))
+          <= 2 * sum(rate(seatwarden_events_total{type="turn.started"}[1h]))
         labels: {severity: page}
         annotations:
           summary: Far more players than usual have disconnected in the last minute.

@@ -16,7 +16,8 @@ tests:
       - {series: 'seatwarden_unroutable_decisions_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x60}
-      - {series: 'seatwarden_events_total{instance="w1", type="player.disconnected"}', values: 0+500x60}
+      - {series: 'seatwarden_events_total{instance="w1", type="player.disconnected"}', values: 0+500x120}
+      - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: 0+25000x120}
       - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_gateway_expiries_total{instance="w1"}', values: 0x4 8x55}
       - {series: 'seatwarden_future_dated_events_total{instance="w1"}', values: 0x60}
@@ -41,7 +42,7 @@ tests:
       - {eval_time: 20m, alertname: InternalErrors}
       - {eval_time: 20m, alertname: MessagesDropped}
       - {eval_time: 20m, alertname: ShardDataLost}
-      - {eval_time: 20m, alertname: DisconnectRateHigh}
+      - {eval_time: 60m, alertname: DisconnectRateHigh}
       - {eval_time: 20m, alertname: LeasesLost}
       - {eval_time: 20m, alertname: OutageDetected}
       - {eval_time: 20m, alertname: GatewayExpired}
@@ -221,15 +222,37 @@ tests:
   - name: a hundred players disconnect at once, spread over two workers
     interval: 15s
     input_series:
-      - {series: 'seatwarden_events_total{instance="w1", type="player.disconnected"}', values: 0+1x40 90+1x40}
-      - {series: 'seatwarden_events_total{instance="w2", type="player.disconnected"}', values: 0x40 50x40}
+      - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: 0+100x280}
+      - {series: 'seatwarden_events_total{instance="w1", type="player.disconnected"}', values: 0+1x240 290+1x40}
+      - {series: 'seatwarden_events_total{instance="w2", type="player.disconnected"}', values: 0x240 50x40}
     promql_expr_test:
       - expr: count(ALERTS{alertstate="firing", alertname="DisconnectRateHigh"})
-        eval_time: 10m30s
+        eval_time: 60m30s
         exp_samples: [{labels: '{}', value: 1}]
     alert_rule_test:
-      - {eval_time: 10m, alertname: DisconnectRateHigh}
-      - {eval_time: 12m, alertname: DisconnectRateHigh}
+      - {eval_time: 60m, alertname: DisconnectRateHigh}
+      - {eval_time: 62m, alertname: DisconnectRateHigh}
+
+  - name: usual traffic returns after an idle hour, and 35 minutes later many players disconnect
+    interval: 30s
+    input_series:
+      - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: _x130 5000+5000x80}
+      - {series: 'seatwarden_events_total{instance="w1", type="player.disconnected"}', values: 0x129 100+100x70 9000+100x9}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="DisconnectRateHigh"}[100m])
+        eval_time: 100m
+      - expr: count(ALERTS{alertstate="firing", alertname="DisconnectRateHigh"})
+        eval_time: 100m30s
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - name: the workers start after an hour of downtime, and the players return over ten minutes
+    interval: 30s
+    input_series:
+      - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: _x130 0+500x9 5000+2000x9 25000+5000x80}
+      - {series: 'seatwarden_events_total{instance="w1", type="player.disconnected"}', values: _x130 0+10x9 100+40x9 500+100x80}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="DisconnectRateHigh"}[110m])
+        eval_time: 110m
 
   - name: an engine's slow clock impairs turns for good, and a gateway's shutdown for five minutes
     interval: 1m
