@@ -28,6 +28,8 @@ KEEP_ALIVE_SECONDS = 60.0
 WAIT_SECONDS = 5.0
 """The longest that a request waits for the projections."""
 POLL_SECONDS = 3.0
+STALL_SECONDS = 15.0
+"""The statistics are withdrawn while the archive has taken longer than this to update them."""
 MIN_RETRY_SECONDS = 0.5
 MAX_RETRY_SECONDS = 2.0
 
@@ -195,12 +197,21 @@ class Monitor:
                 group.create_task(journal.run(connection))
 
     async def _poll_archive(self) -> None:
+        def report_stall() -> None:
+            problem = f"The archive has not responded in {STALL_SECONDS:g} s."
+            self.statistics = Statistics(f"{problem} Check the database.")
+
         while True:
+            # A frozen server never answers, and no connection timeout notices. The query is not
+            # abandoned, because repeating it would pile more of them on a server that is slow.
+            stall = asyncio.get_running_loop().call_later(STALL_SECONDS, report_stall)
             try:
                 now = self.clock.now()
                 self.statistics = await query(self.archive, partial(read_statistics, now=now))
             except ApiError as error:
                 self.statistics = Statistics(str(error))
+            finally:
+                stall.cancel()
             await asyncio.sleep(POLL_SECONDS)
 
     async def _poll_queues(self, connection: Connection) -> None:

@@ -91,6 +91,23 @@ def test_a_frozen_database_does_not_keep_the_console_from_stopping(
         abandoned.join()
 
 
+@pytest.mark.parametrize("archive_url", ["postgresql"], indirect=True)
+async def test_a_frozen_database_withdraws_the_statistics_until_it_responds(
+    harness: WorkerHarness, archive_url: str, postgres: Postgres, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("actors.console.projections.monitor.STALL_SECONDS", 0.2)
+    with new_archive(archive_url) as archive:
+        with archive.write() as db:
+            db.execute(state.update().values(covered_since=1, covered_until=harness.clock.now()))
+        async with running_console(harness, archive=archive) as console:
+            await console.wait_for(lambda view: view["decisions"]["since"])
+            with postgres.frozen():
+                data = await console.wait_for(lambda view: view["archive_error"])
+                assert data["decisions"]["since"] is None
+            data = await console.wait_for(lambda view: view["decisions"]["since"])
+            assert data["archive_error"] is None
+
+
 async def test_player_data_needs_the_token(secured: Client) -> None:
     for path in ("turns", "turn", "report"):
         assert (await secured.get(f"/api/{path}")).status == 401
