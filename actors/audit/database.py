@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import re
 import sqlite3
 import threading
@@ -124,8 +123,13 @@ class Archive:
                     connection.exec_driver_sql(f"GRANT {rights} TO {WRITER_ROLE}")
 
     def _revision(self) -> str:
-        if self.path and not os.path.exists(self.path):  # noqa: PTH110 - Path.exists can raise
+        try:
+            if self.path:
+                self.path.stat()
+        except FileNotFoundError:
             return ""
+        except (OSError, ValueError) as error:  # The file may exist, in another user's directory.
+            raise self._unavailable(str(error)) from error
         with self.read() as connection:
             if not sa.inspect(connection).has_table("alembic_version"):
                 return ""
@@ -151,9 +155,10 @@ class Archive:
             cause = str(original).partition("\n")[0]  # Further lines may quote a row.
             if getattr(original, "sqlstate", None) == _INSUFFICIENT_PRIVILEGE:
                 cause += f"; {_ROLES}"
-            raise ArchiveError(
-                "archive_unavailable", f"cannot use the archive {self.name}: {cause}"
-            ) from error
+            raise self._unavailable(cause) from error
+
+    def _unavailable(self, cause: str) -> ArchiveError:
+        return ArchiveError("archive_unavailable", f"cannot use the archive {self.name}: {cause}")
 
 
 def start_thread(function: Callable[[], T]) -> asyncio.Future[T]:
@@ -184,6 +189,7 @@ def _parse_url(text: str) -> sa.URL:
             return url
         # With an unescaped @, part of the password would be logged as the host.
         if url.get_backend_name() in {"postgres", "postgresql"} and text.count("@") <= 1:
+            (url.host or "").encode("idna")  # The driver does not catch this error.
             return url
     raise ArchiveError(
         "archive_url", f"invalid archive URL; {_EXPECTED}, with special characters percent-encoded"
@@ -241,6 +247,8 @@ def _postgres_engine(url: sa.URL, *, writable: bool) -> sa.Engine:
             hide_parameters=True,
             execution_options={"postgresql_readonly": not writable},
         )
+    except sa.exc.ArgumentError as error:
+        raise ArchiveError("archive_url", f"invalid archive URL: {error}") from None
     except ImportError:
         raise ArchiveError(
             "archive_driver",

@@ -65,7 +65,11 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
 }
 _MAX_POT = 10**9
 """In hundredths of a big blind. A pot can have 38 digits, but the database must add them up."""
-_INTEGERS = {column.name for column in records.c if isinstance(column.type, sa.Integer)}
+_INTEGER_BITS = {
+    column.name: 64 if isinstance(column.type, sa.BigInteger) else 32
+    for column in records.c
+    if isinstance(column.type, sa.Integer)
+}
 MALFORMED = (ArithmeticError, AttributeError, LookupError, TypeError, ValueError)
 """The errors that reading a malformed CloudEvent can raise."""
 
@@ -135,8 +139,8 @@ def _own_columns(kind: Kind, data: Event) -> dict[str, Any]:
 
 def _check_value(name: str, value: object) -> None:
     """Reject a value that a database would reject, or would convert and so break the hash."""
-    if name in _INTEGERS:
-        if type(value) is not int or abs(value) >= 1 << 63:
-            raise ValueError(f"{name} must be a 64-bit integer")
+    if bits := _INTEGER_BITS.get(name):
+        if type(value) is not int or abs(value) >= 1 << (bits - 1):
+            raise ValueError(f"{name} must be a {bits}-bit integer")
     elif not isinstance(value, str) or len(value) > MAX_STRING_LENGTH:
         raise ValueError(f"{name} must be text of at most {MAX_STRING_LENGTH} characters")

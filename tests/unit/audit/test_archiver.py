@@ -163,6 +163,7 @@ async def test_unreadable_records_are_set_aside(setup: Setup) -> None:
         {"turn_id": "x" * 9000},
         {"nested": {"player_id": "x" * 9000}},
         {"entries": [1]},
+        {"facts": {"extra_time_ms": 0, "presence": "disconnected", "disconnects": 1 << 31}},
     ]
     bad = [report(9, **change) for change in changes]
     bad += [{**report(9), name: None} for name in ("id", "type", "time")]

@@ -48,6 +48,12 @@ def test_a_reader_neither_creates_nor_writes(archive_url: str, tmp_path: Path) -
             db.execute(records.delete())
 
 
+def test_an_inaccessible_file_is_not_reported_as_missing(tmp_path: Path) -> None:
+    (path := tmp_path / "loop").symlink_to("loop")  # Permissions would not stop root.
+    with Archive(path) as archive, pytest.raises(ArchiveError, match="archive_unavailable"):
+        archive.check()
+
+
 def test_a_newer_schema_is_refused(archive_url: str) -> None:
     with new_archive(archive_url) as archive, archive.write() as db:
         db.exec_driver_sql("UPDATE alembic_version SET version_num = '9999'")
@@ -62,6 +68,8 @@ def test_a_newer_schema_is_refused(archive_url: str) -> None:
         ("postgres://127.0.0.1:1/db?password=s3cret", "archive_unavailable"),
         ("postgresql://user:a@s3cret@host/db", "archive_url"),
         ("postgresql:/user:s3cret@host/db", "archive_url"),
+        ("postgresql://user:s3cret@host/db?port=x", "archive_url"),
+        ("postgresql://user:s3cret@db..example/db", "archive_url"),
         ("mysql://user:s3cret@host/db", "archive_url"),
         ("host=db password=s3cret", "archive_url"),
     ],
