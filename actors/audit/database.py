@@ -184,6 +184,8 @@ def _parse_url(text: str) -> sa.URL:
             return url
         # With an unescaped @, part of the password would be logged as the host.
         if url.get_backend_name() in {"postgres", "postgresql"} and text.count("@") <= 1:
+            for host in (url.host or "").split(","):
+                host.encode("idna")  # The driver lets this error escape, as for `db..example`.
             return url
     raise ArchiveError(
         "archive_url", f"invalid archive URL; {_EXPECTED}, with special characters percent-encoded"
@@ -241,6 +243,8 @@ def _postgres_engine(url: sa.URL, *, writable: bool) -> sa.Engine:
             hide_parameters=True,
             execution_options={"postgresql_readonly": not writable},
         )
+    except sa.exc.ArgumentError:
+        raise ArchiveError("archive_url", f"invalid archive host or port; {_EXPECTED}") from None
     except ImportError:
         raise ArchiveError(
             "archive_driver",

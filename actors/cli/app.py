@@ -94,6 +94,9 @@ class CommandGroup(TyperGroup):
             if isinstance(error, INVALID_INPUT + FAILURES):
                 status = EXIT_USAGE if isinstance(error, INVALID_INPUT) else EXIT_FAILURE
                 exit_with_error(str(error), status)
+            if isinstance(error, OSError) and error.strerror:
+                file = f"{error.filename}: " if error.filename else ""
+                exit_with_error(f"{file}{error.strerror}", EXIT_FAILURE)
             raise
 
 
@@ -186,6 +189,7 @@ def run(command: Callable[[], object]) -> None:
 
     A full disk or a closed file is reported. A closed pipe, as after `| head`, is not.
     """
+    sys.stdin = sys.stdin or open(os.devnull)  # noqa: PTH123, SIM115 - a closed input is empty
     # If standard output is closed, a read-only file takes its place, so that writes fail.
     original = sys.stdout or open(os.devnull)  # noqa: PTH123, SIM115 - open until the process exits
     file = _StandardOutput(original.fileno(), "w", closefd=False)

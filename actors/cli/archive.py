@@ -41,6 +41,7 @@ from actors.cli.common import (
     confirm_or_exit,
     exit_with_error,
     option_group,
+    parse_range,
     parse_time,
     stop_on_signal,
 )
@@ -163,14 +164,6 @@ def _require_attribution(user: str | None, reason: str | None) -> Attribution:
         )
 
 
-def _parse_range(since: str | None, until: str | None) -> tuple[int | None, int | None]:
-    """Convert --since and --until to microseconds since 1970, or exit if they are invalid."""
-    start, end = parse_time("--since", since), parse_time("--until", until)
-    if start is not None and end is not None and end <= start:
-        exit_with_error("--until: must be later than --since")
-    return start, end
-
-
 @option_group
 def with_turn_filter(
     *,
@@ -182,7 +175,7 @@ def with_turn_filter(
     until: UntilOption = None,
 ) -> TurnFilter:
     """Give a command the options that select turns."""
-    return TurnFilter(turn, table, hand, player, *_parse_range(since, until))
+    return TurnFilter(turn, table, hand, player, *parse_range(since, until))
 
 
 @archive_app.command()
@@ -199,7 +192,7 @@ def report(
     amqp_url: AmqpOption = None,
 ) -> None:
     """Report disconnects, automatic actions, extra time, protection and shadow mode."""
-    start, end = _parse_range(since, until)
+    start, end = parse_range(since, until)
     with read_archive(archive, amqp_url) as db:
         result = build_report(db, start, end, top)
     if as_json:
@@ -290,7 +283,7 @@ async def _serve(archive: Archive, settings: Settings, *, once: bool, new_broker
     log = create_logger(settings.log_format, settings.log_level)
     address = urlsplit(min(settings.amqp_urls))  # whatever their order
     broker = address.netloc.rpartition("@")[2] + (address.path or "/")
-    ready = ReadyFile(None if once else settings.ready_file)
+    ready = ReadyFile(None if once else settings.ready_file, log)
     archiver = Archiver(archive, log, broker=broker, new_broker=new_broker, ready=ready)
     transport = create_transport(settings, "archiver", check_subscribes)
     log.info("starting", broker=broker, archive=archive.name)

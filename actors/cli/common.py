@@ -80,6 +80,14 @@ def parse_time(option: str, value: str | None) -> int | None:
         exit_with_error(f"{option}: {error}")
 
 
+def parse_range(since: str | None, until: str | None) -> tuple[int | None, int | None]:
+    """Convert --since and --until to microseconds since 1970, or exit if they are invalid."""
+    start, end = parse_time("--since", since), parse_time("--until", until)
+    if start is not None and end is not None and end <= start:
+        exit_with_error("--until: must be later than --since")
+    return start, end
+
+
 def stop_on_signal() -> asyncio.Event:
     """Return an event that SIGTERM and Ctrl-C set from now on."""
     stop = asyncio.Event()

@@ -11,12 +11,7 @@ import typer
 
 from actors.admin import dead_letters
 from actors.admin.dead_letters import FetchResult, Filter
-from actors.cli.common import (
-    EXIT_FAILURE,
-    exit_with_error,
-    option_group,
-    parse_time,
-)
+from actors.cli.common import EXIT_FAILURE, exit_with_error, option_group, parse_range
 from actors.cli.connection import AmqpOption, JsonOption, run_on_broker
 from actors.cli.settings import Settings, load_settings
 from statecharts.base.formatting import pluralize
@@ -69,7 +64,7 @@ def _with_query(
         ),
     ] = False,
 ) -> Query:
-    times = parse_time("--since", since), parse_time("--until", until)
+    times = parse_range(since, until)
     selection = Filter(tuple(id_ or ()), tuple(code or ()), source, table, type_, *times)
     return Query(load_settings(amqp_url), selection, assume_no_delivery_limit)
 

@@ -1,4 +1,7 @@
-"""The errors whose messages are written for the user, by exit status. Any other is a bug."""
+"""The errors whose messages are written for the user, by exit status.
+
+Any other is a bug, unless the operating system reported it.
+"""
 
 from actors.admin.connection import BROKER_ERRORS
 from actors.admin.dead_letters import QueueUnavailableError

@@ -106,7 +106,7 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
     for library in ("asyncio", "hypercorn"):
         logging.getLogger(library).addHandler(StructlogHandler(log))
     listener = None if settings.health is None else listen(*parse_address(settings.health))
-    ready = ReadyFile(settings.ready_file)
+    ready = ReadyFile(settings.ready_file, log)
     log.info(
         "starting",
         broker=redact_url(settings.amqp_url),
@@ -139,21 +139,37 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
 class ReadyFile(asyncio.Event):
     """A readiness flag that is mirrored by a file, for probes that cannot use HTTP."""
 
-    def __init__(self, file: Path | None) -> None:
+    def __init__(self, file: Path | None, log: FilteringBoundLogger) -> None:
         """Start as not ready, removing any file left by a previous process."""
         super().__init__()
         self._file = file
+        self._log = log
+        self._last_error = ""
         self.clear()
 
     def set(self) -> None:
         super().set()
-        if self._file is not None:
-            self._file.touch()
+        self._update_file()
 
     def clear(self) -> None:
         super().clear()
-        if self._file is not None:
-            self._file.unlink(missing_ok=True)
+        self._update_file()
+
+    def _update_file(self) -> None:
+        """Log a failure instead of raising it, or a full disk would stop every shard."""
+        if self._file is None:
+            return
+        try:
+            if self.is_set():
+                self._file.touch()
+            else:
+                self._file.unlink(missing_ok=True)
+        except OSError as error:
+            if str(error) != self._last_error:
+                self._log.warning("ready_file_failed", reason=str(error))
+            self._last_error = str(error)
+        else:
+            self._last_error = ""
 
 
 def _on_sighup() -> asyncio.Event:

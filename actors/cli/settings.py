@@ -58,7 +58,7 @@ def checked_by(check: Callable[[T], object]) -> AfterValidator:
 
 
 def _check_readable_directory(directory: Path) -> None:
-    if not (directory.is_dir() and os.access(directory, os.R_OK | os.X_OK)):
+    if not (os.access(directory, os.R_OK | os.X_OK) and directory.is_dir()):  # `is_dir` can raise.
         raise ValueError(f"{directory} is not a readable directory")
 
 

@@ -64,6 +64,8 @@ def test_a_newer_schema_is_refused(archive_url: str) -> None:
         ("postgresql:/user:s3cret@host/db", "archive_url"),
         ("mysql://user:s3cret@host/db", "archive_url"),
         ("host=db password=s3cret", "archive_url"),
+        ("postgresql://user:s3cret@db..svc/db", "archive_url"),
+        ("postgresql://user:s3cret@host/db?port=x", "archive_url"),
     ],
 )
 def test_passwords_are_never_shown(url: str, code: str, tmp_path: Path) -> None:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import IO
 
@@ -17,6 +19,7 @@ from typer.main import get_command
 from typer.testing import CliRunner
 
 from actors.cli.app import HELP_SECTIONS
+from actors.contract import files
 from tests.support.cli import app, invoke
 from tests.support.service import ROOT
 
@@ -138,6 +141,22 @@ def test_closed_standard_output_is_reported(arguments: list[str]) -> None:
     result = subprocess.run(argv, capture_output=True, cwd=ROOT, check=False, text=True)
     assert result.returncode == 2
     assert result.stderr.startswith("seatwarden: cannot write to standard output")
+
+
+@pytest.mark.parametrize(("arguments", "status"), [(["simulate"], 0), (["dev", "--stdin"], 2)])
+def test_closed_standard_input_is_empty(arguments: list[str], status: int) -> None:
+    argv = ["/bin/sh", "-c", 'exec "$@" <&-', "sh", sys.executable, "-m", "actors", *arguments]
+    result = subprocess.run(argv, capture_output=True, cwd=ROOT, check=False, text=True)
+    assert (result.returncode, result.stdout) == (status, "")
+    assert "Traceback" not in result.stderr
+
+
+def test_file_system_error_names_the_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(files, "write", partial(files.write, tmp_path / "missing"))
+    result = invoke("schema", "--write")
+    assert result.exit_code == 1
+    assert result.stderr.startswith(f"seatwarden: {tmp_path / 'missing'}")
+    assert os.strerror(errno.ENOENT) in result.stderr
 
 
 def test_help_groups_commands_by_audience() -> None:

@@ -139,6 +139,8 @@ def test_simulate_uses_the_recorded_arrival_time() -> None:
         ("run", "--policy", "unknown"),
         ("run", "--amqp", "http://example.com"),
         ("run", "--prefetch", "0"),
+        ("run", "--policies", "x" * 300),  # Like a forbidden parent, this fails the stat call.
+        ("dead-letters", "list", "--since=2026-01-02T00:00:00Z", "--until=2026-01-01T00:00:00Z"),
     ],
 )
 def test_invalid_input_exits_with_status_2(arguments: tuple[str, ...]) -> None:

@@ -14,14 +14,16 @@ from unittest.mock import AsyncMock
 
 import pytest
 import structlog
+from structlog.testing import capture_logs
 from structlog.typing import EventDict, FilteringBoundLogger
 from typer.testing import CliRunner
 
 from actors import policy as policies
 from actors.cli import run
-from actors.cli.run import reload_policies
+from actors.cli.run import ReadyFile, reload_policies
 from statecharts.policies.policy import Policies
 from tests.support.cli import app
+from tests.support.workers import running_worker, settle
 
 HOUSE = "name: house\ngrace: [{seconds: 10}]\n"
 OTHER = "name: other\ngrace: []\n"
@@ -197,6 +199,23 @@ sys.argv[1:] = ["run", "--amqp", "amqp://127.0.0.1:1/", "--log-format", "json"]
 from actors.__main__ import main
 main()
 """
+
+
+async def test_unwritable_ready_file_does_not_stop_decisions(tmp_path: Path) -> None:
+    file = tmp_path / "removed" / "ready"
+    async with running_worker() as harness:
+        await harness.kill()
+        with capture_logs() as log:
+            harness.worker.ready = ReadyFile(file, harness.log)
+            harness.start()
+            await settle()
+            await harness.start_turn(turn_seconds=1)
+            await harness.advance(8)
+        assert len(harness.decisions()) == 1
+        assert [line["event"] for line in log].count("ready_file_failed") == 1
+        file.parent.mkdir()
+        harness.worker.ready.set()
+        assert file.exists()
 
 
 def test_sighup_during_start_up_causes_a_reload() -> None:
