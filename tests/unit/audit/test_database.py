@@ -68,10 +68,10 @@ def test_a_newer_schema_is_refused(archive_url: str) -> None:
         ("postgres://127.0.0.1:1/db?password=s3cret", "archive_unavailable"),
         ("postgresql://user:a@s3cret@host/db", "archive_url"),
         ("postgresql:/user:s3cret@host/db", "archive_url"),
-        ("postgresql://user:s3cret@host/db?port=x", "archive_url"),
-        ("postgresql://user:s3cret@db..example/db", "archive_url"),
         ("mysql://user:s3cret@host/db", "archive_url"),
         ("host=db password=s3cret", "archive_url"),
+        ("postgresql://user:s3cret@db..svc/db", "archive_url"),
+        ("postgresql://user:s3cret@host/db?port=x", "archive_url"),
     ],
 )
 def test_passwords_are_never_shown(url: str, code: str, tmp_path: Path) -> None:
