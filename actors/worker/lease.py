@@ -326,6 +326,11 @@ class Lease:
             self._reschedule_tick.set()
             return
         deliveries, self._uncommitted = self._uncommitted, []
+        if processor.deduplicator.uncommitted and all(map(_is_transient, deliveries)):
+            # None of these replaces the retained delivery. If they pushed its key out of the
+            # window, the next owner would take its redelivery for a rollback of the journal.
+            for retained in self._retained:
+                processor.deduplicator.register(retained)
         if messages or not all(map(is_probe, deliveries)):
             await self._commit(messages)
             self._context.metrics.commit_batch_size.observe(events + ticks)
@@ -389,7 +394,7 @@ class Lease:
         """
         self._watchdog.check()
         pending = [*self._retained, *deliveries]
-        while len(pending) > 1 and (pending[-1].can_expire or is_probe(pending[-1])):
+        while len(pending) > 1 and _is_transient(pending[-1]):
             await self._consumer.acknowledge(pending.pop().tag)
         self._retained = [pending.pop()]
         if pending:
@@ -489,3 +494,8 @@ class Lease:
     async def _wake_on(self, release: asyncio.Event) -> None:
         await release.wait()
         self._mailbox.wakeup.set()
+
+
+def _is_transient(delivery: Delivery) -> bool:
+    """Return whether a delivery could disappear from the queue before it is redelivered."""
+    return delivery.can_expire or is_probe(delivery)

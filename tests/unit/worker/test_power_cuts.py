@@ -126,6 +126,24 @@ async def test_event_that_expires_during_a_handover_is_not_taken_for_a_rollback(
         assert (gaps(harness), len(harness.decisions())) == ({}, 1)
 
 
+@pytest.mark.parametrize("interval", [0, 0.01])
+async def test_more_expiring_events_than_the_prefetch_are_not_taken_for_a_rollback(
+    interval: float,
+) -> None:
+    async with running_worker(Options(prefetch=16, commit_interval_seconds=interval)) as harness:
+        await harness.start_turn(turn_seconds=1)
+        await harness.advance(0.1)
+        backend = await MemoryTransport(harness.broker).connect()
+        for number in range(50):
+            body = encode_event("hand.ended", f"x{number}", {"hand_id": f"h{number}"}, subject="t2")
+            await backend.publish(Message(EVENTS, key_for("hand.ended", "t2"), body, expires=60))
+        await backend.close()
+        await harness.advance(0.2)
+        await cut_power(harness, harness.broker.sync())
+        await harness.advance(8)
+        assert (gaps(harness), len(harness.decisions())) == ({}, 1)
+
+
 async def test_lost_resume_does_not_stop_the_table() -> None:
     async with running_worker() as harness:
         await pause(harness)
