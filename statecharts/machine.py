@@ -88,14 +88,17 @@ class Outcome(Struct, frozen=True):
         return new.impairment
 
     def is_routine(self, effect: Change | TurnOutput) -> bool:
-        """Return whether an effect is a turn's punctual start, or its closing within the turn time.
+        """Return whether an effect only repeats the engine's event, and so is omitted by default.
 
-        The engine knows of these already, so they are not published by default.
+        These are a turn's punctual start, and its closing within the turn time or after the
+        decision. None of them starts or ends a countdown, or corrects a charge.
         """
         if not isinstance(effect, Change) or isinstance(self.cause, TimerFired):
             return False
         if effect.source is State.IDLE:
             return effect.until == effect.turn.date + effect.turn.timer_end
+        if effect.source is State.AUTO_ACTION:
+            return not _settles_charges(effect.turn, effect.source, effect.target)
         return effect.source in _FIRST_STATES and effect.target is State.IDLE
 
     def is_forecast(self, effect: Change | TurnOutput) -> bool:

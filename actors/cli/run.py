@@ -47,7 +47,8 @@ def run(
         bool | None,
         typer.Option(
             "--all-changes",
-            help="Also publish seat.changed when an ordinary turn starts or ends.",
+            help="Also publish seat.changed when an ordinary turn starts or ends, or a decided one"
+            " closes.",
         ),
     ] = None,
     log_format: Annotated[str | None, typer.Option(help="auto, console or json.")] = None,

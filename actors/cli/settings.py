@@ -129,7 +129,7 @@ class Settings(BaseSettings):
     audit_all_turns: bool = False
     """Also record the timelines of turns that a connected player played in time."""
     all_changes: bool = False
-    """Also publish `seat.changed` for changes between `idle` and `acting` or `discarding`."""
+    """Also publish `seat.changed` when an ordinary turn starts or ends, or a decided one closes."""
     reconnect_timeout_seconds: float = Field(300.0, ge=0, le=86_400)
     """Exit after the broker has been unreachable or unusable for this long."""
     ready_file: Annotated[Path, checked_by(_check_creatable_file)] | None = None

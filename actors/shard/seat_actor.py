@@ -58,7 +58,7 @@ class SeatActor(Struct, gc=False):
             at: An event's arrival time, the deadline that expired, or when an outage was detected.
             policy: The policy for a turn that this input starts.
             context: The state of the table and the shard.
-            with_routine: Whether to announce the start and end of an ordinary turn.
+            with_routine: Whether to also announce the changes that `Outcome.is_routine` selects.
 
         Raises:
             EventRefusedError: If the event cannot be applied.

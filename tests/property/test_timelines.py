@@ -97,4 +97,7 @@ def test_omitting_routine_changes_affects_neither_other_messages_nor_timelines(
     assert published == [output for output in everything if output in published]
     for omitted in (output for output in everything if output not in published):
         assert isinstance(omitted, SeatChanged)
-        assert {omitted.from_, omitted.to} - {State.ACTING, State.DISCARDING} == {State.IDLE}
+        if omitted.from_ is State.AUTO_ACTION:
+            assert (omitted.to, omitted.time_bank_used_ms) == (State.IDLE, None)
+        else:
+            assert {omitted.from_, omitted.to} - {State.ACTING, State.DISCARDING} == {State.IDLE}

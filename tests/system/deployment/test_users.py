@@ -109,7 +109,7 @@ async def test_full_turn_with_restricted_users(deployed: DeployedBroker) -> None
         assert len((await gateway.query("t5")).seats) == 3
         assert decision.rule == "nothing-in-pot"
         await receive(deployed, "decision.made", action="fold")
-        await receive(deployed, "seat.changed", to="idle")
+        await receive(deployed, "seat.changed", to="auto_action")
 
         assert "fold" in await run_as_operator(deployed, "explain", "--turn", "h1-1")
         assert "h1-1" in await run_as_operator(deployed, "explain", "--since", start)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from typing import Any
 
+import pytest
+
 from actors import policy as policies
 from actors.shard.result import Result
 from actors.shard.shard import Shard
@@ -45,6 +47,18 @@ def test_timely_action_is_not_published() -> None:
     shard = Shard(policies.load_bundled(), all_changes=False)
     send(shard, 0, "turn.started", "a", **FREE_CHECK)
     assert send(shard, 5, "turn.acted", "a").outputs == []
+
+
+@pytest.mark.parametrize(("acted_at", "corrections"), [(22, [2000]), (40, [])])
+def test_closing_a_decided_turn_is_published_only_if_it_corrects_the_time_bank(
+    acted_at: int, corrections: list[int]
+) -> None:
+    shard = Shard(policies.load_bundled(), all_changes=False)
+    send(shard, 0, "turn.started", "a", time_bank_seconds=10, **FREE_CHECK)
+    shard.fire(START + 35 * SECOND)
+    assert shard.state_counts[State.AUTO_ACTION] == 1
+    outputs = send(shard, acted_at, "turn.acted", "a", late=20, by="player").outputs
+    assert [output.data()["time_bank_used_ms"] for output in outputs] == corrections
 
 
 def test_start_adjusted_for_clock_lag_is_published() -> None:
