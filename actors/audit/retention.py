@@ -103,7 +103,8 @@ def erase(archive: Archive, player_id: str, now: int, by: Attribution) -> bool:
     """Delete a player's id and the unreadable content that may contain it, and record by whom.
 
     Returns:
-        Whether anything was deleted.
+        Whether a readable record had the id. Unreadable content is deleted in either case, but
+        does not show that the id is spelled correctly.
 
     Raises:
         ArchiveError: If a reader keeps SQLite from clearing its log. Repeat the call to clear it.
@@ -114,7 +115,7 @@ def erase(archive: Archive, player_id: str, now: int, by: Attribution) -> bool:
         ids = [row.id for row in contents if _may_contain(row.content, player_id)]
         for id_ in ids:
             db.execute(unreadable.delete().where(unreadable.c.id == id_))
-        if found := bool(ref or ids):
+        if ref or ids:
             db.execute(players.delete().where(players.c.ref == ref))
             count = sa.select(sa.func.count()).where(records.c.player_ref == ref)
             affected = {"records": db.scalar(count) if ref else 0, "unreadable": ids}
@@ -130,7 +131,7 @@ def erase(archive: Archive, player_id: str, now: int, by: Attribution) -> bool:
                     "the id is deleted, but stays in the files while another process is reading"
                     " them; repeat this command when that export, check or backup has finished",
                 )
-    return found
+    return ref is not None
 
 
 def _delete_batch(db: sa.Connection, plan: PrunePlan, now: int, by: Attribution) -> bool:

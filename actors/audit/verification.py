@@ -59,7 +59,7 @@ def verify(
     first, last = (db.scalar(sa.select(end(records.c.seq))) for end in (sa.func.min, sa.func.max))
     if first is not None:
         _follow(start, _read(db, first))
-    if saved and saved.seq:
+    if saved:
         _check_saved(db, saved, start, last or 0)
         start = start if full else saved
     head = check_records(db, start, last or 0, progress)

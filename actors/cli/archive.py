@@ -446,8 +446,9 @@ def erase(
             confirm_or_exit(f"Permanently erase the player id {player!r} from {archive.name}?")
         if not retention.erase(archive, player, SystemClock().now(), by):
             exit_with_error(
-                "the archive does not contain this id; it is misspelled, was never recorded or is"
-                " already erased (player_unknown)",
+                "no readable record has this id; it is misspelled, was never recorded or is already"
+                " erased. Any unreadable content that could contain it was deleted"
+                " (player_unknown)",
                 EXIT_FAILURE,
             )
     typer.echo("Erased. The broker, logs, backups and exports may still contain the id.")

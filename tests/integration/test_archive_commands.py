@@ -122,6 +122,14 @@ def test_deleted_records_and_changed_players_are_named(archive: Archive) -> None
         assert failure(archive, change.where(players.c.player_id == "bob")) == ("player_altered", 3)
 
 
+def test_the_head_of_an_empty_archive_is_checked_like_any_other(archive: Archive) -> None:
+    empty = Head(0, chain.GENESIS)
+    assert head_of(archive, empty) == head_of(archive)
+    assert failure(archive, saved=Head(0, b"x" * 32)) == ("head_mismatch", 0)
+    prune(archive, 40)
+    assert failure(archive, saved=empty) == ("head_pruned", 0)
+
+
 def test_a_saved_head_detects_truncation_and_rewriting(archive: Archive) -> None:
     saved = head_of(archive)
     assert invoke("archive", "verify", "--head", str(saved)).stdout == f"{saved}\n"
@@ -297,6 +305,18 @@ def test_an_erased_id_is_nowhere_in_the_database(archive: Archive, tmp_path: Pat
         if not archive.path:
             query = "SELECT histogram_bounds::text FROM pg_stats WHERE attname = 'player_id'"
             assert db.scalar(sa.text(query)) == "{ann,bob,cy}"
+
+
+def test_erase_reports_an_unknown_id_even_if_it_deletes_unreadable_content(
+    archive: Archive,
+) -> None:
+    with archive.write() as db:
+        db.execute(unreadable.insert().values(id="r20", content=b"\xff"))
+    result = invoke("archive", "erase", "--player", "bbo", "--yes", *REASON)
+    assert (result.exit_code, result.stdout) == (1, "")
+    assert "player_unknown" in result.stderr
+    [erasure] = exported("--kind", "erasure")
+    assert erasure["body"]["data"]["unreadable"] == ["r20"]
 
 
 def test_erase_reports_a_reader_that_holds_the_log(
