@@ -301,12 +301,11 @@ async def test_hung_worker(broker: Broker, monkeypatch: pytest.MonkeyPatch) -> N
         service.freeze()
         async with asyncio.timeout(30):
             [error] = await check("workers", broker)
-            while error.level is not Level.ERROR:
+            while " s: 0, 1 " not in error.message:  # The shards last committed at different times.
                 [error] = await check("workers", broker)
         service.thaw()
         assert await service.stop() == 0
     assert error.level is Level.ERROR
-    assert " s: 0, 1 " in error.message
     assert "1 worker connected" in error.message
     assert "/live" in error.remedy
     assert "restart" in error.remedy
