@@ -324,14 +324,15 @@ class Worker:
         if is_healthy and not (live_shards(self.supervisors) or any(self._roster.peers)):
             is_healthy, self._unready_reason = False, "no worker has a live shard"
         if is_healthy:
-            if not self.ready.is_set():
+            was_ready = self.ready.is_set()
+            self.ready.set()  # Before the log line, whose reader may look for the ready file.
+            if not was_ready:
                 self._log.info("ready")
                 self._since = self._clock.now()
-            self.ready.set()
             self._unready_since, self._delay = None, 0.0
         elif self._unready_since is None:
-            self._log.info("not_ready")
             self.ready.clear()
+            self._log.info("not_ready")
             self._since = self._clock.now()
             self._unready_since = asyncio.get_running_loop().time()
 

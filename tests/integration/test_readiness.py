@@ -10,11 +10,9 @@ from tests.support.service import Service
 
 async def test_the_file_exists_while_the_worker_is_ready(broker: Broker, tmp_path: Path) -> None:
     file = tmp_path / "ready"
-    file.touch()
+    file.write_text("stale")
     async with Service(broker.url, {"SEATWARDEN_READY_FILE": str(file)}) as service:
-        await service.wait_for("starting")
-        assert not file.exists(), "a stale file must be removed at start-up"
         await service.wait_for("ready")
-        assert file.exists()
+        assert file.read_text() == "", "a stale file must be removed at start-up"
         assert await service.stop() == 0
         assert not file.exists()
