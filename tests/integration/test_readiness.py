@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from actors.cli.run import ReadyFile
+from actors.worker.telemetry.logs import create_logger
 from tests.conftest import Broker
 from tests.support.service import Service
 
@@ -16,3 +18,12 @@ async def test_the_file_exists_while_the_worker_is_ready(broker: Broker, tmp_pat
         assert file.read_text() == "", "a stale file must be removed at start-up"
         assert await service.stop() == 0
         assert not file.exists()
+
+
+def test_the_file_is_absent_until_the_flag_is_set(tmp_path: Path) -> None:
+    file = tmp_path / "ready"
+    file.touch()
+    ready = ReadyFile(file, create_logger("json", "error"))
+    assert not file.exists()
+    ready.set()
+    assert file.exists()
