@@ -30,7 +30,7 @@ dev: .venv/demo ## Run the service for your own backend, installing RabbitMQ if 
 
 reference: .venv/demo ## Run the reference backend, installing RabbitMQ and Node.js if necessary
 	@CI=true tests/setup.sh rabbitmq node >&2
-	@cd deploy/clients/reference && npm ci --no-audit --no-fund --loglevel=error >&2 && \
+	@cd tests/reference && npm ci --no-audit --no-fund --loglevel=error >&2 && \
 		PATH="$(CURDIR)/.venv/bin:$$PATH" node run.js $(ARGS)
 
 test: .venv/ready ## Run the fast tests, installing RabbitMQ and PostgreSQL if necessary

@@ -19,6 +19,8 @@ from tests.support.service import Service
 from tests.support.tools import run_tool
 from tests.system.deployment.broker import deploy
 
+ROOT = Path(__file__).parents[3]
+REFERENCE = ROOT / "tests" / "reference"
 SETTINGS = {"SEATWARDEN_SHARDS": "2"}
 
 
@@ -26,10 +28,11 @@ SETTINGS = {"SEATWARDEN_SHARDS": "2"}
 def project(tmp_path: Path) -> Path:
     """Provide a copy of the reference backend with its dependencies installed."""
     ignore = shutil.ignore_patterns("node_modules")
-    for name in ("node", "reference"):
-        shutil.copytree(CLIENTS / name, tmp_path / name, ignore=ignore)
-    run_tool("npm", "ci", "--no-audit", "--prefer-offline", cwd=tmp_path / "reference")
-    return tmp_path / "reference"
+    for folder in (CLIENTS / "node", REFERENCE):
+        shutil.copytree(folder, tmp_path / folder.relative_to(ROOT), ignore=ignore)
+    copy = tmp_path / REFERENCE.relative_to(ROOT)
+    run_tool("npm", "ci", "--no-audit", "--prefer-offline", cwd=copy)
+    return copy
 
 
 @pytest.fixture
@@ -112,5 +115,5 @@ def test_judge(entry: str, change: dict[str, Any], codes: set[str]) -> None:
     record = json.dumps([{"type": name, **common, **data} for name, data in entries.items()])
     script = f"""import {{ judge }} from './judge.js';
         console.log(JSON.stringify(judge({record}, ['t'], 23000).violations));"""
-    output = run_tool("node", "--input-type=module", "-e", script, cwd=CLIENTS / "reference")
+    output = run_tool("node", "--input-type=module", "-e", script, cwd=REFERENCE)
     assert {violation["code"] for violation in json.loads(output)} == codes
