@@ -281,7 +281,7 @@ def _admit_departure(step: Step) -> Admission:
 
 
 def forget_departed(step: Step, admission: Admission) -> None:
-    """Discard the sessions and session budget of a player who has left.
+    """Discard the sessions and per-sitting budget of a player who has left.
 
     This follows the closing of their turn, which may still charge their account. Sessions with a
     later event are kept, whatever their source. If the departure's source has already started a

@@ -73,5 +73,5 @@ def find_basis(step: Step, row: DecisionRow) -> Basis:
     )
     # No room says what applies after the operator's failure.
     if is_unpublished_discard or turn.impairment or is_assumed(turn.policy, keys):
-        return Basis.ASSUMPTION
-    return Basis.TEXT
+        return Basis.ASSUMED
+    return Basis.PUBLISHED

@@ -126,7 +126,7 @@ def _summary_fields(record: Event, *, verbose: bool) -> Iterator[tuple[str, str]
 
 def _format_rule(decision: Entry) -> str:
     rule, clause = decision["rule"], decision["clause"]
-    if decision["basis"] != Basis.TEXT:
+    if decision["basis"] != Basis.PUBLISHED:
         return f"{rule} (an assumption: the published policy does not cover this case)"
     return f"{rule} ({f'clause {clause} of' if clause else 'stated in'} the published policy)"
 
@@ -224,6 +224,8 @@ def _describe_payload(event_type: str, payload: Payload) -> Iterator[str]:
             yield from _describe_start(payload)
         case "turn.acted":
             yield payload.get("action", "unspecified action")
+            if "card" in payload:
+                yield payload["card"]
             yield _ACTION_ORIGINS[payload["by"]]
         case "turn.extended":
             yield f"by {payload['seconds']:g} s"

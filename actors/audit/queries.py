@@ -251,9 +251,8 @@ def hide_cards(db: sa.Connection, data: dict[str, Any]) -> None:
     places = [(data, "card")] if "card" in data else []
     for entry in data.get("entries", ()):
         payload = entry.get("payload", {})
-        places += [
-            (item, key) for item, key in ((entry, "card"), (payload, "chosen")) if key in item
-        ]
+        candidates = (entry, "card"), (payload, "card"), (payload, "chosen")
+        places += [(item, key) for item, key in candidates if key in item]
         if entry.get("type") == Trigger.CARD_CHOSEN:
             places.append((payload, "card"))  # Its absence would show that it is not held.
     if not places:

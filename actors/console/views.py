@@ -122,7 +122,7 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
 
 def describe_rule_source(basis: str, clause: str | None = None) -> str:
     """Return a label for a rule's origin."""
-    if basis == Basis.TEXT:
+    if basis == Basis.PUBLISHED:
         return f"Published policy, clause {clause}" if clause else "Published policy"
     return "Assumption (not in the published policy)"
 

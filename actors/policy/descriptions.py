@@ -105,7 +105,7 @@ def _describe_budget(policy: Policy) -> Sentences:
     yield Sentence(text, ("budget.seconds",))
     reset = {
         "hand": "every hand",
-        "session": "when the player leaves the seat",
+        "sitting": "when the player leaves the seat",
         "table": "when the table closes",
     }[budget.per]
     yield Sentence(f"The budget is per table and resets {reset}.", ("budget.per",))

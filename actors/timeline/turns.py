@@ -286,6 +286,9 @@ def _recorded_payload(event: Event, timeline: Timeline, cards: tuple[str, ...]) 
         and data.card in (None, *cards)
     ):
         payload["card"] = data.card  # None withdraws the choice.
+    # Cards are revealed when the timeline's hand ends, so it must not hold another turn's.
+    if isinstance(data, TurnActed) and data.card and data.turn_id == timeline.turn_id:
+        payload["card"] = data.card
     return payload
 
 
@@ -321,7 +324,7 @@ def _output_entry(output: TurnOutput, fired_at: int | None = None) -> JsonEntry:
         **optional("card", output.card),
         "rule": output.rule.value,
         "basis": output.basis.value,
-        "clause": RATIONALES[output.rule].source if output.basis is Basis.TEXT else ASSUMPTION,
+        "clause": RATIONALES[output.rule].source if output.basis is Basis.PUBLISHED else ASSUMPTION,
         "deadline": at,
         **lateness(output.at, fired_at or output.at),
         "connected": output.connected,

@@ -188,8 +188,8 @@ class DecisionMade(TurnOutput):
     """The policy rule that produced the decision."""
 
     basis: Basis
-    """`text` if the poker room whose policy applied has published this rule; `ours` if it is an
-    assumption about a case that the room leaves open.
+    """`published` if the poker room whose policy applied has published this rule; `assumed` if
+    the room leaves the case open.
     """
 
     policy: PolicyRef

@@ -338,6 +338,9 @@ class TurnActed(TurnPayload, HandPayload):
     as played by the player, and a decided one as closed by its decision.
     """
 
+    card: Card | None = None
+    """The card that the engine discarded. The records hide it until the hand has ended."""
+
 
 @event_type(
     Trigger.TURN_CANCELLED,

@@ -21,8 +21,8 @@ class Account(Stored, frozen=True):
 
     player: int
     spent: int = 0
-    """Grace time used from a per-session or per-table budget."""
-    per_session: bool = False
+    """Grace time used from a per-sitting or per-table budget."""
+    per_sitting: bool = False
     """Whether `spent` resets when the player leaves the seat."""
     hands: int = 0
     """Completed hands that count towards refilling the budget."""
@@ -66,7 +66,7 @@ class Account(Stored, frozen=True):
     def after_departure(self) -> Account:
         """Return the account without the counters that end when the player leaves the seat."""
         reset = self.after_reconnect().without_advice()
-        return replace(reset, spent=0, hands=0, per_session=False) if self.per_session else reset
+        return replace(reset, spent=0, hands=0, per_sitting=False) if self.per_sitting else reset
 
     def for_hand(self, hand: int) -> Account:
         """Return the account, with its per-hand counters reset if the hand has changed."""
@@ -88,7 +88,7 @@ class Account(Stored, frozen=True):
             charged,
             hands_from=turn_start if was_full else self.hands_from,
             spent=budget.capacity - budget.remaining(self.spent, self.hands) + cost,
-            per_session=budget.per == "session",
+            per_sitting=budget.per == "sitting",
             hands=budget.hands_since_refill(self.spent, self.hands),
         )
 

@@ -249,9 +249,9 @@ class Budget(Section):
     seconds: PositiveSeconds
     """The initial and maximum size of the budget."""
 
-    per: Literal["hand", "session", "table"]
+    per: Literal["hand", "sitting", "table"]
     """When the budget resets: when the hand changes (`hand`), when the player leaves the seat
-    (`session`), or only when the table closes (`table`)."""
+    (`sitting`), or only when the table closes (`table`)."""
 
     refill_every_hands: Count | None = None
     """Refill the budget each time the player completes this many hands after using it. A

@@ -40,8 +40,8 @@ def is_name_of(name: str, action: str) -> bool:
 class Basis(StrEnum):
     """Whether a decision follows from the poker room's published text or from an assumption."""
 
-    TEXT = "text"
-    ASSUMPTION = "ours"
+    PUBLISHED = "published"
+    ASSUMED = "assumed"
 
 
 class Rule(StrEnum):

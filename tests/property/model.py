@@ -94,7 +94,7 @@ class Player:
 
     def leave_seat(self) -> None:
         self.missed_in_a_row, self.missed_hands = 0, []
-        if self.policy["budget"] and self.policy["budget"]["per"] == "session":
+        if self.policy["budget"] and self.policy["budget"]["per"] == "sitting":
             self.spent = self.hands_since_refill = 0
 
 

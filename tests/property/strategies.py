@@ -31,7 +31,7 @@ KEY_VALUES: Mapping[str, list[Any]] = {
     "grace_starts_at": ["turn_end", "disconnect"],
     "grace_uses_per_hand": [None, 1],
     "consecutive_grace_seconds": [[], [8, 2], [4, 0]],
-    "budget.per": ["hand", "session", "table"],
+    "budget.per": ["hand", "sitting", "table"],
     "budget.seconds": [20, 6],
     "budget.refill_every_hands": [None, 1, 2, 30],
     "budget.refill_seconds": [None, 5],

@@ -164,7 +164,7 @@ def _policies(rng: random.Random) -> Policies:
 def _optional_features(rng: random.Random) -> dict[str, Any]:
     """Pick optional policy features, with limits low enough to be reached."""
     features = {
-        "budget": {"seconds": 3, "per": rng.choice(("hand", "session", "table"))},
+        "budget": {"seconds": 3, "per": rng.choice(("hand", "sitting", "table"))},
         "grace_starts_at": "disconnect",
         "all_in_protection": {"uses": 1, "not_for_reasons": ["kicked"]},
         "advice": [{"advise": "sit_out", "after_decisions": rng.choice((1, 2))}],

@@ -156,7 +156,7 @@ def seat(number: int, state: str = State.DISCONNECTION_GRACE, seconds_left: floa
             "action": "fold",
             "rule": rule,
             "player_message": RATIONALES[rule].sentence,
-            "basis": "text",
+            "basis": "published",
             "rule_source": "Published policy",
         },
     }

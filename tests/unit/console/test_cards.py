@@ -1,5 +1,6 @@
 """Cards stay secret from gateways, and from staff until the hand has ended."""
 
+import re
 from collections.abc import AsyncIterator
 from itertools import product
 from typing import Any
@@ -107,7 +108,8 @@ async def test_staff_see_cards_only_after_the_hand(
     await engine.send("turn.started", {**DISCARD, "cards": HAND, "chosen": "Qs"})
     await engine.send("card.chosen", {"hand_id": "h1", "card": "Kh"})
     await harness.advance(6)
-    await engine.send("turn.acted", {"hand_id": "h1", "turn_id": "u1", "by": "decision"})
+    acted = {"hand_id": "h1", "turn_id": "u1", "by": "decision", "card": "As"}
+    await engine.send("turn.acted", acted)
     await engine.send("hand.ended", {"hand_id": "h0"}, "t1")
     await engine.send("hand.ended", {"hand_id": "h1"}, "t2")
     await harness.advance(1)
@@ -115,6 +117,7 @@ async def test_staff_see_cards_only_after_the_hand(
         assert HIDDEN_CARD in view
         assert "Kh" not in view
         assert "Qs" not in view
+        assert not re.search(r"\bAs\b", view)
     await engine.send(name, data, subject)
     await harness.advance(1)
     for view in await staff_views(console):

@@ -25,7 +25,7 @@ async def test_forecast_matches_the_later_decision(harness: WorkerHarness, conso
         "to_call": "100", "shard": 0, "shadow": False,
         "pending": {
             "at": "2026-03-01T12:00:38.000000Z", "action": "fold", "rule": "grace-expired",
-            "player_message": seat["pending"]["player_message"], "basis": "text",
+            "player_message": seat["pending"]["player_message"], "basis": "published",
             "rule_source": "Published policy",
         },
     }  # fmt: skip
@@ -189,5 +189,5 @@ async def test_overlapping_outages_are_merged() -> None:
 
 
 def test_rule_source() -> None:
-    assert "I.ii.B" in views.describe_rule_source("text", "I.ii.B")
-    assert "Assumption" in views.describe_rule_source("ours")
+    assert "I.ii.B" in views.describe_rule_source("published", "I.ii.B")
+    assert "Assumption" in views.describe_rule_source("assumed")

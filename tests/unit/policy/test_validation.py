@@ -84,7 +84,7 @@ INVALID_FILES = [
     ),
     (
         "name: x\ngrace: [{seconds: 15}]\nbudget:\n  seconds: 120\n  per: week\n",
-        (5, "budget.per", "must be hand, session or table"),
+        (5, "budget.per", "must be hand, sitting or table"),
     ),
     (
         "name: x\ngrace: [{seconds: 15}]\nbudget: {seconds: 120, per: table, refill_hands: 30}\n",

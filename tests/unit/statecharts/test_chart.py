@@ -82,12 +82,12 @@ def test_every_admission_and_decision_row_is_reached() -> None:
 @pytest.mark.parametrize(
     ("policy", "rule", "basis"),
     [
-        ("adda52", "nothing-in-pot", Basis.TEXT),
-        ("adda52", "turn-timeout", Basis.ASSUMPTION),
-        ("sportsbook", "nothing-in-pot", Basis.ASSUMPTION),
-        ("betonline", "check-after-grace", Basis.TEXT),
-        ("gridpoker", "no-grace", Basis.TEXT),
-        ("partypoker-classic", "no-grace", Basis.ASSUMPTION),
+        ("adda52", "nothing-in-pot", Basis.PUBLISHED),
+        ("adda52", "turn-timeout", Basis.ASSUMED),
+        ("sportsbook", "nothing-in-pot", Basis.ASSUMED),
+        ("betonline", "check-after-grace", Basis.PUBLISHED),
+        ("gridpoker", "no-grace", Basis.PUBLISHED),
+        ("partypoker-classic", "no-grace", Basis.ASSUMED),
     ],
 )
 def test_basis_comes_from_the_policy_in_use(policy: str, rule: str, basis: Basis) -> None:

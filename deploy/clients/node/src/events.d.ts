@@ -74,7 +74,7 @@ export interface Decision extends TurnOutput {
   action: Extensible<'check' | 'fold' | 'discard' | 'post' | 'stand_pat' | 'all_in'>;
   card?: string;
   rule: string;
-  basis: 'text' | 'ours';
+  basis: 'published' | 'assumed';
   policy: Policy;
   connected: boolean;
   deadline: string;

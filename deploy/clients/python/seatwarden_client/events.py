@@ -180,6 +180,7 @@ class TurnActed(SeatEvent):
     turn_id: Identifier
     action: Identifier | None = None
     by: Literal["player", "decision", "fallback", "engine"] | None = None
+    card: Card | None = None
 
 
 class TurnCancelled(SeatEvent):
