@@ -14,6 +14,7 @@ from actors.broker.topology import AUDIT, PROBE_TYPE, WORKERS
 from actors.broker.transport import (
     ConnectError,
     Connection,
+    LoginError,
     Message,
     PublishResult,
     Transport,
@@ -77,7 +78,8 @@ class FailoverTransport:
         """Connect to the first node that passes the check, starting with the last one used.
 
         Raises:
-            ConnectError: If none does. The message has the reason for each node.
+            ConnectError: If none does. The message has the reason for each node. It is a
+                `LoginError` if any of them refused the login.
         """
         order = [self._preferred, *self._others(self._preferred)]
         self._preferred, connection = await self._race(order)
@@ -94,7 +96,7 @@ class FailoverTransport:
         """Try nodes with overlapping attempts, so that a silent one causes little delay."""
         waiting = list(nodes)
         attempts: dict[asyncio.Task[Connection], str] = {}
-        errors: list[str] = []
+        errors: list[ConnectError] = []
         try:
             while waiting or attempts:
                 if waiting:
@@ -109,14 +111,15 @@ class FailoverTransport:
                     try:
                         return attempts.pop(attempt), attempt.result()
                     except ConnectError as error:
-                        errors.append(str(error))
+                        errors.append(error)
         finally:
             for attempt in attempts:
                 attempt.cancel()
             for result in await asyncio.gather(*attempts, return_exceptions=True):
                 if not isinstance(result, BaseException):
                     await result.close()
-        raise ConnectError("; ".join(sorted(errors)))
+        kind = LoginError if any(isinstance(each, LoginError) for each in errors) else ConnectError
+        raise kind("; ".join(sorted(map(str, errors))))
 
     async def _open(self, node: str) -> Connection:
         connection = await self._nodes[node].connect()

@@ -37,11 +37,15 @@ class ConnectError(TransportError):
     """A connection could not be opened."""
 
 
-class AuthenticationError(ConnectError):
+class LoginError(ConnectError):
+    """The broker responded, but the credentials, permissions or certificates were not accepted."""
+
+
+class AuthenticationError(LoginError):
     """The user name or password is wrong."""
 
 
-class VhostAccessError(ConnectError):
+class VhostAccessError(LoginError):
     """The virtual host does not exist, or the user has no access to it."""
 
 

@@ -99,7 +99,7 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
 
     Raises:
         TransportError: If the broker rejects the worker.
-        WorkerAbortedError: If the broker stays unreachable.
+        WorkerAbortedError: If the worker stays unready.
         ListenError: If the health endpoint cannot listen.
     """
     stopping = stop_on_signal()

@@ -14,9 +14,11 @@ from actors.broker.clock import Clock
 from actors.broker.streams import StreamMissingError
 from actors.broker.topology import WORKERS, Layout, is_probe, shared_topology
 from actors.broker.transport import (
+    ConnectError,
     Connection,
     ConnectionLostError,
     Delivery,
+    LoginError,
     TopologyConflictError,
     Transport,
     TransportError,
@@ -29,7 +31,13 @@ from actors.worker.messages import sanitize
 from actors.worker.options import Options
 from actors.worker.replies import ReplyPublisher
 from actors.worker.roster import Roster
-from actors.worker.supervisor import ShardSupervisor, UnreadyShard, live_shards, rebalance
+from actors.worker.supervisor import (
+    OwnershipState,
+    ShardSupervisor,
+    UnreadyShard,
+    live_shards,
+    rebalance,
+)
 from actors.worker.tasks import run_unless_stopped, sleep_unless_stopped, unwrap_group
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.policies.policy import Policies
@@ -100,8 +108,11 @@ class Worker:
         """The layout, unless the broker has been unreachable since it was read."""
         self._since = clock.now()
         """When readiness last changed."""
-        self._unready_since: float | None = None
-        """The event loop time at which the worker stopped being ready."""
+        self._unready_seconds = 0
+        """How long the worker has not been ready, excluding the outages that it waits out."""
+        self._has_worked = False
+        self._last_error: Exception | None = None
+        """Why the last connection, or attempt to connect, ended."""
         self._connection: Connection | None = None
         self.is_blocked = False
         """Whether the broker has blocked the connection. Updated once a second."""
@@ -118,7 +129,6 @@ class Worker:
             WorkerAbortedError: If the worker is not ready for too long, or shutdown fails.
             TopologyConflictError: If a queue or exchange exists with different properties.
         """
-        self._unready_since = asyncio.get_running_loop().time()
         try:
             async with asyncio.TaskGroup() as tasks:
                 background = [
@@ -143,7 +153,7 @@ class Worker:
             except TopologyConflictError:
                 raise
             except (TransportError, StreamMissingError) as error:
-                self._unready_reason = str(error)
+                self._unready_reason, self._last_error = str(error), error
                 if connection is None:
                     self._layout = None
                 if stop.is_set() and connection is not None:
@@ -329,23 +339,35 @@ class Worker:
             if not was_ready:
                 self._log.info("ready")
                 self._since = self._clock.now()
-            self._unready_since, self._delay = None, 0.0
-        elif self._unready_since is None:
+            self._has_worked, self._unready_seconds, self._delay = True, 0, 0.0
+        elif self.ready.is_set():
             self.ready.clear()
             self._log.info("not_ready")
             self._since = self._clock.now()
-            self._unready_since = asyncio.get_running_loop().time()
 
     async def _monitor_readiness(self) -> None:
-        loop, timeout = asyncio.get_running_loop(), self._options.reconnect_timeout_seconds
+        """Abort a worker that stays unready, unless it has worked and the broker is unavailable.
+
+        An outage would otherwise stop every worker at once, and none would start again if a policy
+        file had become invalid meanwhile. One that has never worked may have the wrong address.
+        """
         while True:
             await asyncio.sleep(1)
             self._update_blocked()
             self._update_readiness()  # The roster's reports expire.
-            since = loop.time() if self._unready_since is None else self._unready_since
-            if loop.time() - since > timeout:
+            if self.ready.is_set() or (self._has_worked and self._is_broker_unavailable()):
+                continue
+            self._unready_seconds += 1
+            if self._unready_seconds > self._options.reconnect_timeout_seconds:
                 errors = [supervisor.error for supervisor in self.supervisors if supervisor.error]
                 raise WorkerAbortedError("; ".join(errors) or self._unready_reason)
+
+    def _is_broker_unavailable(self) -> bool:
+        """Return whether the broker is unreachable or blocks publishers."""
+        if self._connection is not None:
+            return self.is_blocked
+        is_away = isinstance(self._last_error, ConnectError | UnavailableError)
+        return is_away and not isinstance(self._last_error, LoginError)
 
     def _update_blocked(self) -> None:
         is_blocked = self._connection is not None and self._connection.is_blocked
@@ -380,7 +402,6 @@ async def _consume_probes(connection: Connection) -> None:
 def _describe(problems: tuple[UnreadyShard, ...]) -> str:
     """Summarize the shards that are not ready.
 
-    >>> from actors.worker.supervisor import OwnershipState
     >>> inactive = UnreadyShard(3, OwnershipState.INACTIVE, 0, "")
     >>> _describe((inactive, UnreadyShard(5, OwnershipState.FAILING, 0, "timeout")))
     'shards not ready: 3 (inactive), 5 (failing: timeout)'

@@ -8,9 +8,11 @@ import ssl
 
 from aiormq import exceptions as amqp
 
+from actors.broker.tls import TlsError
 from actors.broker.transport import (
     AuthenticationError,
     ConnectError,
+    LoginError,
     TopologyConflictError,
     TransportError,
     VhostAccessError,
@@ -40,6 +42,7 @@ _CAUSES: tuple[tuple[type[BaseException], type[ConnectError], str], ...] = (
     (amqp.ProbableAuthenticationError, AuthenticationError, _LOGIN_REFUSED),
     (amqp.AuthenticationError, AuthenticationError, "no supported authentication mechanism ({})"),
     (amqp.InvalidFrameError, VhostAccessError, _VHOST_DENIED),
+    (TlsError, LoginError, "{}"),
     (socket.gaierror, ConnectError, "host name not found ({})"),
     (ConnectionRefusedError, ConnectError, _REFUSED),
     (ConnectionResetError, ConnectError, _CLOSED),
@@ -106,7 +109,9 @@ def _diagnose(error: BaseException) -> tuple[type[ConnectError], str]:
         return ConnectError, _STALLED
     for cause in (error, error.__cause__):
         if isinstance(cause, ssl.SSLError):
-            return ConnectError, _describe_tls_error(cause)
+            # A proxy in front of a stopped broker ends the handshake without an alert.
+            is_cut_off = isinstance(cause, ssl.SSLEOFError | ssl.SSLZeroReturnError)
+            return ConnectError if is_cut_off else LoginError, _describe_tls_error(cause)
         for caught, kind, message in _CAUSES:
             if isinstance(cause, caught):
                 return kind, message.format(describe(cause))

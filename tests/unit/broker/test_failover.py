@@ -9,13 +9,18 @@ import pytest
 from actors.broker import failover
 from actors.broker.failover import FailoverTransport, check_confirms
 from actors.broker.memory import MemoryTransport
-from actors.broker.transport import ConnectError, Connection
+from actors.broker.transport import AuthenticationError, ConnectError, Connection, LoginError
 from tests.support.broker import FaultyBroker
 
 
 class SilentTransport:
     async def connect(self) -> Connection:
         return await asyncio.Future[Connection]()
+
+
+class RefusingTransport:
+    async def connect(self) -> Connection:
+        raise AuthenticationError("wrong password")
 
 
 @pytest.fixture(autouse=True)
@@ -59,6 +64,18 @@ async def test_error_has_the_reason_for_each_node(monkeypatch: pytest.MonkeyPatc
     with pytest.raises(ConnectError, match=r"node-2.*majority.*refused"):
         await transport_for(stopped, isolated).connect()
     assert not isolated.connections
+
+
+async def test_refused_login_is_told_from_an_outage() -> None:
+    stopped = FaultyBroker()
+    stopped.stop()
+    with pytest.raises(ConnectError) as outage:
+        await transport_for(stopped, stopped).connect()
+    assert not isinstance(outage.value, LoginError)
+    with pytest.raises(LoginError):
+        await FailoverTransport(
+            {"stopped": MemoryTransport(stopped), "refusing": RefusingTransport()}, check_confirms
+        ).connect()
 
 
 async def test_node_is_left_once_another_one_confirms() -> None:

@@ -22,7 +22,7 @@ from statecharts.messages.events import decode
 from tests.support.broker import FaultyConnection
 from tests.support.clients import until
 from tests.support.telemetry import counts
-from tests.support.workers import JOURNAL, LAYOUT, QUEUE, WorkerHarness, running_worker, settle
+from tests.support.workers import JOURNAL, LAYOUT, QUEUE, WorkerHarness, running_worker
 
 
 class Cluster:
@@ -171,19 +171,6 @@ async def test_unanswered_journal_request_times_out(
         assert counts(harness.worker.metrics.leases_lost)["broker-timeout"] == 1
         await harness.advance(24)
         assert [decision[0] for decision in harness.decisions()] == ["u1"]
-
-
-async def test_worker_aborts_after_reconnect_timeout() -> None:
-    async with running_worker(Options(reconnect_timeout_seconds=1.5)) as harness:
-        await harness.advance(1)
-        assert harness.worker.ready.is_set()
-        harness.broker.stop()
-        await settle()
-        assert not harness.worker.ready.is_set()
-        assert harness.running is not None
-        with pytest.raises(WorkerAbortedError, match="stopped"):
-            await harness.running
-        harness.mark_stopped()
 
 
 class FatalError(BaseException):
