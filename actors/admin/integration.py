@@ -17,11 +17,12 @@ from actors.audit.facts import Event, has_no_session
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection
 from actors.shard.gateways import GatewayStatus
-from actors.shard.shard import ENGINE_TIMEOUT, find_unapplied
+from actors.shard.shard import ENGINE_TIMEOUT, decided_at
 from actors.timeline import late_disconnects, timeline
 from actors.timeline.timeline import EventEntry
 from actors.worker import layout
 from actors.worker.journal import JournalError, Record
+from actors.worker.unapplied import MAX_DELAY
 from statecharts.base.formatting import pluralize, process_name
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339
@@ -48,9 +49,8 @@ MAX_TICK_LAG = 5 * SECOND
 """A shard whose latest tick is older than this has a backlog."""
 MIN_OCCURRENCES = 3
 """Fewer occurrences may be no more than delayed or reordered events."""
-MAX_DELAY = 2 * SECOND
-"""Two things that happen within this time of each other may have crossed in transit."""
 _REFUSAL = full_type(EventRefused.name)
+_DELAYING = (Trigger.TABLE_PAUSED, Trigger.TURN_EXTENDED)
 _BACKDATED = (
     Trigger.PLAYER_DISCONNECTED,
     Trigger.GATEWAY_EXPIRED,
@@ -132,9 +132,12 @@ class Traffic:
     def add_shard(self, state: Record) -> None:
         """Add a shard's committed state."""
         entries = [entry for entry in state.changes.seats.values() if entry]
-        seats = [entry.value for entry in entries]
-        for engine, waiting in find_unapplied(seats, state.last_tick or 0).items():
-            self.stuck[process_name(engine)] += map(_subject, waiting)
+        for seat in (entry.value for entry in entries):
+            made_at, table = decided_at(seat), state.changes.tables.get(seat.table_id)
+            is_overdue = made_at is not None and (state.last_tick or 0) - made_at >= ENGINE_TIMEOUT
+            is_held = table is not None and table.value.paused_at is not None
+            if seat.turn and is_overdue and not is_held:
+                self.stuck[process_name(seat.turn.engine)].append(_subject(seat))
         active = [entry for entry in entries if entry.last_arrival >= self.since]
         self.tables += len({entry.value.table_id for entry in active})
         for entry in active:
@@ -176,7 +179,10 @@ class Traffic:
         presence = [entry["presence"] for entry in entries if "presence" in entry][-1]
         if ending.by == "player" and presence == Presence.DISCONNECTED:
             self.acted_while_disconnected.append(seat)
-        if ending.decision and start and ending.by != "decision" and not ending.is_shadow:
+        # An engine holds a decision that missed these events, and the player may act meanwhile.
+        may_hold = ending.by == "player" and any(event["type"] in _DELAYING for event in events)
+        is_replaced = ending.by != "decision" and not (ending.is_shadow or may_hold)
+        if ending.decision and start and is_replaced:
             waited = from_rfc3339(ending.reported_at) - from_rfc3339(
                 ending.decision["processed_at"]
             )

@@ -88,10 +88,9 @@ class Shard:
         """The number of seats in each state."""
         return Counter(self._store.state_counts)
 
-    def unapplied(self, now: int) -> dict[str, list[Seat]]:
-        """Return the result of `find_unapplied` for this shard's seats."""
-        actors = self._store.actors() if self.state_counts[State.AUTO_ACTION] else ()
-        return find_unapplied((actor.seat for actor in actors), now)
+    def is_paused(self, table_id: str) -> bool:
+        """Return whether a table is paused."""
+        return self._store.table_state(table_id).paused_at is not None
 
     def gateways_at(self, table_id: str) -> tuple[str, ...]:
         """Return the gateways that hold an open session at a table, or a seat's latest session."""
@@ -138,18 +137,16 @@ class Shard:
 
         A decision can name a card, so only an engine gets it.
         """
-        table = self._store.table_state(event.table_id)
         with_decisions = event.role is Role.ENGINE
         seats = tuple(
             actor.describe(self._context(event.table_id), with_decision=with_decisions)
             for actor in self._store.affected_actors(event)
         )
-        paused = table.paused_at is not None
         return TableState(
             at=at,
             table_id=event.table_id,
             seat=None,
-            paused=paused,
+            paused=self.is_paused(event.table_id),
             seats=seats,
             default_policy=self.policies.default.name,
             allowances=describe_allowances(self.policies),
@@ -414,15 +411,11 @@ def internal_failure(identity: EventIdentity | None = None) -> EventRefusedError
     return EventRefusedError(RefusalCode.FAILED, detail, identity or EventIdentity())
 
 
-def find_unapplied(seats: Iterable[Seat], now: int) -> dict[str, list[Seat]]:
-    """Return, by engine, the seats whose turn is still open `ENGINE_TIMEOUT` after its decision."""
-    by_engine: dict[str, list[Seat]] = {}
-    for seat in seats:
-        if seat.turn and not seat.turn.is_shadow and (decision := seat.turn.decision):
-            made_at = decision.at + decision.late_ms * MILLISECOND
-            if now - made_at >= ENGINE_TIMEOUT:
-                by_engine.setdefault(seat.turn.engine, []).append(seat)
-    return by_engine
+def decided_at(seat: Seat) -> int | None:
+    """Return when the decision that a seat's engine has yet to apply was made, if there is one."""
+    if seat.turn and not seat.turn.is_shadow and (decision := seat.turn.decision):
+        return decision.at + decision.late_ms * MILLISECOND
+    return None
 
 
 def build_refusal_notice(

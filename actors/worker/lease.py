@@ -238,13 +238,6 @@ class Lease:
         return self._processor.shard.state_counts
 
     @property
-    def unapplied(self) -> Mapping[str, int]:
-        """The number of overdue decisions by engine."""
-        # Use the shard's time: during a backlog, the engine's report may still be in the queue.
-        by_engine = self._processor.shard.unapplied(self._processor.last_tick or 0)
-        return {engine: len(seats) for engine, seats in by_engine.items()}
-
-    @property
     def unconfirmed(self) -> int:
         """The number of unconfirmed outbox messages."""
         return len(self._outbox)

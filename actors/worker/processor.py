@@ -25,6 +25,7 @@ from actors.worker.options import Options
 from actors.worker.refusals import BatchRefusals
 from actors.worker.reporter import Reporter
 from actors.worker.telemetry.metrics import UNDECODED, Metrics, SkipReason
+from actors.worker.unapplied import DecisionMonitor
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_seconds
@@ -69,6 +70,7 @@ class DeliveryProcessor:
         self.shard.restore(restored.changes)
         self.recorder = Recorder(all_turns=options.audit_all_turns)
         self.recorder.restore(restored.recordings, restored.changes)
+        self._decisions = DecisionMonitor(self.shard, restored.changes)
         self.deduplicator = Deduplicator(restored, options.prefetch)
         self.reporter = Reporter(log, metrics)
         self.last_tick = restored.last_tick
@@ -98,6 +100,7 @@ class DeliveryProcessor:
             if (sent := ticker.receive(delivery)) is None:
                 return []
             self.last_tick = sent
+            self.reporter.unapplied(self._decisions.expire(sent))
             return self.fire(sent, now)
         if delivery.redelivered:
             self.reporter.count(self._metrics.redeliveries)
@@ -199,6 +202,7 @@ class DeliveryProcessor:
         self.audit += recorded.records
         self.changed |= dict.fromkeys(result.changed + recorded.changed)
         self.reporter.result(result, recorded)
+        self.reporter.unapplied(self._decisions.follow(result))
         return [
             messages.output_message(
                 output,

@@ -5,6 +5,7 @@ processes again is not counted twice.
 """
 
 from collections import defaultdict
+from collections.abc import Iterable
 
 from prometheus_client import Counter
 from structlog.typing import FilteringBoundLogger
@@ -19,6 +20,7 @@ from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, TurnUncovered
+from statecharts.model.seat import Seat
 from statecharts.model.step import Outage
 
 MAX_CLOCK_SKEW = 2 * SECOND
@@ -87,6 +89,13 @@ class Reporter:
             id=error.identity.id,
             user=user,
         )
+
+    def unapplied(self, seats: Iterable[Seat]) -> None:
+        """Report the seats whose engine did not apply their decision."""
+        for seat in seats:
+            self.count(self.metrics.unapplied)
+            turn = {"turn": seat.turn.turn_id, "engine": seat.turn.engine} if seat.turn else {}
+            self.log.warning("decision_unapplied", table=seat.table_id, seat=seat.number, **turn)
 
     def outage(self, outage: Outage, threshold: int, moved: int) -> None:
         """Report an outage. Only one that is longer than `threshold` is counted, and alerted on."""

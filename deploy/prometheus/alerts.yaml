@@ -34,10 +34,10 @@ groups:
           runbook: deploy/runbooks.md#decisionsunroutable
 
       - alert: DecisionsUnapplied
-        expr: sum by (engine) (seatwarden_unapplied_decisions) > 0
+        expr: sum(increase(seatwarden_unapplied_decisions_total[10m])) > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.engine }} has left {{ $value }} decisions unapplied for over 30 seconds."
+          summary: An engine has not applied decisions in the last 10 minutes.
           runbook: deploy/runbooks.md#decisionsunapplied
 
       - alert: DecisionsLate

@@ -81,6 +81,7 @@ class Metrics:
         self.redeliveries = counter("redeliveries", "Messages redelivered by the broker")
         self.batches = counter("batches", "Batch messages accepted")
         self.unroutable = counter("unroutable_decisions", "Decisions that matched no queue")
+        self.unapplied = counter("unapplied_decisions", "Decisions that engines did not apply")
         self.dropped = counter("dropped_messages", "Messages dropped because a queue was full")
         self.internal_errors = counter(
             "internal_errors", "Unexpected exceptions while processing messages"
@@ -131,7 +132,6 @@ class Metrics:
         self.unconfirmed = gauge(
             "unconfirmed_messages", "Outbox messages without a publisher confirm"
         )
-        self.unapplied = gauge("unapplied_decisions", "Decisions no engine applied", ["engine"])
         self.ready = gauge("ready", "Whether the worker is ready")
         self.connected = gauge("connected", "Whether the worker is connected to the broker")
         self.blocked = gauge("blocked", "Whether the broker has blocked the connection")

@@ -178,16 +178,15 @@ tests:
         eval_time: 6m
         exp_samples: [{labels: '{}', value: 1}]
 
-  - name: an engine leaves decisions unapplied, then catches up
+  - name: an engine crashes and leaves decisions unapplied
     interval: 30s
     input_series:
-      - {series: 'seatwarden_unapplied_decisions{instance="w1", engine="a"}', values: _x4 1x4 stale}
-      - {series: 'seatwarden_unapplied_decisions{instance="w2", engine="a"}', values: _x4 2x4 stale}
+      - {series: 'seatwarden_unapplied_decisions_total{instance="w1"}', values: 0x3 3x40}
     promql_expr_test:
-      - expr: count by (engine) (ALERTS{alertname="DecisionsUnapplied", alertstate="firing"})
+      - expr: count(ALERTS{alertname="DecisionsUnapplied", alertstate="firing"})
         eval_time: 2m
-        exp_samples: [{labels: '{engine="a"}', value: 1}]
-      - {expr: 'ALERTS{alertname="DecisionsUnapplied"}', eval_time: 5m}
+        exp_samples: [{labels: '{}', value: 1}]
+      - {expr: 'ALERTS{alertname="DecisionsUnapplied"}', eval_time: 13m}
 
   - name: the archiver disappears
     interval: 1m

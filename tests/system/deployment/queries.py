@@ -68,7 +68,7 @@ async def exported_metrics() -> ExportedMetrics:
     async with running_worker() as harness:
         await harness.start_turn("u1", to_call=0, turn_seconds=1)
         await harness.start_turn("u2", subject="t2/1", format="tournament")
-        await harness.advance(40)  # until the decision counts as unapplied
+        await harness.advance(10)
         page = await scrape(harness.worker)
     page += generate_latest(Archiver(Archive("never-opened.db")).registry)
     exported: dict[str, dict[str, set[str]]] = {}

@@ -19,7 +19,7 @@ from actors.timeline import audit_messages, timeline
 from statecharts.base.time import SECOND
 from statecharts.policies.policy import Policies
 from tests.support.audit import audit_records
-from tests.support.telemetry import counts, samples, scrape
+from tests.support.telemetry import counts
 from tests.support.workers import START, TURN, WorkerHarness, running_worker
 
 GATEWAY = {"source": "/gateway"}
@@ -139,9 +139,15 @@ async def test_players_who_act_after_their_gateway_was_reset(
     assert "gateway.reset" in finding.remedy
 
 
-async def alerted_engines(harness: WorkerHarness) -> list[str]:
-    page = samples(await scrape(harness.worker))
-    return [dict(labels)["engine"] for name, labels in page if "unapplied" in name]
+async def test_decision_that_is_held_for_a_pause_is_no_mistake(harness: WorkerHarness) -> None:
+    await connect(harness)
+    await time_out(harness)
+    await harness.publish("table.paused", {}, subject="t1")
+    await harness.advance(35)
+    assert await diagnose(harness) == []
+    await harness.publish("table.resumed", {}, subject="t1")
+    await act(harness, "player")
+    assert await diagnose(harness) == []
 
 
 @pytest.mark.parametrize("closing", ["turn.acted", "turn.cancelled", "hand.ended", "table.closed"])
@@ -151,11 +157,10 @@ async def test_unapplied_decision_is_an_error_until_its_turn_closes(
     await connect(harness)
     await time_out(harness)
     await harness.advance(25)
-    assert (await diagnose(harness), await alerted_engines(harness)) == ([], [])
+    assert await diagnose(harness) == []
     await harness.advance(5)
     [finding] = await diagnose(harness)
     assert (finding.check, finding.level) == ("decisions", Level.ERROR)
-    assert await alerted_engines(harness) == ["/engine"]
     assert "t1/1" in finding.message
 
     data = {"hand_id": "h1", "turn_id": "u1", "action": "fold", "by": "engine"}
@@ -163,7 +168,6 @@ async def test_unapplied_decision_is_an_error_until_its_turn_closes(
     [finding] = await diagnose(harness)
     assert (finding.check, finding.level) == ("decisions", Level.WARNING)
     assert "/engine did not apply 1 decision" in finding.message
-    assert await alerted_engines(harness) == []
 
 
 async def test_processes_are_named_without_their_random_part(harness: WorkerHarness) -> None:
@@ -182,7 +186,6 @@ async def test_processes_are_named_without_their_random_part(harness: WorkerHarn
     findings = await diagnose(harness)
     assert [finding.check for finding in findings] == ["decisions", "late disconnects"]
     assert not any("@" in finding.message for finding in findings)
-    assert await alerted_engines(harness) == ["/engine"]
     assert {name for name, _ in +counts(harness.worker.metrics.late_disconnects)} == {"/gateway"}
     late = audit_records(harness.broker.messages(AUDIT), "late")
     assert [extract_facts(record)["gateway"] for record in late] == ["/gateway"] * 2

@@ -166,7 +166,7 @@ async def test_engine_with_a_longer_timer_raises_no_alarm(
     await harness.advance(40)
     assert len(harness.decisions()) == 1
     assert not await problems()
-    assert not any(lease.unapplied for lease in harness.worker.leases)
+    assert not harness.worker.counts["unapplied_decisions"]
     await harness.publish(
         "turn.acted", {"hand_id": "h1", "turn_id": "u1", "action": "fold", "by": by}
     )

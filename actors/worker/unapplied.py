@@ -1,0 +1,74 @@
+"""Find the decisions that engines do not apply. Times are Unix microseconds."""
+
+from collections.abc import Iterator
+
+from actors.shard.result import Result
+from actors.shard.shard import ENGINE_TIMEOUT, Shard, decided_at
+from actors.shard.snapshots import SeatKey, ShardSnapshot
+from statecharts.base.time import SECOND, from_seconds
+from statecharts.machine import Outcome
+from statecharts.messages.events import Event
+from statecharts.messages.payloads import TurnActed, TurnExtended
+from statecharts.model.seat import Seat
+
+MAX_DELAY = 2 * SECOND
+"""Two things that happen within this time of each other may have crossed in transit."""
+
+
+class DecisionMonitor:
+    """Follows a shard's decisions, and yields the seat of each unapplied one once.
+
+    A decision is unapplied if its engine ends the turn in another way although it could have had
+    the decision, or leaves the turn open for `ENGINE_TIMEOUT`. An engine may hold a decision that
+    missed its pause or extension, and the player may act meanwhile, so neither of those counts.
+
+    Args:
+        shard: The shard.
+        restored: The snapshot from which it was restored.
+    """
+
+    def __init__(self, shard: Shard, restored: ShardSnapshot) -> None:
+        self._shard = shard
+        self._waiting: dict[SeatKey, tuple[int, Seat]] = {}
+        """The decided seats, each with the time from which its engine should apply the decision."""
+        for key, entry in restored.seats.items():
+            if entry and (due := decided_at(entry.value)) is not None:
+                is_reported = restored.last_tick - due >= ENGINE_TIMEOUT  # by an earlier owner
+                if not is_reported:
+                    self._waiting[key] = due, entry.value
+
+    def follow(self, result: Result) -> Iterator[Seat]:
+        """Yield the seats whose turn a result closed in another way. Pass every result."""
+        for step in result.steps:
+            if not isinstance(step, Outcome):
+                continue
+            key = step.seat.table_id, step.seat.number
+            before, after = decided_at(step.before), decided_at(step.seat)
+            if before is not None and key in self._waiting:
+                due, seat = self._waiting[key]
+                data = step.cause.data if isinstance(step.cause, Event) else None
+                if after != before:
+                    del self._waiting[key]
+                    if _ignores_decision(data, step.date - due):
+                        yield seat
+                elif isinstance(data, TurnExtended):
+                    self._waiting[key] = due + from_seconds(data.seconds), seat
+            if after is not None and after != before:
+                self._waiting[key] = after, step.seat
+
+    def expire(self, tick: int) -> Iterator[Seat]:
+        """Yield the seats that are overdue at a tick, which follows any report in a backlog."""
+        resumed = max((end for _, end in self._shard.outages), default=0)
+        for key, (due, seat) in [*self._waiting.items()]:
+            if self._shard.is_paused(seat.table_id):
+                self._waiting[key] = max(due, tick), seat
+            elif tick - max(due, resumed) >= ENGINE_TIMEOUT:
+                del self._waiting[key]
+                yield seat
+
+
+def _ignores_decision(closing: object, delay: int) -> bool:
+    """Return whether a payload that closed a turn `delay` after its decision was due ignores it."""
+    if isinstance(closing, TurnActed):
+        return closing.by in {"engine", "fallback"} and delay >= 0
+    return delay > MAX_DELAY
