@@ -31,13 +31,7 @@ from actors.worker.messages import sanitize
 from actors.worker.options import Options
 from actors.worker.replies import ReplyPublisher
 from actors.worker.roster import Roster
-from actors.worker.supervisor import (
-    OwnershipState,
-    ShardSupervisor,
-    UnreadyShard,
-    live_shards,
-    rebalance,
-)
+from actors.worker.supervisor import ShardSupervisor, UnreadyShard, live_shards, rebalance
 from actors.worker.tasks import run_unless_stopped, sleep_unless_stopped, unwrap_group
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.policies.policy import Policies
@@ -402,6 +396,7 @@ async def _consume_probes(connection: Connection) -> None:
 def _describe(problems: tuple[UnreadyShard, ...]) -> str:
     """Summarize the shards that are not ready.
 
+    >>> from actors.worker.supervisor import OwnershipState
     >>> inactive = UnreadyShard(3, OwnershipState.INACTIVE, 0, "")
     >>> _describe((inactive, UnreadyShard(5, OwnershipState.FAILING, 0, "timeout")))
     'shards not ready: 3 (inactive), 5 (failing: timeout)'

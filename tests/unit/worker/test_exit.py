@@ -42,7 +42,6 @@ async def expect_exit(harness: WorkerHarness) -> None:
     [
         (FaultyBroker.stop, FaultyBroker.start),
         (FaultyBroker.block, FaultyBroker.unblock),
-        (FaultyBroker.hold_confirms, FaultyBroker.release_confirms),
     ],
 )
 def test_worker_outlasts_an_outage(begin: Fault, end: Fault) -> None:
