@@ -24,7 +24,7 @@ from structlog.typing import FilteringBoundLogger
 
 from actors.audit.chain import Record, append
 from actors.audit.database import Archive, ArchiveError, start_thread
-from actors.audit.records import MALFORMED, to_record
+from actors.audit.records import MALFORMED, notice_id, to_record
 from actors.audit.schema import Kind, records, state, unreadable
 from actors.audit.verification import Progress
 from actors.broker.clock import Clock, SystemClock
@@ -32,7 +32,6 @@ from actors.broker.streams import StreamTimeoutError, find_end_offset, read_batc
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Connection, Delivery, StreamPosition, Transport, TransportError
 from actors.timeline import audit_messages
-from statecharts.base.digests import digest128
 from statecharts.base.time import SECOND, from_rfc3339, to_datetime, to_rfc3339
 
 T = TypeVar("T")
@@ -385,9 +384,7 @@ class _Decoder:
         self, kind: Kind, delivery: Delivery, body: dict[str, Any], content: bytes | None = None
     ) -> dict[str, Any]:
         body["offset"] = delivery.offset
-        id_ = digest128(
-            kind.value, delivery.offset, _digest(content or delivery.body), body.get("since")
-        )
+        id_ = notice_id(kind, body, content or delivery.body)
         record = {"id": id_, "kind": kind.value, "time": self._now, "body": body}
         self.notices.append((record, content))
         return record

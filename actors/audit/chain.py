@@ -15,7 +15,6 @@ from typing import Any
 import pydantic_core
 import sqlalchemy as sa
 
-from actors.audit.database import ArchiveError
 from actors.audit.schema import players, records, state
 
 Record = Mapping[str, Any]
@@ -26,6 +25,7 @@ GENESIS = bytes(32)
 ERASED = "[erased]"
 """Shown in place of an erased player id."""
 BATCH_SIZE = 500
+_MAX_BODY_BYTES = 32 << 20  # far above an audit message, but a forged body could fill the memory
 _EMPTY_ROW = dict.fromkeys(records.c.keys())
 _SCALARS = sorted(_EMPTY_ROW.keys() - {"body", "prev_hash", "hash"})
 # Quotes inside JSON strings are escaped, so this matches only keys.
@@ -58,7 +58,7 @@ def referenced_players(row: Mapping[Any, Any]) -> set[str]:
     """Return the player references in a stored record. A damaged body has none."""
     refs = {row["player_ref"]} - {None}
     with suppress(zlib.error, TypeError, ValueError):
-        refs.update(find_players(zlib.decompress(row["body"])))
+        refs.update(find_players(decompress(row["body"])))
     return refs
 
 
@@ -102,21 +102,21 @@ def append(connection: sa.Connection, new: Iterable[Record]) -> int:
     return int(seq - start)
 
 
-def load_bodies(connection: sa.Connection, bodies: Iterable[bytes]) -> list[Any]:
-    """Decode values of the `body` column, restoring each player id or replacing it with `ERASED`.
+def decompress(body: bytes) -> bytes:
+    """Return the JSON in a value of the `body` column, or raise `zlib.error`."""
+    stream = zlib.decompressobj()
+    text = stream.decompress(body, _MAX_BODY_BYTES)
+    if not stream.eof:
+        raise zlib.error("the body is truncated or too large")
+    return text
 
-    Raises:
-        ArchiveError: If a body is damaged.
-    """
-    try:
-        texts = [zlib.decompress(body) for body in bodies]
-        refs = {ref for text in texts for ref in find_players(text)}
-        ids = dict[str, str](look_up(connection, refs, players.c.ref, players.c.player_id))
-        return [pydantic_core.from_json(_replace_players(text, ids)) for text in texts]
-    except (zlib.error, TypeError, ValueError) as error:
-        raise ArchiveError(
-            "archive_damaged", f"a record is damaged: {error}; run `seatwarden archive verify`"
-        ) from error
+
+def load_bodies(connection: sa.Connection, bodies: Iterable[bytes]) -> list[Any]:
+    """Decode checked values of `body`, restoring each player id or replacing it with `ERASED`."""
+    texts = [*map(decompress, bodies)]
+    refs = {ref for text in texts for ref in find_players(text)}
+    ids = dict[str, str](look_up(connection, refs, players.c.ref, players.c.player_id))
+    return [pydantic_core.from_json(_replace_players(text, ids)) for text in texts]
 
 
 def _register_players(connection: sa.Connection, batch: Iterable[Record]) -> dict[str, str]:

@@ -31,6 +31,7 @@ _ROLES = (
     f"the archiver needs the role {WRITER_ROLE}, and the tables that `seatwarden archive migrate`"
     " creates; that command, `prune` and `erase` need the role archive_owner"
 )
+_SKIPPED = "skipped_records"
 _EXPECTED = "expected a file path or postgresql://user:password@host/database"
 
 
@@ -147,6 +148,7 @@ class Archive:
         """Provide a connection that has run `statements`. SQLite needs an explicit BEGIN."""
         try:
             with self.engine.begin() as connection:
+                connection.info[_SKIPPED] = {}  # `info` outlives a transaction.
                 for statement in statements:
                     connection.exec_driver_sql(statement)
                 yield connection
@@ -159,6 +161,12 @@ class Archive:
 
     def _unavailable(self, cause: str) -> ArchiveError:
         return ArchiveError("archive_unavailable", f"cannot use the archive {self.name}: {cause}")
+
+
+def skipped_records(db: sa.Connection) -> dict[int, str]:
+    """Return the records that readers have left out in this transaction: warnings by `seq`."""
+    skipped: dict[int, str] = db.info[_SKIPPED]
+    return skipped
 
 
 def start_thread(function: Callable[[], T]) -> asyncio.Future[T]:

@@ -11,9 +11,8 @@ from typing import Any, BinaryIO
 import sqlalchemy as sa
 
 from actors.audit import chain
-from actors.audit.database import ArchiveError
 from actors.audit.queries import hide_cards
-from actors.audit.records import MALFORMED
+from actors.audit.records import MALFORMED, Row, invalid_record, load_records, skip
 from actors.audit.schema import records
 from statecharts.base.time import to_rfc3339
 
@@ -34,7 +33,10 @@ class Format(StrEnum):
 def export(
     db: sa.Connection, file: BinaryIO, format_: Format, *where: sa.ColumnElement[bool]
 ) -> int:
-    """Write the matching records in chain order, without live cards, and return their number."""
+    """Write the matching records in chain order, without live cards, and return their number.
+
+    An altered or invalid record is left out, and added to `skipped_records`.
+    """
     out = codecs.getwriter("utf-8")(file)
     # Quoting all text also protects spreadsheets that split at semicolons.
     writer = csv.writer(out, quoting=csv.QUOTE_NONNUMERIC)
@@ -43,31 +45,29 @@ def export(
     count = 0
     with chain.scan(db, *where) as rows:
         for batch in rows.partitions():
-            bodies = chain.load_bodies(db, (row["body"] for row in batch))
-            for row, body in zip(batch, bodies, strict=True):
-                fields = _to_fields(db, row, body)
+            for row, body in load_records(db, batch):
+                try:
+                    fields = _to_fields(db, row, body)
+                except MALFORMED as error:
+                    skip(db, row, invalid_record(row, error))
+                    continue
                 if format_ is Format.CSV:
                     writer.writerow(map(_to_cell, fields.values()))
                 else:
                     out.write(json.dumps(fields) + "\n")
-            count += len(batch)
+                count += 1
     return count
 
 
-def _to_fields(db: sa.Connection, row: sa.RowMapping, body: dict[str, Any]) -> dict[str, Any]:
-    try:
-        hide_cards(db, body.get("data", {}))
-        return {
-            **{name: row.get(name) for name in _FIELDS},
-            **{name: to_rfc3339(row[name]) for name in _TIMES if row[name] is not None},
-            "player_id": body.get("data", {}).get("player_id"),
-            "body": body,
-            "hash": row["hash"].hex(),
-        }
-    except MALFORMED as error:
-        raise ArchiveError(
-            "archive_damaged", f"record {row['seq']} is damaged; run `seatwarden archive verify`"
-        ) from error
+def _to_fields(db: sa.Connection, row: Row, body: dict[str, Any]) -> dict[str, Any]:
+    hide_cards(db, body.get("data", {}))
+    return {
+        **{name: row.get(name) for name in _FIELDS},
+        **{name: to_rfc3339(row[name]) for name in _TIMES if row[name] is not None},
+        "player_id": body.get("data", {}).get("player_id"),
+        "body": body,
+        "hash": row["hash"].hex(),
+    }
 
 
 def _to_cell(value: object) -> object:

@@ -1,26 +1,32 @@
 """Indexed lookups in the archive, shared by `explain`, `archive export` and the console.
 
 Each function takes a transaction from `Archive.read`. Times are microseconds since the Unix epoch.
+A record that is altered or invalid is left out, and the caller must report `describe_skipped`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
+from functools import wraps
 from itertools import permutations
-from typing import Any, NamedTuple
+from typing import Any, Concatenate, NamedTuple, ParamSpec, TypeVar
 
 import sqlalchemy as sa
 
-from actors.audit.chain import load_bodies
+from actors.audit.database import skipped_records
 from actors.audit.ending import ACKNOWLEDGED, find_decision, find_ending
 from actors.audit.facts import Decision, Event
+from actors.audit.records import MALFORMED, Row, invalid_record, load_records, skip
 from actors.audit.schema import Kind, players, records, state
-from actors.audit.turns import load_turns
+from actors.audit.turns import check_explainable, load_turns
 from actors.timeline.late_disconnects import ENTRY_KIND
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339, to_rfc3339
+
+P = ParamSpec("P")
+T = TypeVar("T")
 
 Condition = sa.ColumnElement[bool]
 _ID_FIELDS = ("turn", "hand", "player", "table")
@@ -40,9 +46,11 @@ def _rank(table: sa.FromClause) -> sa.Tuple:
     return sa.tuple_(sa.case((is_final, 1), else_=revision), -table.c.seq)
 
 
-_HAS_KEY = records.c.turn_key != ""  # Only a forged record lacks this, or a timeline its start.
+_SKIPPED = sa.bindparam("skipped", type_=sa.BigInteger, expanding=True, literal_execute=True)
 _SIBLING = _SAME_TURN & (_other.c.kind == records.c.kind)
-_IS_FIRST_RECORD = ~sa.exists().where(_SIBLING, _other.c.seq < records.c.seq)
+_IS_FIRST_RECORD = ~sa.exists().where(
+    _SIBLING, _other.c.seq < records.c.seq, _other.c.seq.not_in(_SKIPPED)
+)
 IS_BEST_RECORD = ~sa.exists().where(_SIBLING, _rank(_other) > _rank(records))
 """Selects one record of each kind per turn: the most complete, and then the first written."""
 IS_LIVE = ~sa.exists().where(
@@ -136,6 +144,23 @@ class Coverage(NamedTuple):
         )
 
 
+def _repeat_after_skips(
+    lookup: Callable[Concatenate[sa.Connection, P], T],
+) -> Callable[Concatenate[sa.Connection, P], T]:
+    """Repeat a lookup without the records that it skipped, or they could fill a limited result."""
+
+    @wraps(lookup)
+    def repeat(db: sa.Connection, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        while True:
+            known = len(skipped_records(db))
+            result = lookup(db, *args, **kwargs)
+            if len(skipped_records(db)) == known:
+                return result
+
+    return repeat
+
+
+@_repeat_after_skips
 def find_turns(
     db: sa.Connection, turns: TurnFilter, limit: int, before: Cursor | None = None
 ) -> Page:
@@ -150,22 +175,24 @@ def find_turns(
         limit: The page size.
         before: The `next` cursor of the previous page.
     """
-    query = _select(Kind.TURN).where(_HAS_KEY, records.c.started_at.is_not(None), _IS_FIRST_RECORD)
+    query = _select(Kind.TURN).where(_IS_FIRST_RECORD)
     if before is not None:
         query = query.where(sa.tuple_(records.c.time, records.c.seq) < tuple(before))
     found = {
-        Cursor(row.time, row.seq): row
+        Cursor(row["time"], row["seq"]): row
         for alternative in _assign_ids(turns)
-        for row in db.execute(query.where(*alternative.conditions()).limit(limit + 1))
+        for row in _fetch(db, query.where(*alternative.conditions()).limit(limit + 1))
     }
     page = sorted(found, reverse=True)[:limit]
-    loaded = load_turns(db, {found[cursor].turn_key for cursor in page})
-    combined = [loaded[row.turn_key][row.started_at] for row in map(found.__getitem__, page)]
+    rows = [row for row, _ in load_records(db, map(found.__getitem__, page))]
+    loaded = load_turns(db, {row["turn_key"] for row in rows})
+    combined = [turn for row in rows if (turn := loaded[row["turn_key"]].get(row["started_at"]))]
     for turn in combined:
         hide_cards(db, turn["data"])
     return Page(combined, page[-1] if len(found) > limit else None)
 
 
+@_repeat_after_skips
 def find_decisions(
     db: sa.Connection, turns: TurnFilter, limit: int, *, unapplied: bool = False
 ) -> list[Decision]:
@@ -177,15 +204,15 @@ def find_decisions(
         limit: The most decisions to return.
         unapplied: Whether to omit shadow turns, and those for which an engine reported an action.
     """
-    query = _select(Kind.DECISION).where(_HAS_KEY)
+    query = _select(Kind.DECISION)
     if unapplied:
         decided = _SAME_IDS & (_other.c.decided_at == records.c.time)
         is_settled = _other.c.ended_by.in_(ACKNOWLEDGED) | (_other.c.shadow > 0)
         query = query.where(~sa.exists().where(decided, is_settled))
-    rows = db.execute(query.where(*turns.conditions()).limit(limit)).all()
-    loaded, decisions = load_turns(db, {row.turn_key for row in rows}), []
-    for row, event in zip(rows, load_bodies(db, (row.body for row in rows)), strict=True):
-        timelines = (turn["data"]["entries"] for turn in loaded[row.turn_key].values())
+    stored = _read(db, query.where(*turns.conditions()).limit(limit))
+    loaded, decisions = load_turns(db, {row["turn_key"] for row, _ in stored}), []
+    for row, event in stored:
+        timelines = (turn["data"]["entries"] for turn in loaded[row["turn_key"]].values())
         deadline = event["data"]["deadline"]
         own = (t for t in timelines if (find_decision(t) or {}).get("deadline") == deadline)
         entries: list[Event] = next(own, [])
@@ -200,14 +227,19 @@ def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> li
     return _load(db, Kind.MOVED_DEADLINE, IS_LIVE, *turns.conditions(), limit=limit)
 
 
+@_repeat_after_skips
 def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
     """Describe the latest refused events. A turn whose start was refused has no other record."""
     query = _select(Kind.REFUSAL).limit(_MAX_EVENTS_SHOWN)
-    rows = {row for ids in _assign_ids(turns) for row in db.execute(query.where(*ids.conditions()))}
+    found = {
+        Cursor(row["time"], row["seq"]): event
+        for ids in _assign_ids(turns)
+        for row, event in _read(db, query.where(*ids.conditions()))
+    }
     line = "An event for turn {turn_id} was refused at {0} ({code}): {detail}."
     return [
         escape_unprintable(line.format(event["time"], **event["data"]))
-        for event in load_bodies(db, [row.body for row in sorted(rows)[-_MAX_EVENTS_SHOWN:]])
+        for _, event in sorted(found.items())[-_MAX_EVENTS_SHOWN:]
     ]
 
 
@@ -219,23 +251,41 @@ def policy_text(db: sa.Connection, digest: str) -> str | None:
 
 def coverage(db: sa.Connection) -> Coverage:
     """Return the period that the archive covers."""
-    since, until = db.execute(sa.select(state.c.covered_since, state.c.covered_until)).one()
+    period = db.execute(sa.select(state.c.covered_since, state.c.covered_until)).first()
+    since, until = period or (None, None)
     gaps = _load(db, Kind.GAP)
     unreadable = sa.select(sa.func.count()).where(records.c.kind == Kind.UNREADABLE)
     cutoff = sa.select(sa.func.max(records.c.pruned_before)).where(records.c.kind == Kind.PRUNE)
     return Coverage(since, until, gaps, db.execute(unreadable).scalar_one(), db.scalar(cutoff))
 
 
+@_repeat_after_skips
 def _load(db: sa.Connection, kind: Kind, *where: Condition, limit: int | None = None) -> list[Any]:
-    return load_bodies(
-        db, [row.body for row in db.execute(_select(kind).where(*where).limit(limit))]
-    )
+    return [body for _, body in _read(db, _select(kind).where(*where).limit(limit))]
+
+
+def _read(db: sa.Connection, query: sa.Select[*tuple[Any, ...]]) -> list[tuple[Row, Any]]:
+    """Return the selected records that readers can show, each with its body."""
+    stored = []
+    for row, body in load_records(db, _fetch(db, query)):
+        try:
+            check_explainable(row["kind"], body)
+        except MALFORMED as error:
+            skip(db, row, invalid_record(row, error))
+        else:
+            stored.append((row, body))
+    return stored
+
+
+def _fetch(db: sa.Connection, query: sa.Select[*tuple[Any, ...]]) -> list[Row]:
+    skipped = [0, *skipped_records(db)]  # An empty list would become a subquery.
+    return [*db.execute(query, {_SKIPPED.key: skipped}).mappings()]
 
 
 def _select(kind: Kind) -> sa.Select[*tuple[Any, ...]]:
     column = records.c
-    query = sa.select(column.time, column.seq, column.body, column.turn_key, column.started_at)
-    return query.where(column.kind == kind).order_by(column.time.desc(), column.seq.desc())
+    query = records.select().where(column.kind == kind, column.seq.not_in(_SKIPPED))
+    return query.order_by(column.time.desc(), column.seq.desc())
 
 
 def _assign_ids(turns: TurnFilter) -> Iterator[TurnFilter]:

@@ -1,21 +1,36 @@
-"""Convert the audit stream's CloudEvents to archive records."""
+"""Convert the audit stream's CloudEvents to archive records, and check stored ones.
+
+Lookups and the report trust a record's columns. A hash does not vouch for them, because whoever
+appends a record computes it. So readers and `verify` derive the columns again from the body.
+"""
 
 from __future__ import annotations
 
-from fractions import Fraction
+import hashlib
+import zlib
+from collections.abc import Iterable, Mapping
+from decimal import Decimal
+from functools import lru_cache
 from typing import Any
 
 import pydantic_core
 import sqlalchemy as sa
+import yaml
 
-from actors.audit.chain import Record, find_players
+from actors.audit.chain import Record, decompress, find_players, load_bodies, record_hash
+from actors.audit.database import ArchiveError, skipped_records
 from actors.audit.facts import Event, extract_facts
-from actors.audit.schema import Kind, records
+from actors.audit.schema import BOUNDS, Kind, records
 from actors.timeline import audit_messages, gaps, hands, late_disconnects, shadow, timeline
 from statecharts.base.digests import digest128
+from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
 from statecharts.messages.payloads import MAX_STRING_LENGTH
+from statecharts.policies.policy import Policy
+
+Row = Mapping[Any, Any]
+"""A stored record, with all its columns."""
 
 _KINDS = {
     timeline.TYPE: Kind.TURN,
@@ -61,8 +76,12 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
     Kind.REFUSAL: {"turn_id": str, "code": str, "detail": str},
     Kind.POLICY: {"name": str, "digest": str, "text": str},
     Kind.GAP: {"reason": str, "since": object, "until": str},
+    Kind.UNREADABLE: {"reason": str, "offset": int},
     Kind.HAND_END: {"table_id": str, "hand_id": str},
+    Kind.PRUNE: {"user": str, "reason": str, "through": int, "hash": str},
+    Kind.ERASURE: {"user": str, "reason": str, "unreadable": list},
 }
+_MAX_WARNINGS = 10
 _MAX_POT = 10**9
 """In hundredths of a big blind. A pot can have 38 digits, but the database must add them up."""
 _INTEGER_BITS = {
@@ -70,8 +89,18 @@ _INTEGER_BITS = {
     for column in records.c
     if isinstance(column.type, sa.Integer)
 }
+_DERIVED = [name for name in records.c.keys() if name not in {"seq", "body", "prev_hash", "hash"}]  # noqa: SIM118 - a column collection iterates over its values
 MALFORMED = (ArithmeticError, AttributeError, LookupError, TypeError, ValueError)
 """The errors that reading a malformed CloudEvent can raise."""
+
+
+class VerificationError(ArchiveError):
+    """The archive fails verification, at the record `seq` if the fault concerns one."""
+
+    def __init__(self, code: str, seq: int | None, problem: str) -> None:
+        subject = "" if seq is None else f"record {seq} "
+        super().__init__(code, subject + escape_unprintable(problem))
+        self.seq = seq
 
 
 def to_record(event: Event, now: int = 0) -> Record | None:
@@ -92,9 +121,7 @@ def to_record(event: Event, now: int = 0) -> Record | None:
         or (kind is Kind.REFUSAL and not data.get("turn_id"))
     ):
         return None
-    for name, expected in _REQUIRED[kind].items():
-        if not isinstance(data[name], expected):
-            raise TypeError(f"{name} must be of type {expected.__name__}")
+    _check_fields(kind, data)
     time = now if kind is Kind.POLICY else from_rfc3339(event["time"])
     row: dict[str, Any] = {"id": event["id"], "time": time}
     if kind is Kind.HAND_END:
@@ -103,13 +130,13 @@ def to_record(event: Event, now: int = 0) -> Record | None:
         row |= {name: data.get(name) for name in _IDS} | extract_facts(event)
         row["turn_key"] = turn_key(data)
     row |= _own_columns(kind, data)
-    players = [("player_id", id_) for id_ in find_players(pydantic_core.to_json(event))]
+    pydantic_core.from_json(text := pydantic_core.to_json(event), allow_inf_nan=False)
+    players = [("player_id", id_) for id_ in find_players(text)]
     for name, value in (*row.items(), *players):
         if value is not None or name == "id":
             _check_value(name, value)
     if kind is Kind.GAP:  # It is stored like the gaps that the archiver finds.
-        from_rfc3339(data["until"])
-        event = data
+        row["time"], event = from_rfc3339(data["until"]), data
     return {**row, "kind": kind.value, "body": event}
 
 
@@ -118,10 +145,113 @@ def turn_key(data: Event) -> str:
     return digest128(*map(data.get, ("table_id", "seat", "hand_id", "turn_id")))
 
 
+def notice_id(kind: Kind, body: Event, content: bytes) -> str:
+    """Return the id of the archiver's own record of a gap or of unreadable content."""
+    digest = hashlib.sha256(content).hexdigest()
+    return digest128(kind.value, body["offset"], digest, body.get("since"))
+
+
+def check_hash(row: Row) -> None:
+    """Raise `VerificationError` unless a stored record matches its own hash."""
+    try:
+        intact = record_hash(row) == row["hash"]
+    except TypeError:  # SQLite accepts a value of any type in any column.
+        intact = False
+    if not intact:
+        ids = ", ".join(
+            f"{name} {row[name]!r}" for name in ("kind", "id", "table_id", "turn_id") if row[name]
+        )
+        raise VerificationError("record_altered", row["seq"], f"was altered; it now has {ids}")
+
+
+def check_record(row: Row) -> Any:  # noqa: ANN401 - JSON
+    """Check a stored record's hash and columns, and return its body with players as references.
+
+    Raises:
+        VerificationError: If it was edited, or the archiver would not have stored it like this.
+    """
+    check_hash(row)
+    try:
+        body = pydantic_core.from_json(decompress(row["body"]), allow_inf_nan=False)
+        expected = _derive_columns(row, body)
+    except (zlib.error, *MALFORMED) as error:
+        raise invalid_record(row, error) from error
+    if names := ", ".join(name for name in _DERIVED if row[name] != expected.get(name)):
+        raise VerificationError("record_invalid", row["seq"], f"contradicts its body in {names}")
+    return body
+
+
+def invalid_record(row: Row, error: Exception) -> VerificationError:
+    """Return the error for a stored record whose content cannot be read."""
+    cause = f"{type(error).__name__}: {error}"[:200]
+    return VerificationError("record_invalid", row["seq"], f"cannot be read: {cause}")
+
+
+def load_records(db: sa.Connection, rows: Iterable[Row]) -> list[tuple[Row, Any]]:
+    """Return the rows that pass `check_record`, each with its body, and `skip` the others."""
+    valid = []
+    for row in rows:
+        try:
+            check_record(row)
+        except VerificationError as error:
+            skip(db, row, error)
+        else:
+            valid.append(row)
+    return [*zip(valid, load_bodies(db, (row["body"] for row in valid)), strict=True)]
+
+
+def skip(db: sa.Connection, row: Row, error: VerificationError) -> None:
+    """Add a record to the transaction's `skipped_records`, which its caller must report."""
+    skipped_records(db)[row["seq"]] = f"Skipped: {error}."
+
+
+def describe_skipped(db: sa.Connection) -> list[str]:
+    """Return warnings about the records that this transaction has skipped, if any."""
+    warnings = [*skipped_records(db).values()]
+    advice = f"Records skipped: {len(warnings)}. Run `seatwarden archive verify`."
+    return [*warnings[:_MAX_WARNINGS], advice] if warnings else []
+
+
+def _derive_columns(row: Row, body: Event) -> Record:
+    """Return the columns that a stored body should have, taking from `row` what it cannot tell."""
+    kind = Kind(row["kind"])
+    given = {name: row[name] for name in ("id", "kind", "time")}
+    if kind in {Kind.PRUNE, Kind.ERASURE}:  # Only the owner can append these.
+        own = "pruned_before" if kind is Kind.PRUNE else "player_ref"
+        _check_fields(kind, body["data"])
+        return {**given, own: row[own]}
+    if kind in {Kind.GAP, Kind.UNREADABLE}:
+        _check_fields(kind, body)
+        return {**given, "time": from_rfc3339(body["until"])} if kind is Kind.GAP else given
+    if (record := to_record(body, row["time"])) is None:
+        raise ValueError("the archive does not keep such events")
+    return {**record, "player_ref": record.get("player_id")}
+
+
+def _check_fields(kind: Kind, data: Event) -> None:
+    for name, expected in _REQUIRED[kind].items():
+        if not isinstance(data[name], expected):
+            raise TypeError(f"{name} must be of type {expected.__name__}")
+
+
+@lru_cache(maxsize=256)  # Every audit message repeats its policies.
+def _find_digest(text: str) -> str:
+    """Return the digest of a policy's YAML text, or raise `ValueError`."""
+    try:
+        if any(isinstance(token, yaml.AliasToken) for token in yaml.scan(text)):
+            raise ValueError("the policy has aliases, which can expand without limit")
+        return Policy.model_validate(yaml.safe_load(text)).digest
+    except (yaml.YAMLError, RecursionError) as error:
+        raise ValueError("the policy is not valid YAML") from error
+
+
 def _own_columns(kind: Kind, data: Event) -> dict[str, Any]:
     """Return the columns that only some kinds of record have."""
     row: dict[str, Any] = {}
     if kind is Kind.POLICY:
+        # The first text with a digest stands, so a false one would keep out the real one.
+        if _find_digest(data["text"]) != data["digest"]:
+            raise ValueError("the policy's text does not match its digest")
         row["id"] = data["digest"]
     if kind is Kind.DECISION:
         row |= {"time": from_rfc3339(data["deadline"]), "late_ms": data["late_ms"]}
@@ -130,7 +260,7 @@ def _own_columns(kind: Kind, data: Event) -> dict[str, Any]:
         row |= {"returned": int(data["returned"]), "entry_count": data["revision"]}
         pot = data["pot_big_blinds"]
         row |= {"shadow": 1, "wait_ms": data["wait_ms"]}
-        row["pot"] = None if pot is None else min(round(Fraction(pot) * 100), _MAX_POT)
+        row["pot"] = None if pot is None else round((Decimal(pot) * 100).min(_MAX_POT).max(0))
     if kind in {Kind.POLICY, Kind.TURN, Kind.DECISION, Kind.COMPARISON}:
         policy = data.get("policy", data)
         row |= {"policy": policy["name"], "policy_digest": policy["digest"]}
@@ -140,7 +270,8 @@ def _own_columns(kind: Kind, data: Event) -> dict[str, Any]:
 def _check_value(name: str, value: object) -> None:
     """Reject a value that a database would reject, or would convert and so break the hash."""
     if bits := _INTEGER_BITS.get(name):
-        if type(value) is not int or abs(value) >= 1 << (bits - 1):
-            raise ValueError(f"{name} must be a {bits}-bit integer")
+        low, high = BOUNDS.get(name, (1 - (1 << bits - 1), (1 << bits - 1) - 1))
+        if type(value) is not int or not low <= value <= high:
+            raise ValueError(f"{name} must be an integer from {low} to {high}")
     elif not isinstance(value, str) or len(value) > MAX_STRING_LENGTH:
         raise ValueError(f"{name} must be text of at most {MAX_STRING_LENGTH} characters")

@@ -14,6 +14,7 @@ from pydantic import BaseModel, StringConstraints
 
 from actors.audit import chain
 from actors.audit.database import Archive, ArchiveError
+from actors.audit.records import load_records
 from actors.audit.schema import Kind, players, records, state, unreadable
 from actors.timeline.audit_messages import decompress
 
@@ -81,7 +82,7 @@ def prune(archive: Archive, plan: PrunePlan, now: int, by: Attribution) -> None:
 
 
 def delete_unused(archive: Archive) -> None:
-    """Delete the player ids and the unreadable content that no record refers to."""
+    """Delete the player ids that no record refers to."""
     # A timeline can name a second player, so only the bodies show that an id is unused. That scan
     # is long, and runs without the write lock.
     with archive.read() as db:
@@ -96,7 +97,6 @@ def delete_unused(archive: Archive) -> None:
                 players.delete().where(players.c.ref == sa.bindparam("unused")),
                 [{"unused": ref} for ref in unused],
             )
-        db.execute(unreadable.delete().where(~sa.exists().where(records.c.id == unreadable.c.id)))
 
 
 def erase(archive: Archive, player_id: str, now: int, by: Attribution) -> bool:
@@ -143,9 +143,10 @@ def _delete_batch(db: sa.Connection, plan: PrunePlan, now: int, by: Attribution)
     is_deleted = column.seq <= rows[-1].seq
     is_policy = column.kind == Kind.POLICY
     policies = db.execute(records.select().where(is_deleted, is_policy)).mappings().all()
+    notices = sa.select(column.id).where(is_deleted, column.kind == Kind.UNREADABLE)
+    db.execute(unreadable.delete().where(unreadable.c.id.in_(notices)))
     db.execute(records.delete().where(is_deleted))
-    bodies = chain.load_bodies(db, (row["body"] for row in policies))
-    chain.append(db, ({**row, "body": body} for row, body in zip(policies, bodies, strict=True)))
+    chain.append(db, ({**row, "body": body} for row, body in load_records(db, policies)))
     removed = Counter(row.kind for row in rows if row.kind != Kind.POLICY)
     body = {"removed": removed, "through": rows[-1].seq, "hash": rows[-1].hash.hex()}
     chain.append(db, [{**_record(db, Kind.PRUNE, now, by, **body), "pruned_before": before}])

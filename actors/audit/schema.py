@@ -42,6 +42,14 @@ class EscapedText(sa.TypeDecorator[str]):
         return None if value is None else str(value).replace("\1\2", "\0").replace("\1\3", "\1")
 
 
+_TIMES = 0, 221_845_392_000_000_000  # the years 1970 to 8999
+_AMOUNTS = -(10**12), 10**12
+BOUNDS = {
+    **dict.fromkeys(("time", "started_at", "decided_at", "pruned_before"), _TIMES),
+    **dict.fromkeys(("late_ms", "extra_ms", "pot", "wait_ms"), _AMOUNTS),
+}
+"""Limits that the database enforces, or one row could overflow the report's dates and sums."""
+
 metadata = sa.MetaData()
 _ROW_ID = sa.BigInteger().with_variant(sa.Integer, "sqlite")
 
@@ -87,6 +95,7 @@ records = sa.Table(
         for name in ("turn_key", "turn_id", "hand_id", "table_id", "player_ref")
     ),
     sa.Index("records_by_kind", "kind", "time"),
+    *(sa.CheckConstraint(sa.column(name).between(*bounds)) for name, bounds in BOUNDS.items()),
 )
 """The hash chain. `seq` has no gaps. Rows never change, and only pruning deletes the first ones."""
 
@@ -118,5 +127,8 @@ state = sa.Table(
     sa.Column("stream_digest", sa.Text),  # of the message at that offset
     sa.Column("covered_since", sa.BigInteger),
     sa.Column("covered_until", sa.BigInteger),
+    sa.CheckConstraint("id = 1"),
+    sa.CheckConstraint(sa.column("covered_since").between(*_TIMES)),
+    sa.CheckConstraint(sa.column("covered_until").between(*_TIMES)),
 )
 """One row: the end of the chain, the last message archived and the period covered."""

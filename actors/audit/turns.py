@@ -11,14 +11,20 @@ from collections.abc import Collection, Sequence
 
 import sqlalchemy as sa
 
-from actors.audit.chain import load_bodies, look_up
+from actors.audit import formatting
+from actors.audit.answer import describe_late_disconnect
+from actors.audit.chain import look_up
 from actors.audit.ending import find_decision, find_ending
-from actors.audit.facts import Event
+from actors.audit.facts import Decision, Event
+from actors.audit.records import MALFORMED, Row, invalid_record, load_records, skip
 from actors.audit.schema import Kind, records
 from actors.timeline import late_disconnects
 from actors.timeline.timeline import entry_count
 from statecharts.base.states import State
 from statecharts.base.time import from_rfc3339, to_rfc3339
+
+_Stored = tuple[Row, Event]
+_OTHER_COLUMNS = [column for column in records.c if column is not records.c.turn_key]
 
 
 def load_turns(db: sa.Connection, keys: Collection[str]) -> defaultdict[str, dict[int, Event]]:
@@ -27,30 +33,61 @@ def load_turns(db: sa.Connection, keys: Collection[str]) -> defaultdict[str, dic
     Returns:
         The timelines by key and then by the turn's start, because an engine may reuse ids. In that
         case, `same_ids` in their data lists the other starts. A late disconnect becomes an entry.
-
-    Raises:
-        ArchiveError: If a body is damaged.
+        A record that is invalid, or would make its turn impossible to explain, is skipped.
     """
-    column = records.c
-    found = look_up(
-        db, keys, column.turn_key, column.seq, column.kind, column.started_at, column.body
-    )
+    found = (row._asdict() for row in look_up(db, keys, records.c.turn_key, *_OTHER_COLUMNS))
     # A condition on the kind would make SQLite choose the wrong index.
-    rows = sorted(row for row in found if row.kind in {Kind.TURN, Kind.LATE_DISCONNECT})
-    timelines = defaultdict[str, dict[int, list[Event]]](dict)
-    late = defaultdict[str, list[Event]](list)
-    for row, body in zip(rows, load_bodies(db, (row.body for row in rows)), strict=True):
-        if row.kind == Kind.LATE_DISCONNECT:
-            late[row.turn_key].append(body)
-        elif row.started_at is not None:
-            timelines[row.turn_key].setdefault(row.started_at, []).append(body)
+    rows = [row for row in found if row["kind"] in {Kind.TURN, Kind.LATE_DISCONNECT}]
+    rows.sort(key=lambda row: (row["kind"] != Kind.TURN, row["seq"]))
+    by_key = defaultdict[str, list[_Stored]](list)
+    for row, body in load_records(db, rows):
+        by_key[row["turn_key"]].append((row, body))
     turns = defaultdict[str, dict[int, Event]](dict)
-    for key, by_start in timelines.items():
-        for start, stored in by_start.items():
-            turn = late_disconnects.merge(combine(stored), late[key])
-            if others := sorted(by_start.keys() - {start}):
-                turn["data"] = {**turn["data"], "same_ids": [*map(to_rfc3339, others)]}
-            turns[key][start] = turn
+    for key, stored in by_key.items():
+        try:
+            turns[key] = _assemble(stored)
+        except MALFORMED:  # Find the records that are to blame, trusting earlier ones more.
+            accepted: list[_Stored] = []
+            for row, body in stored:
+                try:
+                    turns[key] = _assemble([*accepted, (row, body)])
+                except MALFORMED as error:
+                    skip(db, row, invalid_record(row, error))
+                else:
+                    accepted.append((row, body))
+    return turns
+
+
+def check_explainable(kind: str, event: Event) -> None:
+    """Raise one of `MALFORMED` if a record lacks something that readers show."""
+    if kind == Kind.TURN:
+        [*formatting.format_turn(event, verbose=True)]
+        for entry in event["data"]["entries"]:  # The console counts transitions by these.
+            if entry["kind"] == "transition" and not (
+                isinstance(entry["transition_id"], str) and isinstance(entry.get("late_ms", 0), int)
+            ):
+                raise TypeError("a transition's id or lateness has the wrong type")
+    elif kind == Kind.LATE_DISCONNECT:
+        describe_late_disconnect({**event["data"], "at": event["time"]})
+    elif kind == Kind.DECISION:
+        formatting.format_decision(Decision(event, find_ending([])))
+    elif kind == Kind.MOVED_DEADLINE:
+        formatting.format_moved_deadline(event)
+
+
+def _assemble(stored: Sequence[_Stored]) -> dict[int, Event]:
+    """Return the turns with one key by their start, or raise one of `MALFORMED`."""
+    timelines, turns = defaultdict[int, list[Event]](list), dict[int, Event]()
+    late = [body for row, body in stored if row["kind"] == Kind.LATE_DISCONNECT]
+    for row, body in stored:
+        if row["kind"] == Kind.TURN:
+            timelines[row["started_at"]].append(body)
+    for start, bodies in timelines.items():
+        turn = late_disconnects.merge(combine(bodies), late)
+        if others := sorted(timelines.keys() - {start}):
+            turn["data"] = {**turn["data"], "same_ids": [*map(to_rfc3339, others)]}
+        check_explainable(Kind.TURN, turn)
+        turns[start] = turn
     return turns
 
 

@@ -1,21 +1,34 @@
-"""Check the archive's hash chain."""
+"""Check the archive: its hash chain, and everything else in it that readers trust."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from functools import lru_cache, partial
-from typing import NamedTuple
+from itertools import filterfalse
+from typing import Any, NamedTuple
 
 import sqlalchemy as sa
 
 from actors.audit import chain
-from actors.audit.database import ArchiveError
-from actors.audit.schema import Kind, players, records, state
-from statecharts.base.time import to_rfc3339
+from actors.audit.records import (
+    MALFORMED,
+    VerificationError,
+    check_hash,
+    check_record,
+    invalid_record,
+    notice_id,
+)
+from actors.audit.schema import Kind, players, records, state, unreadable
+from actors.audit.turns import check_explainable
+from actors.broker.clock import SystemClock
+from statecharts.base.time import SECOND, to_rfc3339
 
 Progress = Callable[[int, int], object]
 """Receives the numbers of items done and in total."""
 _CACHED_PLAYERS = 100_000
+_CLOCK_MARGIN = 3600 * SECOND
+"""How far the archiver's clock may be ahead of this one."""
 
 
 class Head(NamedTuple):
@@ -28,14 +41,6 @@ class Head(NamedTuple):
         return f"{self.seq}:{self.hash.hex()}"
 
 
-class VerificationError(ArchiveError):
-    """The chain fails verification at the record `seq`."""
-
-    def __init__(self, code: str, seq: int, problem: str) -> None:
-        super().__init__(code, f"record {seq} {problem}")
-        self.seq = seq
-
-
 def verify(
     db: sa.Connection,
     saved: Head | None = None,
@@ -43,7 +48,7 @@ def verify(
     full: bool = False,
     progress: Progress | None = None,
 ) -> Head:
-    """Check the chain and its player ids, and return the head.
+    """Check the chain, its columns and the other tables, and return the head.
 
     Args:
         db: A transaction from `Archive.read`.
@@ -53,7 +58,7 @@ def verify(
         progress: Called after each batch of records.
 
     Raises:
-        VerificationError: For the first record found to be altered or missing.
+        VerificationError: For the first fault found.
     """
     start = find_pruned(db)
     first, last = (db.scalar(sa.select(end(records.c.seq))) for end in (sa.func.min, sa.func.max))
@@ -63,12 +68,18 @@ def verify(
         _check_saved(db, saved, start, last or 0)
         start = start if full else saved
     head = check_records(db, start, last or 0, progress)
-    _check_erasures(db)
+    _check_players(db)
+    _check_contents(db)
     stored = db.execute(sa.select(state.c.head_seq, state.c.head_hash)).first()
     if db.scalar(sa.select(state.c.head_seq > head.seq)):
         raise _truncated(head.seq)
     if stored is None or Head(*stored) != head:
         raise VerificationError("record_altered", head.seq, "is not the last one that was written")
+    if (until := db.scalar(sa.select(state.c.covered_until))) and (
+        until > SystemClock().now() + _CLOCK_MARGIN
+    ):
+        problem = f"the archive claims to cover the future, until {to_rfc3339(until)}"
+        raise VerificationError("coverage_altered", None, problem)
     return head
 
 
@@ -78,14 +89,18 @@ def check_records(
     """Check the records after `start` up to the number `last`, and return the last one's head.
 
     Raises:
-        VerificationError: For the first record that is altered or missing.
+        VerificationError: For the first record that is altered, invalid or missing.
     """
-    head, check_player = start, lru_cache(_CACHED_PLAYERS)(partial(_is_player_intact, db))
+    head, find_limit = start, lru_cache(_CACHED_PLAYERS)(partial(_find_player_limit, db))
     with chain.scan(db, records.c.seq > start.seq, records.c.seq <= last) as rows:
         for batch in rows.partitions():
             for row in batch:
                 head = _follow(head, row)
-                if not all(map(check_player, chain.referenced_players(row))):
+                try:
+                    check_explainable(row["kind"], check_record(row))
+                except MALFORMED as error:
+                    raise invalid_record(row, error) from error
+                if any(head.seq > find_limit(ref) for ref in chain.referenced_players(row)):
                     raise VerificationError(
                         "player_altered", head.seq, "has a player id that was changed or deleted"
                     )
@@ -103,6 +118,19 @@ def summarize(db: sa.Connection) -> str:
     return f"Erasures: {erasures}.{turn}"
 
 
+def describe_unread(db: sa.Connection, saved: Head) -> str | None:
+    """Name the records that a check from a saved head leaves out, if there are any."""
+    seq = records.c.seq
+    query = sa.select(seq, records.c.time).where(seq < saved.seq)
+    if (first := db.execute(query.order_by(seq).limit(1)).first()) is None:
+        return None
+    last = db.execute(query.order_by(seq.desc()).limit(1)).one()
+    return (
+        f"Not read: records {first.seq} to {last.seq}, from about {to_rfc3339(first.time)} to"
+        f" {to_rfc3339(last.time)}. An edit to them goes unnoticed without --full."
+    )
+
+
 def find_pruned(db: sa.Connection) -> Head:
     """Return the last record deleted from the start of the chain, as the latest prune states."""
     # The addition keeps the database on the index by kind, instead of walking the whole chain.
@@ -111,12 +139,11 @@ def find_pruned(db: sa.Connection) -> Head:
     )
     if latest is None:
         return Head(0, chain.GENESIS)
-    _check_hash(row := _read(db, latest))
+    data = check_record(_read(db, latest))["data"]
     try:
-        [body] = chain.load_bodies(db, [row["body"]])
-        return Head(int(body["data"]["through"]), bytes.fromhex(body["data"]["hash"]))
-    except (ArchiveError, LookupError, TypeError, ValueError):
-        raise VerificationError("record_altered", latest, "is not a valid prune") from None
+        return Head(data["through"], bytes.fromhex(data["hash"]))
+    except ValueError:
+        raise VerificationError("record_invalid", latest, "is not a valid prune") from None
 
 
 def _read(db: sa.Connection, seq: int) -> sa.RowMapping:
@@ -139,7 +166,7 @@ def _check_saved(db: sa.Connection, saved: Head, pruned: Head, last: int) -> Non
         )
     actual = pruned.hash
     if saved.seq > pruned.seq:
-        _check_hash(row := _read(db, saved.seq))
+        check_hash(row := _read(db, saved.seq))
         actual = row["hash"]
     if actual != saved.hash:
         raise VerificationError(
@@ -162,40 +189,53 @@ def _follow(head: Head, row: sa.RowMapping) -> Head:
         )
     if row["seq"] <= head.seq:
         raise VerificationError("record_altered", row["seq"], "was inserted before the chain")
-    _check_hash(row)
+    check_hash(row)
     if row["prev_hash"] != head.hash:
         raise VerificationError("record_altered", head.seq, "or the next one was replaced")
     return Head(row["seq"], row["hash"])
 
 
-def _check_hash(row: sa.RowMapping) -> None:
-    try:
-        intact = chain.record_hash(row) == row["hash"]
-    except TypeError:  # SQLite accepts a value of any type in any column.
-        intact = False
-    if not intact:
-        ids = ", ".join(
-            f"{name} {row[name]!r}" for name in ("kind", "id", "table_id", "turn_id") if row[name]
-        )
-        raise VerificationError("record_altered", row["seq"], f"was altered; it now has {ids}")
-
-
-def _is_player_intact(db: sa.Connection, ref: str) -> bool:
-    """Return whether a reference matches its player id, or has an erasure record instead."""
+def _find_player_limit(db: sa.Connection, ref: str) -> float:
+    """Return the greatest number of a record that may have this player reference."""
     if player := db.execute(players.select().where(players.c.ref == ref)).first():
-        return (
-            isinstance(player.salt, bytes)
-            and chain.player_ref(player.player_id, player.salt) == ref
-        )
-    return bool(
-        db.scalar(
-            sa.exists().where(records.c.player_ref == ref, records.c.kind == Kind.ERASURE).select()
-        )
-    )
+        return math.inf if _is_intact(player) else 0
+    # An erased player gets a new reference. A later record with the old one would show "[erased]"
+    # although nobody has erased it.
+    is_erasure = (records.c.player_ref == ref) & (records.c.kind == Kind.ERASURE)
+    return db.scalar(sa.select(sa.func.min(records.c.seq + 0)).where(is_erasure)) or 0
 
 
-def _check_erasures(db: sa.Connection) -> None:
-    """Check that no id has taken an erased one's place, which needs only the right to insert."""
+def _is_intact(player: sa.Row[*tuple[Any, ...]]) -> bool:
+    salt = player.salt
+    return isinstance(salt, bytes) and chain.player_ref(player.player_id, salt) == player.ref
+
+
+def _check_players(db: sa.Connection) -> None:
+    """Check for planted ids, which need only the right to insert."""
     erasures = sa.select(records.c.seq).where(records.c.kind == Kind.ERASURE)
     if seq := db.scalar(erasures.join(players, players.c.ref == records.c.player_ref).limit(1)):
         raise VerificationError("player_altered", seq, "erased a player id, which was replaced")
+    with db.execute(players.select().execution_options(yield_per=chain.BATCH_SIZE)) as rows:
+        if player := next(filterfalse(_is_intact, rows), None):
+            problem = f"the player id with the reference {player.ref!r} was changed or inserted"
+            raise VerificationError("player_altered", None, problem)
+
+
+def _check_contents(db: sa.Connection) -> None:
+    """Check that the table `unreadable` has exactly what its records name and nobody has erased."""
+    with chain.scan(db, records.c.kind == Kind.ERASURE) as rows:
+        erased = {str(id_) for row in rows for id_ in check_record(row)["data"]["unreadable"]}
+    is_notice = records.c.kind == Kind.UNREADABLE
+    with chain.scan(db, is_notice) as rows:
+        for row in rows:
+            content = db.scalar(sa.select(unreadable.c.content).where(unreadable.c.id == row["id"]))
+            is_intact = row["id"] in erased
+            if isinstance(content, bytes):
+                is_intact = notice_id(Kind.UNREADABLE, check_record(row), content) == row["id"]
+            if not is_intact:
+                problem = "names unreadable content that was changed or deleted"
+                raise VerificationError("content_altered", row["seq"], problem)
+    has_notice = sa.exists().where(is_notice, records.c.id == unreadable.c.id)
+    if row_id := db.execute(sa.select(unreadable.c.id).where(~has_notice).limit(1)).first():
+        problem = f"no record names the unreadable content {row_id.id!r}"
+        raise VerificationError("content_altered", None, problem)

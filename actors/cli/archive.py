@@ -28,6 +28,7 @@ from actors.audit.archiver import Archiver
 from actors.audit.database import Archive, ArchiveError
 from actors.audit.export import Format, export
 from actors.audit.queries import TurnFilter, coverage
+from actors.audit.records import VerificationError, describe_skipped
 from actors.audit.report import Report, Rows, ShadowReport, build_report, format_wait
 from actors.audit.retention import MAX_TEXT_LENGTH, Attribution
 from actors.audit.schema import Kind, records
@@ -114,7 +115,17 @@ def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connectio
             url = DEFAULT_ARCHIVE
             typer.echo(f"Reading {url} in the current directory.", err=True)
     with require_archive(url or _update_local_archive(settings)) as archive, archive.read() as db:
-        yield db
+        try:
+            yield db
+        finally:
+            _warn_of_skipped(db)
+
+
+def _warn_of_skipped(db: sa.Connection) -> bool:
+    """Print a warning for the records that were skipped, and return whether there were any."""
+    for line in (warnings := describe_skipped(db)):
+        typer.echo(line, err=True)
+    return bool(warnings)
 
 
 def _update_local_archive(settings: Settings) -> str:
@@ -339,7 +350,7 @@ def verify(
         bool, typer.Option("--full", help="Also check the records before --head.")
     ] = False,
 ) -> None:
-    """Check the hash chain, and print a head hash to keep elsewhere.
+    """Check the records and their hash chain, and print a head hash to keep elsewhere.
 
     Exit status: 0 if intact, 1 if the check fails, 2 for invalid input or a database error.
     """
@@ -351,15 +362,16 @@ def verify(
     with require_archive(url) as archive, archive.read() as db:
         try:
             current = verification.verify(db, saved, full=full, progress=_show_progress())
-        except verification.VerificationError as error:
+        except VerificationError as error:
             exit_with_error(f"verification failed: {error}", EXIT_FAILURE)
         typer.echo(f"{verification.summarize(db)}\n{coverage(db).describe_period()}", err=True)
+        unread = None if saved is None or full else verification.describe_unread(db, saved)
     if saved is None:
         result = "The chain is intact, but only --head can detect a rewritten one."
-    elif full:
+    elif unread is None:
         result = "The saved hash matches, and the whole chain is intact."
     else:
-        result = "The saved hash matches, and later records are intact; --full checks earlier ones."
+        result = f"The saved hash matches, and later records are intact.\n{unread}"
     typer.echo(f"{result}\nKeep this head hash outside the database:", err=True)
     typer.echo(str(current))
 
@@ -375,13 +387,18 @@ def export_records(
     ] = None,
     url: ArchiveOption = None,
 ) -> None:
-    """Write records to standard output as JSON Lines or CSV."""
+    """Write records to standard output as JSON Lines or CSV.
+
+    Exit status: 0 if complete, 1 if a damaged record was skipped, 2 for any other error.
+    """
     conditions = turns.conditions()
     if kind:
         conditions.append(records.c.kind.in_(kind))
     with require_archive(url) as archive, archive.read() as db:
         count = export(db, sys.stdout.buffer, format_, *conditions)
         typer.echo(f"Records exported: {count}. {coverage(db).describe()}", err=True)
+        if _warn_of_skipped(db):
+            raise typer.Exit(EXIT_FAILURE)
 
 
 @archive_app.command()
@@ -410,7 +427,7 @@ def prune(
                 if check:
                     start = verification.find_pruned(db)
                     verification.check_records(db, start, plan.through, _show_progress())
-        except verification.VerificationError as error:
+        except VerificationError as error:
             exit_with_error(
                 f"{error}. Pruning could destroy the evidence; --no-verify prunes anyway",
                 EXIT_FAILURE,

@@ -150,23 +150,12 @@ def _print_policies(db: sa.Connection, found: list[Event], *, as_json: bool) -> 
 
 
 def _print_explanations(found: Sequence[Event], *, verbose: bool, as_json: bool) -> None:
-    """Print every turn that can be explained, and only then raise an error for any that cannot."""
-    readable, errors = [], []
-    for record in found:
-        try:
-            [*formatting.format_turn(record, verbose=verbose)]
-        except MALFORMED as error:
-            errors.append(error)
-        else:
-            readable.append(record)
     if as_json:
-        for record in readable:
+        for record in found:
             answer, reply = explain_outcome(record["data"]), write_reply(record["data"])
             typer.echo(json.dumps({"answer": answer, "reply": reply, "timeline": record}))
     else:
-        print_turns(readable, Console(highlight=False), verbose=verbose)
-    if errors:
-        raise errors[0]
+        print_turns(found, Console(highlight=False), verbose=verbose)
 
 
 def print_turns(found: Sequence[Event], console: Console, *, verbose: bool = False) -> None:

@@ -14,6 +14,7 @@ from starlette.responses import JSONResponse, Response, StreamingResponse
 from starlette.routing import Route
 
 from actors.audit.queries import Cursor, TurnFilter
+from actors.audit.records import describe_skipped
 from actors.audit.report import build_report
 from actors.console import diagrams, scenarios, turns, views
 from actors.console.access import Access
@@ -108,10 +109,11 @@ class Api:
     async def _report(self, request: Request) -> Response:
         period = _parse_filter(request)
         async with self._report_lock:  # Reports are slow and must not use up the connections.
-            report = await query(
-                self._monitor.archive, lambda db: build_report(db, period.since, period.until)
+            report, warnings = await query(
+                self._monitor.archive,
+                lambda db: (build_report(db, period.since, period.until), describe_skipped(db)),
             )
-        return JSONResponse(asdict(report))
+        return JSONResponse({**asdict(report), "warnings": warnings})
 
     async def _seats(self, request: Request) -> Response:
         state = request.query_params.get("state", "")

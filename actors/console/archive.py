@@ -10,7 +10,7 @@ import sqlalchemy as sa
 from actors.audit import queries
 from actors.audit.database import Archive, ArchiveError, start_thread
 from actors.audit.facts import Event
-from actors.audit.records import MALFORMED
+from actors.audit.records import MALFORMED, describe_skipped
 from actors.audit.schema import Kind, records
 from actors.console.errors import ApiError
 from statecharts.base.time import SECOND, from_rfc3339
@@ -77,17 +77,20 @@ def read_statistics(db: sa.Connection, now: int) -> Statistics:
     for turn in queries.find_turns(db, hour, MAX_TURNS).turns:
         for transition, late_ms in transitions_taken(turn["data"]):
             transitions[transition].update(taken=1, late=int((late_ms or 0) > LATE_MS))
-    has_gap = any(from_rfc3339(gap["until"]) > start for gap in covered.gaps)
+    moved = [
+        (from_rfc3339(event["time"]), (data["table_id"], data["seat"], data["turn_id"]))
+        for event in queries.find_moved_deadlines(db, hour, MAX_MOVED)
+        if (data := event["data"])["until"]
+    ]
+    problems = describe_skipped(db)
+    if any(from_rfc3339(gap["until"]) > start for gap in covered.gaps):
+        problems.append(covered.describe_period())
     return Statistics(
-        error=covered.describe_period() if has_gap else None,
+        error=" ".join(problems) or None,
         since=max(covered.since or 0, now - HOUR),
         decisions=db.execute(decisions.group_by("minute", "rule")).all(),
         transitions=transitions,
-        moved=[
-            (from_rfc3339(event["time"]), (data["table_id"], data["seat"], data["turn_id"]))
-            for event in queries.find_moved_deadlines(db, hour, MAX_MOVED)
-            if (data := event["data"])["until"]
-        ],
+        moved=moved,
     )
 
 

@@ -11,7 +11,7 @@ from actors.audit.answer import explain_sentences, session_ids
 from actors.audit.ending import How, find_decision, find_ending
 from actors.audit.facts import Event, find_start
 from actors.audit.queries import Cursor, TurnFilter
-from actors.audit.records import MALFORMED
+from actors.audit.records import MALFORMED, describe_skipped
 from actors.audit.reply import write_reply
 from actors.console.archive import query, transitions_taken
 from actors.console.errors import ApiError
@@ -29,6 +29,7 @@ NO_RECORD: Json = {
     "path": [],
     "rule_source": None,
     "session_ids": {},
+    "warnings": [],
 }
 UNSUPPORTED_RECORD = "This record cannot be explained. A newer version may have written it."
 ID_FIELDS = ("turn_id", "hand_id", "table_id", "player_id")
@@ -46,7 +47,8 @@ async def find_turns(
     rows = [] if before else list(islice(_open_turns(monitor, match), limit))
     warnings = [*monitor.errors, *monitor.loading] if monitor.transport else []
     try:
-        page, coverage = await _search(monitor, match, limit, before)
+        page, coverage, skipped = await _search(monitor, match, limit, before)
+        warnings += skipped
     except ApiError as error:
         if not rows:
             raise
@@ -69,12 +71,13 @@ async def get_turn(monitor: Monitor, match: TurnFilter) -> Json:
     await monitor.catch_up()
     if seat := next(_open_turns(monitor, match), None):
         return {**NO_RECORD, "open": seat}
-    page, coverage = await _search(monitor, match, 1, None)
+    page, coverage, skipped = await _search(monitor, match, 1, None)
     if not page.turns and match.until:  # A turn's closing can be archived before its decision.
-        page, coverage = await _search(monitor, replace(match, until=None), 1, None)
+        page, coverage, skipped = await _search(monitor, replace(match, until=None), 1, None)
     if not page.turns:
-        raise ApiError(404, "unknown-turn", "this turn is not in the archive", coverage)
-    return describe_record(page.turns[0]["data"])
+        advice = " ".join([*skipped, coverage])
+        raise ApiError(404, "unknown-turn", "this turn is not in the archive", advice)
+    return {**describe_record(page.turns[0]["data"]), "warnings": skipped}
 
 
 def summarize_record(record: Event) -> Json:
@@ -124,11 +127,13 @@ def describe_record(data: Event) -> Json:
 
 async def _search(
     monitor: Monitor, match: TurnFilter, limit: int, before: Cursor | None
-) -> tuple[queries.Page, str]:
-    def read(db: sa.Connection) -> tuple[queries.Page, str]:
+) -> tuple[queries.Page, str, list[str]]:
+    """Return a page of archived turns, the coverage, and warnings about skipped records."""
+
+    def read(db: sa.Connection) -> tuple[queries.Page, str, list[str]]:
         page = queries.find_turns(db, match, limit, before)
         refusals = [] if page.turns else queries.describe_refusals(db, match)
-        return page, " ".join([*refusals, queries.coverage(db).describe()])
+        return page, " ".join([*refusals, queries.coverage(db).describe()]), describe_skipped(db)
 
     return await query(monitor.archive, read)
 

@@ -17,26 +17,38 @@ import zstandard
 
 from actors.audit import chain, database, retention
 from actors.audit.database import Archive, ArchiveError
-from actors.audit.records import to_record, turn_key
+from actors.audit.records import VerificationError, notice_id, to_record
 from actors.audit.schema import Kind, players, records, state, unreadable
-from actors.audit.verification import Head, VerificationError, verify
+from actors.audit.verification import Head, verify
 from actors.timeline import audit_messages
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.archiver import BY, new_archive
 from tests.support.cli import invoke
-from tests.support.timelines import FOLDED, POLICIES, START, play
+from tests.support.timelines import DECISION_APPLIED, FOLDED, POLICIES, START, TimedEvent, play
 
 NOW = 1000
 REASON = "--user", BY.user, "--reason", BY.reason
 [MESSAGE] = audit_messages.encode(play(*FOLDED).records, POLICIES.by_digest)
 POLICY = to_record(audit_messages.decode(MESSAGE.body)[0], now=1) or {}
+[TIMELINE] = play(
+    *FOLDED[:2], TimedEvent("turn.acted", 9, {**DECISION_APPLIED, "by": "player"})
+).records
 
 
-def turn(time: int, player: str = "bob", **columns: object) -> chain.Record:
-    ids = {"table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": f"u{time}", "player_id": player}
-    body = {"data": {**ids, "started_at": to_rfc3339(time)}}
-    key = {"turn_key": turn_key(ids), "started_at": time}
-    return {"id": f"r{time}", "kind": "turn", "time": time, "body": body} | ids | key | columns
+def turn(time: int, player: str = "bob", **changes: object) -> chain.Record:
+    data = {**TIMELINE["data"], "turn_id": f"u{time}", "player_id": player, **changes}
+    text = json.dumps({**TIMELINE, "id": f"r{time}", "time": to_rfc3339(time), "data": data})
+    return to_record(json.loads(text.replace('"p9"', json.dumps(player)))) or {}
+
+
+def set_aside(archive: Archive, content: bytes, time: int = NOW) -> str:
+    """Store unreadable content as the archiver does, and return its id."""
+    body = {"reason": "test", "offset": 0}
+    id_ = notice_id(Kind.UNREADABLE, body, content)
+    with archive.write() as db:
+        chain.append(db, [{"id": id_, "kind": "unreadable", "time": time, "body": body}])
+        db.execute(unreadable.insert().values(id=id_, content=content))
+    return id_
 
 
 def append(archive: Archive, *new: chain.Record) -> None:
@@ -64,7 +76,9 @@ def prune(archive: Archive, before: int, now: int = NOW) -> None:
     retention.prune(archive, plan, now, BY)
 
 
-def failure(archive: Archive, *edits: sa.Executable, saved: Head | None = None) -> tuple[str, int]:
+def failure(
+    archive: Archive, *edits: sa.Executable, saved: Head | None = None
+) -> tuple[str, int | None]:
     """Return how verification fails after edits, which are then rolled back."""
     with archive.write() as db:
         for statement in edits:
@@ -107,7 +121,12 @@ def test_an_edit_to_any_column_is_named(archive: Archive) -> None:
     )
     for seq in (3, 6):
         rehashed = chain.record_hash(rows(archive)[seq] | {"rule": "x"})
-        assert failure(archive, edit(seq, rule="x", hash=rehashed)) == ("record_altered", seq)
+        assert failure(archive, edit(seq, rule="x", hash=rehashed)) == ("record_invalid", seq)
+        other = {name: rows(archive)[4][name] for name in records.c.keys()[2:-2]}
+        body = zlib.decompress(other["body"]).replace(b'"r50"', f'"r{seq}"'.encode())
+        other |= {"id": f"r{seq}", "body": zlib.compress(body)}
+        other["hash"] = chain.record_hash(rows(archive)[seq] | other)
+        assert failure(archive, edit(seq, **other)) == ("record_altered", seq)
 
 
 def test_deleted_records_and_changed_players_are_named(archive: Archive) -> None:
@@ -137,7 +156,7 @@ def test_a_saved_head_detects_truncation_and_rewriting(archive: Archive) -> None
         db.execute(delete(5, 6))
         db.execute(state.update().values(head_seq=4, head_hash=rows(archive)[4]["hash"]))
     assert failure(archive, saved=saved) == ("tail_truncated", 5)
-    append(archive, turn(30, rule="x"), turn(60, "cy"), turn(70))
+    append(archive, turn(30, seat=2), turn(60, "cy"), turn(70))
     assert failure(archive, saved=saved) == ("head_mismatch", 6)
     assert invoke("archive", "verify").exit_code == 0
     result = invoke("archive", "verify", "--head", str(saved))
@@ -228,10 +247,9 @@ def test_prunes_and_erasures_name_the_user_and_the_reason(archive: Archive) -> N
 
 
 def test_prune_keeps_the_players_of_remaining_records(archive: Archive) -> None:
-    append(archive, turn(61, body={"entries": [{"player_id": "successor"}]}))
+    append(archive, turn(61, other={"player_id": "successor"}))
     with archive.write() as db:
         db.execute(state.update().values(covered_since=10, covered_until=60))
-        db.execute(unreadable.insert(), [{"id": id_, "content": b""} for id_ in ("r20", "r50")])
     options = "--before", to_rfc3339(40), "--no-verify", *REASON
     result = invoke("archive", "prune", *options, stdin="y\n")
     assert re.findall(r": (\d+)\.", result.stdout) == ["2", "1"]  # pruned, and kept
@@ -239,8 +257,15 @@ def test_prune_keeps_the_players_of_remaining_records(archive: Archive) -> None:
     with archive.read() as db:
         verify(db)
         assert set(db.scalars(sa.select(players.c.player_id))) == {"bob", "cy", "successor"}
-        assert db.scalars(sa.select(unreadable.c.id)).all() == ["r50"]
         assert db.scalar(sa.select(state.c.covered_since)) == 40
+
+
+def test_prune_deletes_unreadable_content_with_its_record(archive: Archive) -> None:
+    _, kept = set_aside(archive, b"old", 70), set_aside(archive, b"new", 90)
+    prune(archive, 80)
+    with archive.read() as db:
+        verify(db)
+        assert db.scalars(sa.select(unreadable.c.id)).all() == [kept]
 
 
 def test_a_turn_that_spans_the_cutoff_keeps_its_complete_timeline(archive: Archive) -> None:
@@ -288,8 +313,9 @@ def test_an_erased_id_is_nowhere_in_the_database(archive: Archive, tmp_path: Pat
     escaped = json.dumps(player).encode()
     others, compressed = [b"other", zstandard.compress(b"other")], zstandard.compress(escaped)
     contents = [*others, player.encode(), compressed, compressed[:-4], b"\x1f\x8bgzip"]
+    for content in contents:
+        set_aside(archive, content)
     with archive.write() as db:
-        db.execute(unreadable.insert(), [{"id": c.hex(), "content": c} for c in contents])
         db.exec_driver_sql("ANALYZE players")
     saved = head_of(archive)
     assert {row["kind"] for row in exported("--player", player)} >= {Kind.TURN, Kind.DECISION}
@@ -310,13 +336,12 @@ def test_an_erased_id_is_nowhere_in_the_database(archive: Archive, tmp_path: Pat
 def test_erase_reports_an_unknown_id_even_if_it_deletes_unreadable_content(
     archive: Archive,
 ) -> None:
-    with archive.write() as db:
-        db.execute(unreadable.insert().values(id="r20", content=b"\xff"))
+    id_ = set_aside(archive, b"\xff")
     result = invoke("archive", "erase", "--player", "bbo", "--yes", *REASON)
     assert (result.exit_code, result.stdout) == (1, "")
     assert "player_unknown" in result.stderr
     [erasure] = exported("--kind", "erasure")
-    assert erasure["body"]["data"]["unreadable"] == ["r20"]
+    assert erasure["body"]["data"]["unreadable"] == [id_]
 
 
 def test_erase_reports_a_reader_that_holds_the_log(

@@ -34,6 +34,7 @@ async function showReport() {
   const { shadow, turns, disconnects } = report;
   setChildren(
     byId("report"),
+    report.warnings.length > 0 && renderNotice("warning", "Damaged records", report.warnings),
     shadow && renderShadow(shadow),
     shadow && turns > 0 && el("h2", {}, "Live turns"),
     (!shadow || turns > 0) && renderLive(report),

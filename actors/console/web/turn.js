@@ -123,6 +123,7 @@ async function showClosedTurn(turn) {
     .map((name) => renderSearchLink(`Same ${name}`, { [name]: turn.record[`${name}_id`] }));
   setChildren(
     byId("turn"),
+    turn.warnings.length > 0 && renderNotice("warning", "Damaged records", turn.warnings),
     content,
     el("h2", {}, "Related turns"),
     el("p", { class: "row" }, links),

@@ -58,7 +58,10 @@ class StubServer:
             Route("/api/live", self._live),
             Route("/api/seats", self._seats),
             Route("/api/turns", self._turns),
-            Route("/api/report", lambda _: JSONResponse(asdict(self.data.report()))),
+            Route(
+                "/api/report",
+                lambda _: JSONResponse({**asdict(self.data.report()), "warnings": []}),
+            ),
             Route("/api/turn", self._turn),
             Route("/api/diagrams", self._list_diagrams),
             Route("/api/diagram", self._diagram),

@@ -141,6 +141,13 @@ def test_a_later_record_cannot_reword_or_move_a_turn(tmp_path: Path) -> None:
     assert look_up(path, until=START + 60 * SECOND) == [CLOSED["data"]]
 
 
+def test_a_later_record_cannot_make_a_turn_unexplainable(tmp_path: Path) -> None:
+    spoiled = forge(CLOSED, entries=[*ENTRIES, {"kind": "event", "at": CLOSED["time"]}])
+    store(path := tmp_path / "a.db", DECIDED)
+    append(path, spoiled, CLOSED)
+    assert look_up(path) == [CLOSED["data"]]
+
+
 def test_a_turn_has_one_late_disconnect(tmp_path: Path) -> None:
     *_, report = events = records_of(play(*LATE))
     store(path := tmp_path / "a.db", *events, forge(report, missed="nothing"))
@@ -170,7 +177,7 @@ def test_reused_ids_are_pointed_out_and_hide_nothing(tmp_path: Path) -> None:
         [first["started_at"]],
     )
     [earlier] = play(TimedEvent("turn.started", -200, TURN), replace(CALLED, seconds=-199)).records
-    store(
+    append(
         path,
         forge(
             earlier,
@@ -180,7 +187,8 @@ def test_reused_ids_are_pointed_out_and_hide_nothing(tmp_path: Path) -> None:
         ),
     )
     result = invoke("explain", "--turn", "h77-12", "--archive", str(path))
-    assert (result.exit_code, result.stdout.count("Folded")) == (2, 1)
+    assert (result.exit_code, result.stdout.count("Folded")) == (0, 1)
+    assert "record_invalid" in result.stderr
 
 
 def test_a_truncated_timeline_keeps_what_its_first_record_had(tmp_path: Path) -> None:
@@ -237,7 +245,7 @@ def test_a_policy_keeps_its_first_text(archive_url: str) -> None:
     forged = forge(POLICY, text=text.replace("seconds: 25", "seconds: 5"))
     assert forged["data"] != POLICY["data"]
     store(archive_url, DECIDED, forged)
-    append(archive_url, forged, id="other")
+    append(archive_url, POLICY, id="other", body=forged)
     result = invoke(
         "explain", "--turn", "h77-12", "--policy-text", "--json", "--archive", archive_url
     )

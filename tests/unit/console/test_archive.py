@@ -7,10 +7,10 @@ import threading
 
 import pytest
 
-from actors.audit.chain import append
+from actors.audit.chain import append, scan
 from actors.audit.database import Archive
 from actors.audit.queries import coverage
-from actors.audit.schema import Kind, state
+from actors.audit.schema import Kind, records, state
 from actors.console.archive import HOUR, MINUTE, query, read_statistics, transitions_taken
 from statecharts.base.time import to_rfc3339
 from tests.support.archiver import new_archive
@@ -72,6 +72,29 @@ async def test_archive_needs_no_broker(
         assert (await support.get("/api/report?since=2026-03-02T00:00")).json["turns"] == 0
         assert (await support.get("/api/dead-letters")).status == 503
     harness.broker.start()
+
+
+async def test_a_forged_copy_of_a_turn_is_skipped_with_a_warning(
+    harness: WorkerHarness, console: Client
+) -> None:
+    await harness.start_turn(connected=False)
+    await harness.advance(40)
+    await console.update_archive()
+    [listed] = (await console.get("/api/turns?player=p1")).json["turns"]
+    link = f"/api/turn?table={listed['table_id']}&turn={listed['turn_id']}"
+    genuine = (await console.get(link)).json
+    assert console.monitor.archive is not None
+    with new_archive(console.monitor.archive.name) as archive, archive.write() as db:
+        [row] = scan(db, records.c.kind == Kind.TURN)
+        append(db, [{**row, "id": key, "turn_key": key, "body": {}} for key in "abc"])
+        append(db, [{"id": "gap", "kind": Kind.GAP, "time": 1, "body": {}}])
+        statistics = read_statistics(db, harness.clock.now())
+    assert "record_invalid" in str(statistics.error)
+    assert statistics.transitions
+    page, turn = (await console.get("/api/turns?player=p1")).json, (await console.get(link)).json
+    assert (page["turns"], {**turn, "warnings": []}) == ([listed], genuine)
+    for response in (page, turn, (await console.get("/api/report")).json):
+        assert "record_invalid" in response["warnings"][0]
 
 
 @pytest.mark.parametrize("archive_url", ["postgresql"], indirect=True)

@@ -7,17 +7,36 @@ revision = "0001"
 down_revision = None
 
 # A turn's first record stands, so inserting before it would be as good as changing it. A prune
-# leaves numbers free for that.
+# leaves numbers free for that. A prune or an erasure excuses a deletion, so only a role that may
+# delete can record one.
 _APPEND_ONLY = """
 CREATE FUNCTION check_append() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
 BEGIN
     IF NEW.seq <= (SELECT coalesce(max(seq), 0) FROM records) THEN
         RAISE 'record % is not after the last one; run `seatwarden archive verify`', NEW.seq;
     END IF;
+    IF NEW.kind IN ('prune', 'erasure') AND NOT has_table_privilege(TG_RELID, 'DELETE') THEN
+        RAISE insufficient_privilege USING MESSAGE = 'only the owner records prunes and erasures';
+    END IF;
     RETURN NEW;
 END $$;
 CREATE TRIGGER append_only BEFORE INSERT ON records FOR EACH ROW EXECUTE FUNCTION check_append()
 """
+# Readers quote the period covered as the reason why a turn is missing, and no hash protects it.
+_EXTEND_ONLY = """
+CREATE FUNCTION check_state() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
+BEGIN
+    IF (OLD.covered_since <> coalesce(NEW.covered_since, -1)
+        OR OLD.covered_until > coalesce(NEW.covered_until, -1))
+        AND NOT has_table_privilege(TG_RELID, 'DELETE') THEN
+        RAISE insufficient_privilege USING MESSAGE = 'the period covered can only be continued';
+    END IF;
+    RETURN NEW;
+END $$;
+CREATE TRIGGER extend_only BEFORE UPDATE ON state FOR EACH ROW EXECUTE FUNCTION check_state()
+"""
+_IS_TIME = "{} BETWEEN 0 AND 221845392000000000"
+_IS_AMOUNT = "{} BETWEEN -1000000000000 AND 1000000000000"
 # SQLite gathers no statistics by itself. Without them it expects ten records of each kind, so a
 # lookup by id and period would read every turn in the period. These state 10,000 instead.
 # https://www.sqlite.org/optoverview.html#manual_control_of_query_plans_using_sqlite_stat_tables
@@ -72,12 +91,9 @@ def upgrade() -> None:
             for name in ("turn_key", "turn_id", "hand_id", "table_id", "player_ref")
         ),
         sa.Index("records_by_kind", "kind", "time"),
+        *_check(_IS_TIME, "time", "started_at", "decided_at", "pruned_before"),
+        *_check(_IS_AMOUNT, "late_ms", "extra_ms", "pot", "wait_ms"),
     )
-    if op.get_bind().dialect.name == "postgresql":
-        op.execute(_APPEND_ONLY)
-    else:
-        for statement in _STATISTICS:
-            op.execute(statement)
     op.create_table(
         "players",
         sa.Column("ref", sa.Text, primary_key=True),
@@ -99,5 +115,14 @@ def upgrade() -> None:
         sa.Column("stream_digest", sa.Text),
         sa.Column("covered_since", sa.BigInteger),
         sa.Column("covered_until", sa.BigInteger),
+        sa.CheckConstraint("id = 1"),
+        *_check(_IS_TIME, "covered_since", "covered_until"),
     )
     op.bulk_insert(state, [{"id": 1, "head_seq": 0, "head_hash": bytes(32)}])
+    is_postgresql = op.get_bind().dialect.name == "postgresql"
+    for statement in (_APPEND_ONLY, _EXTEND_ONLY) if is_postgresql else _STATISTICS:
+        op.execute(statement)
+
+
+def _check(condition: str, *columns: str) -> list[sa.CheckConstraint]:
+    return [sa.CheckConstraint(condition.format(column)) for column in columns]
