@@ -16,7 +16,7 @@ from actors.broker.failover import check_confirms
 from actors.broker.topology import (
     AUDIT,
     DEAD_LETTERS,
-    EVENTS,
+    EVENT_EXCHANGES,
     GIB,
     PROBE_TYPE,
     Layout,
@@ -238,8 +238,9 @@ async def check_permissions(connection: Connection, _: CheckContext) -> list[Fin
         await connection.publish(Message("", queue, b""))
         operation = "read"
         await connection.consume(queue, lambda _: None, prefetch=1)
-        operation = f"write to {EVENTS}"
-        await connection.publish(Message(EVENTS, "doctor", b"", kind=PROBE_TYPE, expires=1))
+        for exchange in EVENT_EXCHANGES:
+            operation = f"write to {exchange}"
+            await connection.publish(Message(exchange, "doctor", b"", kind=PROBE_TYPE, expires=1))
     except TransportError as error:
         if _ACCESS_REFUSED in str(error):
             message = f"no permission to {operation}: {error}"

@@ -33,8 +33,8 @@ no-decision-to-make:
   cause: A turn was opened for a player who has no chips to act with.
   remedy: Stop the engine from starting turns for players with no chips.
 forbidden-publisher:
-  cause: The routing key does not prove a role that may send the event.
-  remedy: Publish directly to seatwarden.events, with an engine's or a gateway's routing key. If
+  cause: The event did not come through the exchange of a role that may send it.
+  remedy: Publish directly to seatwarden.events.engine or seatwarden.events.gateway. If
     you do not recognize the publisher, rotate the password of its broker user.
 failed:
   cause: The event could not be processed because of an internal error.

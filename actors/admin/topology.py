@@ -10,7 +10,7 @@ from actors.broker.slots import SLOTS
 from actors.broker.streams import find_end_offset, read_range
 from actors.broker.topology import (
     AUDIT,
-    EVENTS,
+    EVENT_EXCHANGES,
     LAYOUT,
     PROBE_TYPE,
     Layout,
@@ -63,13 +63,13 @@ async def apply(connection: Connection, options: Options) -> list[str]:
     is_new = await layout.find(connection) is None
     active = await layout.agree(connection, options.shards)
     is_unbound = not is_new and any(
-        "binding" in line or EVENTS in line
+        "binding" in line or any(name in line for name in EVENT_EXCHANGES)
         for line in await differences(connection, active, options.audit)
     )
     created = await layout.create(connection, active, options.audit)
     if is_new:
         return [f"created {pluralize(active.shards, 'shard')}"]
-    bound = [f"bound the shard queues to {EVENTS}"] if is_unbound else []
+    bound = ["bound the shard queues to the event exchanges"] if is_unbound else []
     return [*(f"created {name}" for name in created), *bound]
 
 
@@ -151,16 +151,16 @@ async def _find_missing_bindings(connection: Connection, active: Layout) -> Asyn
     """Yield a line for each shard whose queue lacks bindings."""
     bindings = active.bindings().bindings
     for shard in range(active.shards):
-        keys = [binding.key for binding in bindings if binding.queue == active.queue(shard)]
-        probes = (
-            Message(EVENTS, key.replace("#", "probe"), b"", kind=PROBE_TYPE, expires=1)
-            for key in keys
-        )
-        results = zip(keys, await asyncio.gather(*map(connection.publish, probes)), strict=True)
-        missing = [key for key, result in results if result is PublishResult.RETURNED]
-        if missing:
-            others = f" (and {len(missing) - 1} more)" if missing[1:] else ""
-            yield f"missing binding for routing key {missing[0]}{others}"
+        probes = [
+            Message(binding.exchange, binding.key, b"", kind=PROBE_TYPE, expires=1)
+            for binding in bindings
+            if binding.queue == active.queue(shard)
+        ]
+        results = zip(probes, await asyncio.gather(*map(connection.publish, probes)), strict=True)
+        if missing := [probe for probe, result in results if result is PublishResult.RETURNED]:
+            first, *rest = missing
+            others = f" (and {len(rest)} more)" if rest else ""
+            yield f"missing binding for routing key {first.routing_key} of {first.exchange}{others}"
 
 
 def _required_topology(active: Layout, audit: Retention) -> Topology:

@@ -92,7 +92,6 @@ class Channel:
                 user=message.user,
                 reply_to=message.reply_to,
                 correlation_id=message.correlation_id,
-                dead_lettered="x-death" in headers,
                 can_expire=message.expires is not None,
             )
         )

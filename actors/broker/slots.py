@@ -13,9 +13,9 @@ GROUPS = {
     f"{first}-{first + GROUP_SIZE - 1}": range(first, first + GROUP_SIZE)
     for first in range(0, SLOTS, GROUP_SIZE)
 }
-"""The slot groups, by their name in a routing key."""
+"""The slot groups, by routing key."""
 BROADCAST_KEY = "all"
-"""The routing key that reaches every shard."""
+"""The gateways' routing key that reaches every shard."""
 HEARTBEAT_KEY = "heartbeat"
 """The routing key of gateway heartbeats, which reaches each worker once for all its shards."""
 
@@ -29,15 +29,13 @@ def slot_of(table_id: str) -> int:
     return crc32(table_id.encode()) % SLOTS
 
 
-def routing_key(table_id: str, role: str = "engine") -> str:
-    """Return the routing key with which an `engine` or a `gateway` publishes a table's events."""
-    return f"{slot_of(table_id)}.{role}"
+def routing_key(table_id: str) -> str:
+    """Return the routing key of a table's events. An empty `table_id` is a broadcast."""
+    return str(slot_of(table_id)) if table_id else BROADCAST_KEY
 
 
 def is_routed_correctly(key: str, table_id: str) -> bool:
     """Return whether a routing key covers the table's slot. An empty `table_id` is a broadcast."""
-    prefix = key.partition(".")[0]
-    if not table_id:
-        return prefix == BROADCAST_KEY
-    slot = slot_of(table_id)
-    return slot in GROUPS[prefix] if prefix in GROUPS else prefix == str(slot)
+    if table_id and key in GROUPS:
+        return slot_of(table_id) in GROUPS[key]
+    return key == routing_key(table_id)

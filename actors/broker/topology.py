@@ -5,7 +5,10 @@ from typing import NamedTuple
 from actors.broker.slots import BROADCAST_KEY, GROUPS, HEARTBEAT_KEY, SLOTS, slot_of
 from actors.broker.transport import Binding, Delivery, Exchange, Queue, Topology
 
-EVENTS = "seatwarden.events"
+ENGINE_EVENTS = "seatwarden.events.engine"
+GATEWAY_EVENTS = "seatwarden.events.gateway"
+EVENT_EXCHANGES = (ENGINE_EVENTS, GATEWAY_EVENTS)
+"""One for each role. A broker user has the roles whose exchanges it may write to."""
 DECISIONS = "seatwarden.decisions"
 DEAD_LETTER_EXCHANGE = "seatwarden.dead"
 DEAD_LETTERS = "seatwarden.dead-letters"
@@ -16,7 +19,9 @@ LAYOUT = "seatwarden.layout"
 WORKERS = "seatwarden.workers"
 """A queue that only receives probes. Every worker consumes from it, so that they can be counted."""
 HEARTBEATS = "seatwarden.heartbeats"
-"""The stream of the gateways' heartbeats, and of the workers' reports of their live shards."""
+"""The stream of the gateways' heartbeats."""
+ROSTER = "seatwarden.roster"
+"""The stream of the workers' reports of their live shards."""
 PROBE_TYPE = "seatwarden.probe"
 """AMQP type of the empty messages that test routing, permissions and shard ownership."""
 
@@ -34,7 +39,7 @@ def is_probe(delivery: Delivery) -> bool:
 
 def is_stream(queue: str) -> bool:
     """Return whether a name is that of one of the service's streams."""
-    return queue in {AUDIT, HEARTBEATS} or queue.startswith("seatwarden.journal.")
+    return queue in {AUDIT, HEARTBEATS, ROSTER} or queue.startswith("seatwarden.journal.")
 
 
 class Retention(NamedTuple):
@@ -89,17 +94,20 @@ class Layout(NamedTuple):
         """
         shards = {self.queue(shard): self.slots(shard) for shard in range(self.shards)}
         groups = (
-            Binding(queue, EVENTS, f"{name}.#")
+            Binding(queue, exchange, name)
+            for exchange in EVENT_EXCHANGES
             for name, group in GROUPS.items()
             for queue, slots in shards.items()
             if slots.start < group.stop and group.start < slots.stop
         )
-        others = (
-            Binding(queue, EVENTS, key)
+        single_slots = (
+            Binding(queue, exchange, str(slot))
             for queue, slots in shards.items()
-            for key in (*(f"{slot}.#" for slot in slots), BROADCAST_KEY)
+            for slot in slots
+            for exchange in EVENT_EXCHANGES
         )
-        return Topology(bindings=(*groups, *others))
+        broadcasts = (Binding(queue, GATEWAY_EVENTS, BROADCAST_KEY) for queue in shards)
+        return Topology(bindings=(*groups, *single_slots, *broadcasts))
 
     def journals(self) -> Topology:
         """Return the shards' journals."""
@@ -120,11 +128,14 @@ def shared_topology(audit: Retention = DEFAULT_RETENTION) -> Topology:
             the broker block all publishers.
     """
     return Topology(
-        exchanges=(Exchange(EVENTS), Exchange(DECISIONS), Exchange(DEAD_LETTER_EXCHANGE)),
+        exchanges=tuple(map(Exchange, (*EVENT_EXCHANGES, DECISIONS, DEAD_LETTER_EXCHANGE))),
         queues=(
             Queue(DEAD_LETTERS, max_bytes=GIB, max_days=DEAD_LETTER_DAYS),
             Queue(WORKERS),
-            Queue(HEARTBEATS, "stream", max_bytes=SEGMENT_BYTES, segment_bytes=SEGMENT_BYTES // 8),
+            *(
+                Queue(name, "stream", max_bytes=SEGMENT_BYTES, segment_bytes=SEGMENT_BYTES // 8)
+                for name in (HEARTBEATS, ROSTER)
+            ),
             Queue(
                 AUDIT,
                 "stream",
@@ -135,6 +146,6 @@ def shared_topology(audit: Retention = DEFAULT_RETENTION) -> Topology:
         ),
         bindings=(
             Binding(DEAD_LETTERS, DEAD_LETTER_EXCHANGE),
-            Binding(HEARTBEATS, EVENTS, HEARTBEAT_KEY),
+            Binding(HEARTBEATS, GATEWAY_EVENTS, HEARTBEAT_KEY),
         ),
     )

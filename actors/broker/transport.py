@@ -166,8 +166,6 @@ class Delivery(Struct, frozen=True, gc=False):
     """The `user_id` property, if the publisher set it. The broker has validated it."""
     reply_to: str | None = None
     correlation_id: str | None = None
-    dead_lettered: bool = False
-    """Whether the message has an `x-death` header, as after a queue has dead-lettered it."""
     can_expire: bool = False
     """Whether the publisher gave the message a TTL, so that it may never be redelivered."""
 

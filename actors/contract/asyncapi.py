@@ -1,7 +1,7 @@
 """Generate the AsyncAPI 3.0 document from `asyncapi.yaml` and the message models."""
 
 from actors.broker.slots import BROADCAST_KEY, GROUPS, HEARTBEAT_KEY, SLOTS
-from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS
+from actors.broker.topology import DEAD_LETTERS, DECISIONS, ENGINE_EVENTS, GATEWAY_EVENTS
 from actors.contract import examples, schemas
 from actors.contract.messages import (
     BATCH,
@@ -19,7 +19,7 @@ from statecharts.messages.outputs import (
     TableState,
     TurnOutput,
 )
-from statecharts.messages.payloads import EVENT_TYPES, Scope, full_type
+from statecharts.messages.payloads import EVENT_TYPES, Role, Scope, full_type
 
 DECISION_BATCH = "decision-batch"
 
@@ -28,19 +28,24 @@ def document() -> Schema:
     """Return the whole document, as JSON types."""
     global_events = [name for name in EVENT_TYPES if EVENT_TYPES[name].scope is Scope.GLOBAL]
     table_events = [name for name in EVENT_TYPES if name not in global_events]
+    by_role = {
+        role: [name for name in table_events if role in EVENT_TYPES[name].roles] for role in Role
+    }
     result = load_template(
         "asyncapi.yaml",
         BROADCAST_KEY=BROADCAST_KEY,
         DEAD_LETTERS=DEAD_LETTERS,
         DECISIONS=DECISIONS,
-        EVENTS=EVENTS,
+        ENGINE_EVENTS=_message_references(*by_role[Role.ENGINE], BATCH),
+        ENGINE_EXCHANGE=ENGINE_EVENTS,
         EXTRA_CONSTRAINTS="; ".join(schemas.EXTRA_CONSTRAINTS),
+        GATEWAY_EVENTS=_message_references(*by_role[Role.GATEWAY], BATCH),
+        GATEWAY_EXCHANGE=GATEWAY_EVENTS,
         GLOBAL_EVENTS=_message_references(*global_events, BATCH),
         GROUPS=", ".join(GROUPS),
         HEARTBEAT_KEY=HEARTBEAT_KEY,
         MAX_TOKEN_BYTES=MAX_TOKEN_BYTES,
         SLOTS=SLOTS,
-        TABLE_EVENTS=_message_references(*table_events, BATCH),
     )
     shared, operations = result.pop("output_channel"), result["operations"]
     for name, output in OUTPUTS.items():

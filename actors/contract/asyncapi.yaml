@@ -20,40 +20,49 @@ servers:
     description: RabbitMQ 3.10 to 4.x.
 
 channels:
-  events:
-    address: "{slot}.{role}"
-    title: Seat and table events
+  engineEvents:
+    address: "{slot}"
+    title: An engine's events
     description: >-
-      Publish to the exchange $EVENTS as persistent and mandatory, with publisher confirms. Resend
-      the same bytes until they are confirmed and not returned.
-    parameters:
+      Publish to the exchange $ENGINE_EXCHANGE as persistent and mandatory, with publisher confirms.
+      Resend the same bytes until they are confirmed and not returned.
+    parameters: &slot
       slot:
         description: >-
           `crc32(utf8(table_id)) % $SLOTS` in decimal: 4 for `table-7`, 55 for `t1`. A batch for
           several slots uses their slot group instead: $GROUPS.
         examples: ["55", 32-63]
-      role:
-        description: The publisher's role. An event that this role may not send is refused.
-        enum: [engine, gateway]
-        examples: [engine]
-    messages: $TABLE_EVENTS
-    bindings: &events
+    messages: $ENGINE_EVENTS
+    bindings:
       amqp:
         is: routingKey
-        exchange: {name: $EVENTS, type: topic, durable: true, autoDelete: false, vhost: /}
+        exchange: {name: $ENGINE_EXCHANGE, type: topic, durable: true, autoDelete: false, vhost: /}
+        bindingVersion: 0.3.0
+  gatewayEvents:
+    address: "{slot}"
+    title: A gateway's events for one table
+    description: Publish to the exchange $GATEWAY_EXCHANGE, in the same way as an engine.
+    parameters: *slot
+    messages: $GATEWAY_EVENTS
+    bindings: &gateway
+      amqp:
+        is: routingKey
+        exchange: {name: $GATEWAY_EXCHANGE, type: topic, durable: true, autoDelete: false, vhost: /}
         bindingVersion: 0.3.0
   eventsForAll:
     address: $BROADCAST_KEY
-    title: Events for all tables
-    description: Publish to the exchange $EVENTS, with this routing key.
+    title: A gateway's events for all tables
+    description: Publish to the exchange $GATEWAY_EXCHANGE, with this routing key.
     messages: $GLOBAL_EVENTS
-    bindings: *events
+    bindings: *gateway
   heartbeats:
     address: $HEARTBEAT_KEY
     title: Gateway heartbeats
-    description: Use this routing key for all but the first heartbeat after a reset.
+    description: >-
+      Use this routing key for all but the first heartbeat on a connection or after a reset. Any
+      other message with this key is dropped.
     messages: {gatewayHeartbeat: {$ref: "#/components/messages/gatewayHeartbeat"}}
-    bindings: *events
+    bindings: *gateway
   deadLetters:
     address: $DEAD_LETTERS
     title: Dead letters
@@ -66,11 +75,16 @@ channels:
         bindingVersion: 0.3.0
 
 operations:
-  receiveEvents:
+  receiveEngineEvents:
     action: receive
-    channel: {$ref: "#/channels/events"}
-    summary: Receive seat and table events from engines and gateways.
+    channel: {$ref: "#/channels/engineEvents"}
+    summary: Receive seat and table events from engines.
     bindings: &receive {amqp: {ack: true, bindingVersion: 0.3.0}}
+  receiveGatewayEvents:
+    action: receive
+    channel: {$ref: "#/channels/gatewayEvents"}
+    summary: Receive seat and table events from gateways.
+    bindings: *receive
   receiveEventsForAll:
     action: receive
     channel: {$ref: "#/channels/eventsForAll"}

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from actors.broker.slots import BROADCAST_KEY, routing_key
-from actors.broker.topology import EVENTS
+from actors.broker.topology import ENGINE_EVENTS, GATEWAY_EVENTS
 from actors.broker.transport import Message
 from actors.demo.game import BettingTurn, Game, Turn
 from actors.demo.hand_history import MAX_SEATS
@@ -80,9 +80,9 @@ class InputEvent:
         """The message for the broker."""
         is_broadcast = self.trigger is Trigger.GATEWAY_RESET
         is_engine = Role.ENGINE in EVENT_TYPES[self.trigger].roles
-        role = Role.ENGINE if is_engine else Role.GATEWAY
-        key = BROADCAST_KEY if is_broadcast else routing_key(self.table_id, role.value)
-        return Message(EVENTS, key, json.dumps(self.cloud_event).encode())
+        exchange = ENGINE_EVENTS if is_engine else GATEWAY_EVENTS
+        key = BROADCAST_KEY if is_broadcast else routing_key(self.table_id)
+        return Message(exchange, key, json.dumps(self.cloud_event).encode())
 
     @property
     def line(self) -> bytes:

@@ -11,7 +11,7 @@ from uuid import uuid4
 
 from actors.broker.clock import Clock
 from actors.broker.memory import MemoryBroker, MemoryTransport
-from actors.broker.topology import DECISIONS, EVENTS, WORKERS
+from actors.broker.topology import DECISIONS, EVENT_EXCHANGES, WORKERS
 from actors.broker.transport import (
     Binding,
     Connection,
@@ -142,7 +142,7 @@ class LiveRun:
         """
         queue = f"seatwarden.demo.{uuid4()}"
         topology = Topology(
-            exchanges=(Exchange(EVENTS), Exchange(DECISIONS)),
+            exchanges=tuple(map(Exchange, (*EVENT_EXCHANGES, DECISIONS))),
             queues=(Queue(queue, kind="private"),),
             bindings=(Binding(queue, DECISIONS),),
         )

@@ -15,8 +15,8 @@ MAX_SUSPECTS = 4096
 
 def dedup_key(delivery: Delivery) -> str:
     """Return the digest by which a redelivery is recognized."""
-    digest = blake2b(delivery.routing_key.encode(), digest_size=8)
-    digest.update(b"\0" + delivery.body)
+    digest = blake2b(f"{delivery.exchange}\0{delivery.routing_key}\0".encode(), digest_size=8)
+    digest.update(delivery.body)
     return digest.hexdigest()
 
 

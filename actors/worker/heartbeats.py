@@ -8,16 +8,21 @@ If the stream fails, gateways expire, which can only give their players more tim
 
 from collections import deque
 from collections.abc import Iterator
-from contextlib import suppress
 from statistics import median_low
 from typing import NamedTuple
 
 from msgspec.structs import replace
+from structlog.typing import FilteringBoundLogger
 
+from actors.broker.slots import HEARTBEAT_KEY
+from actors.broker.topology import GATEWAY_EVENTS
 from actors.broker.transport import Delivery
 from actors.worker.roles import authorize
+from actors.worker.telemetry.metrics import Metrics
 from actors.worker.ticks import Ticker
 from statecharts.base.states import Trigger
+from statecharts.base.time import SECOND
+from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event, decode
 
 MAX_WAITING = 10_000
@@ -26,6 +31,8 @@ SKEW_SAMPLES = 3
 """Their median disregards one delayed or misdated heartbeat, and soon follows a corrected clock."""
 MAX_SOURCES = 10_000
 """The number of gateways whose skew is remembered. A publisher can invent any number of sources."""
+LOG_INTERVAL = 10 * SECOND
+"""The least time between two log lines about dropped messages."""
 
 
 class DecodedHeartbeat(NamedTuple):
@@ -36,27 +43,43 @@ class DecodedHeartbeat(NamedTuple):
 
 
 class HeartbeatDecoder:
-    """Decodes and authorizes heartbeats, and dates them on the worker's clock."""
+    """Decodes heartbeats and dates them on the worker's clock. Counts and drops anything else."""
 
-    def __init__(self) -> None:
+    def __init__(self, log: FilteringBoundLogger, metrics: Metrics) -> None:
+        self._log = log
+        self._metrics = metrics
+        self._logged_at = 0
         self._skews: dict[str, tuple[int, ...]] = {}
         """How far ahead each gateway's last heartbeats were dated, least recently seen first."""
 
-    def decode(self, delivery: Delivery, stored_after: int, now: int) -> Event | None:
-        """Return the event, or None unless it is a valid and authorized heartbeat.
+    def decode(self, stored: Delivery, stored_after: int, now: int) -> DecodedHeartbeat | None:
+        """Return a valid heartbeat, or None for any other message.
 
         Args:
-            delivery: A sanitized message from the stream.
+            stored: A message from the stream.
             stored_after: A time before the broker stored it, in microseconds since the epoch.
             now: When it was read.
         """
-        with suppress(Exception):  # The first shard decodes it again, and reports the error.
-            event = decode(delivery.body)
-            if event.name is Trigger.GATEWAY_HEARTBEAT:
-                published = authorize(event, delivery)
-                date = self._date(event, stored_after, now)
-                return replace(published, timestamp=date, stored_after=stored_after)
-        return None
+        try:
+            event = decode(stored.body)
+        except Exception as error:  # noqa: BLE001 - no message may stop the worker
+            self._drop(error.detail if isinstance(error, EventRefusedError) else "unreadable", now)
+            return None
+        if event.name is not Trigger.GATEWAY_HEARTBEAT:
+            self._drop(f"{event.name} from {event.source} needs another routing key", now)
+            return None
+        # Only the gateways' exchange is bound to the stream. Nothing but the body is kept, because
+        # a publisher can choose the exchange, routing key and user that a stream reports.
+        delivery = Delivery(stored.tag, GATEWAY_EVENTS, HEARTBEAT_KEY, stored.body)
+        date = self._date(event, stored_after, now)
+        dated = replace(authorize(event, delivery), timestamp=date, stored_after=stored_after)
+        return DecodedHeartbeat(delivery, dated)
+
+    def _drop(self, reason: str, now: int) -> None:
+        self._metrics.dropped.inc()
+        if abs(now - self._logged_at) >= LOG_INTERVAL:
+            self._logged_at = now
+            self._log.error("invalid_heartbeats_dropped", reason=reason)
 
     def _date(self, event: Event, stored_after: int, now: int) -> int:
         """Return when a heartbeat was sent, given how far ahead its gateway's clock has been.

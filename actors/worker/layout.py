@@ -13,7 +13,7 @@ from actors.broker.slots import SLOTS
 from actors.broker.topology import (
     AUDIT,
     DEAD_LETTERS,
-    EVENTS,
+    EVENT_EXCHANGES,
     LAYOUT,
     PROBE_TYPE,
     Layout,
@@ -126,9 +126,10 @@ async def restore_routing(connection: Connection, layout: Layout, check: int) ->
     """
     exchanges = Topology(shared_topology().exchanges)
     problems = await connection.differences(exchanges)
-    probe = Message(EVENTS, f"{check % SLOTS}.probe", b"", kind=PROBE_TYPE, expires=1)
-    if not problems and await connection.publish(probe) is PublishResult.RETURNED:
-        problems = [f"bindings of '{EVENTS}': missing"]
+    for exchange in () if problems else EVENT_EXCHANGES:
+        probe = Message(exchange, str(check % SLOTS), b"", kind=PROBE_TYPE, expires=1)
+        if await connection.publish(probe) is PublishResult.RETURNED:
+            problems.append(f"bindings of '{exchange}': missing")
     if problems:
         await connection.declare(replace(exchanges, bindings=_shard_bindings(layout)))
     return problems

@@ -6,8 +6,7 @@ state outlives the lease: the next owner restores the shard from the journal.
 """
 
 import asyncio
-from collections import deque
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
@@ -52,8 +51,6 @@ MAX_BATCH_TIME = 30 * MILLISECOND
 """It is also closed after this long. Ticks wait meanwhile, which must not look like an outage."""
 MIN_BATCH_EVENTS = 16
 """Fewer events are not worth a commit of their own, however slow the machine."""
-MAX_INVALID = 256
-"""The most invalid or misrouted messages from the heartbeat stream that wait to be processed."""
 POISON_RETRY_SECONDS = 0.25
 """How long after a takeover a suspected poison message is retried. Doubles with each attempt."""
 DRAIN_SECONDS = 2.0
@@ -179,8 +176,6 @@ class Lease:
             restored.changes.watermark,
         )
         self._heartbeats = HeartbeatQueue(self._ticker)
-        self._invalid: deque[Delivery] = deque()
-        self._invalid_dropped = 0
         self._owner = Owner(context.name, clock.now())
         if lost:
             self._report_gap(Gap(lost, queue, restored.last_tick, clock.now()), restored)
@@ -246,13 +241,6 @@ class Lease:
         """Queue a gateway's heartbeat behind the deliveries that have arrived."""
         self._heartbeats.put(heartbeat, self._mailbox.last_tag)
 
-    def receive_invalid(self, delivery: Delivery) -> None:
-        """Queue any other message with the key of heartbeats, to be refused or rerouted."""
-        if len(self._invalid) < MAX_INVALID:
-            self._invalid.append(delivery)
-        else:
-            self._invalid_dropped += 1
-
     async def _loop(self, release: asyncio.Event, on_live: Callable[[], None]) -> None:
         clock, mailbox, next_batch = self._context.clock, self._mailbox, 0
         interval = from_seconds(self._context.options.commit_interval_seconds)
@@ -310,7 +298,6 @@ class Lease:
             for heartbeat in self._heartbeats.pop_before(delivery):
                 messages.extend(processor.process_heartbeat(heartbeat, now))
             messages.extend(self._process(delivery, now))
-        messages.extend(self._process_invalid(now))
         if self._mailbox:  # The batch was full, and a tick may be among the rest.
             self._mailbox.urgent.set()
         self._uncommitted += batch
@@ -349,15 +336,6 @@ class Lease:
         if attempts == MAX_ATTEMPTS + 1 and is_batch(delivery.body):
             return self._processor.split_poison_batch(delivery, now)
         return self._processor.dead_letter_poison(delivery, now)
-
-    def _process_invalid(self, now: int) -> Iterator[Message]:
-        """Fill the rest of a batch with invalid heartbeats, and report any that were dropped."""
-        while self._invalid and not self._is_batch_full(now):
-            yield from self._processor.process_body(self._invalid.popleft(), now)
-        if count := self._invalid_dropped:
-            self._invalid_dropped = 0
-            self._context.log.error("invalid_heartbeats_dropped", count=count)
-            self._context.metrics.dropped.inc(count)
 
     def _apply_outages(self) -> tuple[int, list[Message]]:
         """Stop the clocks for any outage before a batch. Return the time and the messages."""

@@ -9,8 +9,8 @@ import pydantic_core
 from msgspec.structs import replace
 from pydantic_core import to_json
 
-from actors.broker.slots import BROADCAST_KEY, GROUPS, SLOTS, slot_of
-from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS
+from actors.broker.slots import BROADCAST_KEY, GROUPS, SLOTS, routing_key, slot_of
+from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Headers, Message
 from actors.worker import roles
 from statecharts.base.time import to_rfc3339
@@ -36,7 +36,7 @@ _SENDER = "seatwarden-sender"
 PUBLISHER = "publisher"
 """Dead-letter header with the authenticated broker user that published the event."""
 
-_BOUND_PREFIXES = {BROADCAST_KEY, *GROUPS, *map(str, range(SLOTS))}
+_TABLE_KEYS = {*GROUPS, *map(str, range(SLOTS))}
 _SOURCE = re.compile(rb'"source"\s*:\s*("(?:[^"\\]|\\.){1,2048}+")')
 
 
@@ -84,9 +84,9 @@ def refusal_message(notice: EventRefused, refused: Delivery) -> Message:
     """Return the message that sends a refusal to its publisher's queue.
 
     A gateway can name an engine's source and turn, and that engine would then give the turn up. So
-    only a publisher that the broker lets use an engine's keys is addressed as an engine.
+    only what came through the engines' exchange is refused to an engine.
     """
-    if roles.is_key_checked(refused) and roles.role_of(refused.routing_key) is not Role.GATEWAY:
+    if roles.role_of(refused) is Role.ENGINE:
         return output_message(notice)
     gateways = [notice.recipient] if notice.recipient else []
     return output_message(notice.model_copy(update={"recipient": None}), gateways)
@@ -158,7 +158,7 @@ def select_owned(delivery: Delivery, slots: range) -> Delivery | None:
     Shards that share a slot group each receive its messages. Every element belongs to exactly one
     of them: the owner of its table or, if it is unreadable or misrouted, of the group's first slot.
     """
-    group = GROUPS.get(delivery.routing_key.partition(".")[0])
+    group = GROUPS.get(delivery.routing_key)
     if group is None or (group[0] in slots and group[-1] in slots):
         return delivery
     try:
@@ -180,22 +180,18 @@ def _slot_in_group(body: bytes, group: range) -> int:
 
 def unbatch(delivery: Delivery, element: bytes) -> Message:
     """Return a message that republishes one element of a batch to its slot or slot group."""
-    # Keep only the slot: replacing invalid UTF-8 may have made the rest of the key too long.
     # A batch routed by a CC header can have an unbound key, which would be retried forever.
-    prefix = delivery.routing_key.partition(".")[0]
-    return _republish(delivery, element, prefix if prefix in _BOUND_PREFIXES else "0", {})
+    key = delivery.routing_key
+    is_broadcast = key == BROADCAST_KEY and roles.role_of(delivery) is Role.GATEWAY
+    return _republish(delivery, element, key if is_broadcast or key in _TABLE_KEYS else "0", {})
 
 
 def reroute(delivery: Delivery, table_id: str) -> Message:
     """Return a message that republishes an event to its table's slot, or else to all shards."""
-    prefix = str(slot_of(table_id)) if table_id else BROADCAST_KEY
-    return _republish(delivery, delivery.body, prefix, {REROUTED: 1})
+    return _republish(delivery, delivery.body, routing_key(table_id), {REROUTED: 1})
 
 
-def _republish(delivery: Delivery, body: bytes, prefix: str, headers: Headers) -> Message:
-    """Keep the publisher's role and user. The broker must have checked the delivery's key."""
-    role = roles.role_of(delivery.routing_key)
-    key = prefix if role is None or prefix == BROADCAST_KEY else f"{prefix}.{role.value}"
-    return Message(
-        EVENTS, key, body, headers={**headers, ORIGINAL_PUBLISHER_HEADER: delivery.user or ""}
-    )
+def _republish(delivery: Delivery, body: bytes, key: str, headers: Headers) -> Message:
+    """Keep the publisher's role and user. The delivery must have a role."""
+    headers = {**headers, ORIGINAL_PUBLISHER_HEADER: delivery.user or ""}
+    return Message(delivery.exchange, key, body, headers=headers)

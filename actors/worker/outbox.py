@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.clock import Clock
-from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS
+from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS, EVENT_EXCHANGES
 from actors.broker.transport import Connection, Message, PublishResult
 from actors.worker.journal import OutboxEntry
 from actors.worker.messages import merge_batches
@@ -107,7 +107,7 @@ class Outbox:
         """Release all added messages for publishing."""
         for number, message in self._uncommitted:
             # A rerouted action must reach its shard before the turn's deadline.
-            if _is_decision(message) or message.exchange == EVENTS:
+            if _is_decision(message) or message.exchange in EVENT_EXCHANGES:
                 self._urgent.waiting.append(number)
             elif _is_refusal(message):
                 self._refusals.waiting.append(number)

@@ -109,12 +109,12 @@ class DeliveryProcessor:
             self.reporter.count(self._metrics.events, UNDECODED, SkipReason.DUPLICATE)
             return []
         owned = messages.select_owned(delivery, self._slots)
-        return self.process_body(owned, now) if owned else []
+        return self._process_body(owned, now) if owned else []
 
     # -- 2. Decode
 
-    def process_body(self, delivery: Delivery, now: int) -> list[Message]:
-        """Apply, reroute or refuse the contents of a message, without deduplicating it."""
+    def _process_body(self, delivery: Delivery, now: int) -> list[Message]:
+        """Apply, reroute or refuse the contents of a message."""
         try:
             messages.check_complete(delivery)
             batch = Batch(delivery.body) if is_batch(delivery.body) else None
@@ -246,7 +246,7 @@ class DeliveryProcessor:
 
         The events lose their place in the queue, but only the poison event is dead-lettered.
         """
-        if not roles.is_key_checked(delivery):  # Republishing would vouch for its key.
+        if roles.role_of(delivery) is None:  # It has no exchange to return to.
             return self.dead_letter_poison(delivery, now)
         self.deduplicator.register(delivery)
         self.events += 1

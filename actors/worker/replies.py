@@ -16,7 +16,7 @@ from statecharts.messages.outputs import Output
 MAX_PENDING = 10_000
 CONFIRM_SECONDS = 2.0
 _MAX_PROPERTY_BYTES = 255
-_REPLY_ADDRESS = re.compile(r"(amq[._]|reply\.)[ -~]+")
+_REPLY_ADDRESS = re.compile(r"amq[._][ -~]+")
 """A worker may write to every queue, so a requester must not be able to name just any."""
 
 
@@ -33,8 +33,8 @@ def check_query(query: Event, delivery: Delivery, *, is_here: bool) -> None:
     """Raise `EventRefusedError` if a query has no permitted reply address or is misrouted."""
     if not can_reply(delivery):
         detail = (
-            "reply_to: set this AMQP property to amq.rabbitmq.reply-to, a server-named queue or a"
-            " queue named reply.<name>; any correlation_id must be UTF-8"
+            "reply_to: set this AMQP property to amq.rabbitmq.reply-to; any correlation_id must"
+            " be UTF-8"
         )
     elif not is_here:
         # A rerouted query would lose its reply address, and its place behind earlier events.

@@ -1,44 +1,31 @@
 """Who published an event, and whether their role may send it.
 
-Engines and gateways are trusted within their role. The role is read from the routing key, which the
-broker's topic permissions limit for each user, and never from `source`, which anyone can claim.
+Engines and gateways are trusted within their role. Each role has an exchange, and the broker checks
+a user's write permission on every route to it: publishing, dead-lettering, an exchange binding or
+an alternate exchange. A publisher can choose its `source`, its headers and its routing key, so none
+of them says anything about its role.
 """
 
 from msgspec import structs
 
-from actors.broker.slots import BROADCAST_KEY, HEARTBEAT_KEY
-from actors.broker.topology import EVENTS
+from actors.broker.topology import ENGINE_EVENTS, GATEWAY_EVENTS
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery
 from actors.shard.published import PublishedEvent
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
 from statecharts.messages.payloads import Role
 
+EXCHANGES = {Role.ENGINE: ENGINE_EVENTS, Role.GATEWAY: GATEWAY_EVENTS}
+_ROLES = {exchange: role for role, exchange in EXCHANGES.items()}
 _HEADER_PREFIX = "seatwarden-"
-_ROLES = {role.value: role for role in Role}
 
 
-def role_of(routing_key: str) -> Role | None:
-    """Return the role that a routing key names, if any.
+def role_of(delivery: Delivery) -> Role | None:
+    """Return the role of a delivery from a queue, or None if it came through another exchange.
 
-    >>> [role_of(key) for key in ("55.engine.t1", "heartbeat", "55.t1")]
-    [<Role.ENGINE: 'engine'>, <Role.GATEWAY: 'gateway'>, None]
+    Never pass a stream's delivery: it takes its exchange from a header that a publisher can repeat.
     """
-    # The `$` in a topic permission also matches before a final newline, so a gateway can add one.
-    key = routing_key.removesuffix("\n")
-    if key in (BROADCAST_KEY, HEARTBEAT_KEY):
-        return Role.GATEWAY
-    return _ROLES.get(key.partition(".")[2].partition(".")[0])
-
-
-def is_key_checked(delivery: Delivery) -> bool:
-    """Return whether the broker has checked that a delivery's user may use its routing key.
-
-    It does so only for the exchange that a message is published to. A user who may declare a queue
-    can reach the service with any key through an exchange binding, an alternate exchange or
-    dead-lettering.
-    """
-    return delivery.exchange == EVENTS and not delivery.dead_lettered
+    return _ROLES.get(delivery.exchange)
 
 
 def resolve_publisher(delivery: Delivery, service_user: str) -> Delivery:
@@ -61,17 +48,12 @@ def authorize(event: Event, delivery: Delivery) -> PublishedEvent:
     """Return an event with the role and the user of its publisher.
 
     Raises:
-        EventRefusedError: With the code `forbidden-publisher`, unless the routing key proves a role
-            that may send the event's type.
+        EventRefusedError: With the code `forbidden-publisher`, unless the delivery came through the
+            exchange of a role that may send the event's type.
     """
-    role = role_of(delivery.routing_key)
-    if not is_key_checked(delivery):
-        detail = f"publish directly to {EVENTS}, not through another exchange or by dead-lettering"
-    elif role is None:
-        detail = "routing key: it has no role; use <slot>.engine or <slot>.gateway"
-    elif role not in event.type.roles:
-        [required] = event.type.roles
-        detail = f"routing key: {event.name} needs the role {required.value}, not {role.value}"
-    else:
-        return PublishedEvent.of(event, role, delivery.user)
-    raise EventRefusedError(RefusalCode.FORBIDDEN_PUBLISHER, detail, event.identity)
+    role = role_of(delivery)
+    if role is None or role not in event.type.roles:
+        allowed = " or ".join(name for name, each in _ROLES.items() if each in event.type.roles)
+        detail = f"exchange: publish {event.name} directly to {allowed}"
+        raise EventRefusedError(RefusalCode.FORBIDDEN_PUBLISHER, detail, event.identity)
+    return PublishedEvent.of(event, role, delivery.user)

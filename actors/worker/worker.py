@@ -12,7 +12,7 @@ from structlog.typing import FilteringBoundLogger
 
 from actors.broker.clock import Clock
 from actors.broker.streams import StreamMissingError
-from actors.broker.topology import WORKERS, Layout, is_probe, shared_topology
+from actors.broker.topology import HEARTBEATS, WORKERS, Layout, shared_topology
 from actors.broker.transport import (
     ConnectError,
     Connection,
@@ -25,9 +25,9 @@ from actors.broker.transport import (
     UnavailableError,
 )
 from actors.worker import layout
-from actors.worker.heartbeats import DecodedHeartbeat, HeartbeatDecoder
+from actors.worker.heartbeats import HeartbeatDecoder
 from actors.worker.lease import ActivePolicies, Lease, WorkerContext
-from actors.worker.messages import sanitize
+from actors.worker.live_stream import LiveStream
 from actors.worker.options import Options
 from actors.worker.replies import ReplyPublisher
 from actors.worker.roster import Roster
@@ -96,8 +96,9 @@ class Worker:
         self._options = options
         self._log = log
         self._name = name
-        self._heartbeats = HeartbeatDecoder()
-        self._roster = Roster(uuid4().hex, clock, self._update_readiness, self._forward_heartbeat)
+        self._heartbeats = HeartbeatDecoder(log, self.metrics)
+        self._heartbeat_stream = LiveStream(HEARTBEATS, clock, self._forward_heartbeat)
+        self._roster = Roster(uuid4().hex, clock, self._update_readiness)
         self._layout: Layout | None = None
         """The layout, unless the broker has been unreachable since it was read."""
         self._since = clock.now()
@@ -224,6 +225,7 @@ class Worker:
                     tasks.create_task(self._fail_when_lost(connection)),
                     tasks.create_task(_consume_probes(connection)),
                     tasks.create_task(roster.run(connection, live)),
+                    tasks.create_task(self._heartbeat_stream.run(connection)),
                     tasks.create_task(rebalance(connection, roster, self.supervisors)),
                     tasks.create_task(
                         self._maintain_topology(connection, active_layout, is_assumed)
@@ -269,17 +271,15 @@ class Worker:
                 self._log.error("topology_restored", problems=found)
             self._update_readiness()
 
-    def _forward_heartbeat(self, delivery: Delivery, stored_after: int) -> None:
+    def _forward_heartbeat(self, delivery: Delivery) -> None:
         """Pass a heartbeat to the leases. Until a shard is restored, no TTL is running in it."""
-        if is_probe(delivery) or self._connection is None:
+        stream = self._heartbeat_stream
+        if stream.is_delayed:  # A delayed heartbeat could hide a crash.
             return
-        delivery = sanitize(delivery, self._connection.user)
-        event = self._heartbeats.decode(delivery, stored_after, self._clock.now())
-        for supervisor in self.supervisors:
-            if supervisor.lease and event:
-                supervisor.lease.receive_heartbeat(DecodedHeartbeat(delivery, event))
-            elif supervisor.lease and supervisor.shard == 0:  # So that it is refused only once.
-                supervisor.lease.receive_invalid(delivery)
+        heartbeat = self._heartbeats.decode(delivery, stream.read_until, self._clock.now())
+        if heartbeat:
+            for lease in self.leases:
+                lease.receive_heartbeat(heartbeat)
 
     def set_policies(self, policies: Policies) -> None:
         """Apply these policies to new turns. Open turns keep their policy."""

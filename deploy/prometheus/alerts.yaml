@@ -77,7 +77,7 @@ groups:
         expr: increase(seatwarden_dropped_messages_total[10m]) > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} dropped messages that the broker repeatedly rejected."
+          summary: "{{ $labels.instance }} dropped undeliverable outputs or invalid heartbeats."
           runbook: deploy/runbooks.md#messagesdropped
 
       # The loss can be found at start-up, before the first scrape, which increase() would miss.

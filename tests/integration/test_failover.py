@@ -7,14 +7,15 @@ from typing import Any
 
 import aio_pika
 import pytest
-from aio_pika.abc import AbstractExchange, AbstractQueueIterator
+from aio_pika.abc import AbstractChannel, AbstractQueueIterator
 
-from actors.broker.topology import DECISIONS, EVENTS
+from actors.broker.slots import routing_key
+from actors.broker.topology import DECISIONS
 from actors.cli.settings import Settings
 from tests.conftest import Broker
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
-from tests.support.workers import key_for
+from tests.support.workers import exchange_for
 
 SETTINGS = {"SEATWARDEN_SHARDS": "1", "SEATWARDEN_ALL_CHANGES": "true"}
 TURN = {
@@ -30,7 +31,7 @@ TURN = {
 }
 
 
-async def publish(exchange: AbstractExchange, name: str, data: dict[str, Any]) -> None:
+async def publish(channel: AbstractChannel, name: str, data: dict[str, Any]) -> None:
     event = {
         "specversion": "1.0",
         "id": name,
@@ -40,7 +41,8 @@ async def publish(exchange: AbstractExchange, name: str, data: dict[str, Any]) -
         "subject": "t1/1",
         "data": data,
     }
-    await exchange.publish(aio_pika.Message(json.dumps(event).encode()), key_for(name, "t1"))
+    exchange = await channel.get_exchange(exchange_for(name))
+    await exchange.publish(aio_pika.Message(json.dumps(event).encode()), routing_key("t1"))
 
 
 async def read_until(outputs: AbstractQueueIterator, **fields: str) -> list[dict[str, Any]]:
@@ -72,13 +74,12 @@ async def test_standby_decides_a_turn_that_the_owner_opened(broker: Broker, faul
         ):
             await standby.wait_for("ready")
             channel = await connection.channel()
-            exchange = await channel.get_exchange(EVENTS)
             queue = await channel.declare_queue(exclusive=True)
             await queue.bind(DECISIONS, "#")
             async with asyncio.timeout(60), queue.iterator(no_ack=True) as outputs:
                 session = {"player_id": "p1", "session_id": "s1"}
-                await publish(exchange, "player.disconnected", session)
-                await publish(exchange, "turn.started", TURN)
+                await publish(channel, "player.disconnected", session)
+                await publish(channel, "turn.started", TURN)
                 # An output proves that the turn is in the journal.
                 events = await read_until(outputs, turn_id="h1-1")
                 assert not standby.logged("shard_acquired")
@@ -87,7 +88,7 @@ async def test_standby_decides_a_turn_that_the_owner_opened(broker: Broker, faul
 
                 events += await read_until(outputs, action="fold")
                 acted = {"hand_id": "h1", "turn_id": "h1-1", "action": "fold", "by": "decision"}
-                await publish(exchange, "turn.acted", acted)
+                await publish(channel, "turn.acted", acted)
                 events += await read_until(outputs, to="idle", turn_id="h1-1")
             await standby.wait_for("decision")
 

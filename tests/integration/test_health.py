@@ -8,7 +8,7 @@ from collections.abc import Callable
 from actors.broker.node import LOCALHOST
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key
-from actors.broker.topology import DECISIONS, EVENTS
+from actors.broker.topology import DECISIONS, ENGINE_EVENTS
 from actors.broker.transport import Binding, Message, PublishResult, Queue, Topology
 from tests.support.rabbitmq.nodes import Node
 from tests.support.service import Service
@@ -89,7 +89,7 @@ async def publish(url: str, event: bytes) -> None:
         Topology(queues=(queue,), bindings=(Binding(queue.name, DECISIONS, "#"),))
     )
     await connection.consume(queue.name, lambda _: received.set(), prefetch=10)
-    message = Message(EVENTS, routing_key("t1"), event)
+    message = Message(ENGINE_EVENTS, routing_key("t1"), event)
     assert await connection.publish(message) is PublishResult.CONFIRMED
     async with asyncio.timeout(TIMEOUT_SECONDS):
         await received.wait()

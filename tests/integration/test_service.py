@@ -16,7 +16,7 @@ from actors import policy as policies
 from actors.broker.clock import SystemClock
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key
-from actors.broker.topology import DECISIONS, EVENTS, shared_topology
+from actors.broker.topology import DECISIONS, ENGINE_EVENTS, shared_topology
 from actors.broker.transport import (
     Binding,
     Connection,
@@ -48,7 +48,7 @@ class Engine:
         """Start a turn and return its decision or refusal."""
         data = {**TURN, "turn_id": turn, "turn_seconds": 1, "to_call": 0, "policy": policy}
         body = encode_event("turn.started", turn, data, "t1/1", SystemClock().now())
-        message = Message(EVENTS, routing_key("t1"), body)
+        message = Message(ENGINE_EVENTS, routing_key("t1"), body)
         assert await self._connection.publish(message) is PublishResult.CONFIRMED
         return await asyncio.wait_for(self._outcomes[turn].get(), 60)
 

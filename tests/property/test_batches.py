@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 from msgspec import structs
 
 from actors.broker.slots import BROADCAST_KEY, routing_key
-from actors.broker.topology import EVENTS
+from actors.broker.topology import ENGINE_EVENTS, EVENT_EXCHANGES, GATEWAY_EVENTS
 from actors.broker.transport import Delivery, Message
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker.journal import Record
@@ -42,8 +42,9 @@ from tests.support.telemetry import counts
 BATCH_ERROR_PREFIX = re.compile(r"batch element at index \d+: ")
 LOG = structlog.wrap_logger(structlog.ReturnLogger())
 QUEUE = "shard"
-KEYS = st.sampled_from(
-    [routing_key("t1"), routing_key("t1", "gateway")] * 4 + [routing_key("another"), BROADCAST_KEY]
+ROUTES = st.sampled_from(
+    [(exchange, routing_key("t1")) for exchange in EVENT_EXCHANGES] * 4
+    + [(ENGINE_EVENTS, routing_key("another")), (GATEWAY_EVENTS, BROADCAST_KEY)]
 )
 
 
@@ -64,7 +65,8 @@ class Group:
     """Seconds since the previous group."""
     bodies: Sequence[tuple[bytes, bool]]
     """Each message, and whether it begins a new batch."""
-    key: str
+    route: tuple[str, str]
+    """The exchange and the routing key."""
     fails_over: bool
     """Whether a new worker then takes over and receives the whole group again."""
 
@@ -76,7 +78,7 @@ GROUPS = st.lists(
         st.lists(
             st.tuples(seat_events() | seat_events() | BODIES, st.booleans()), min_size=1, max_size=8
         ),
-        KEYS,
+        ROUTES,
         st.booleans(),
     ),
     max_size=6,
@@ -189,9 +191,7 @@ def test_batch_is_equivalent_to_single_events(groups: list[Group]) -> None:
             (batched, to_batches(group.bodies)),
         ):
             owner.clock.advance(group.wait * SECOND)
-            deliveries = [
-                Delivery(tag, EVENTS, group.key, body) for tag, body in enumerate(bodies, 1)
-            ]
+            deliveries = [Delivery(tag, *group.route, body) for tag, body in enumerate(bodies, 1)]
             owner.process(deliveries)
             if group.fails_over:
                 owner.fail_over()

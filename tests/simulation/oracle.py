@@ -17,7 +17,14 @@ from typing import Any
 
 from actors.broker.memory import Stream
 from actors.broker.slots import BROADCAST_KEY, GROUPS, is_routed_correctly, slot_of
-from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DEAD_LETTERS, DECISIONS, PROBE_TYPE
+from actors.broker.topology import (
+    AUDIT,
+    DEAD_LETTER_EXCHANGE,
+    DEAD_LETTERS,
+    DECISIONS,
+    ENGINE_EVENTS,
+    PROBE_TYPE,
+)
 from actors.broker.transport import Delivery, Message
 from actors.shard.published import PublishedEvent
 from actors.worker import messages
@@ -194,7 +201,7 @@ class Oracle:
             message = entry.message
             if message.kind in {TICK_TYPE, PROBE_TYPE}:
                 continue
-            group = GROUPS.get(message.routing_key.partition(".")[0])
+            group = GROUPS.get(message.routing_key)
             for body in _elements(message.body):
                 table = re.search(rb'"subject": "([^/"]*)', body)
                 slot = slot_of(table[1].decode()) if table else -1
@@ -396,7 +403,7 @@ def _decode_arrival(message: Message, at: int) -> Arrival:
         event = decode(message.body)
     except EventRefusedError:
         return Arrival(message, at, None)
-    role = Role.ENGINE if message.routing_key.endswith(".engine") else Role.GATEWAY
+    role = Role.ENGINE if message.exchange == ENGINE_EVENTS else Role.GATEWAY
     event = PublishedEvent.of(event, role, None)
     is_correct = is_routed_correctly(message.routing_key, event.table_id)
     is_rerouted = not is_correct and messages.REROUTED not in message.headers

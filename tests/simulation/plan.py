@@ -11,15 +11,16 @@ import json
 import math
 import random
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
-from actors.broker.slots import BROADCAST_KEY, GROUPS
+from actors.broker.slots import BROADCAST_KEY, GROUPS, routing_key
 from actors.worker.options import Options
 from statecharts.base.digests import digest128
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339, to_rfc3339
 from statecharts.policies.fields import GraceTier
 from statecharts.policies.policy import Policies, Policy
-from tests.support.workers import key_for
+from tests.support.workers import exchange_for
 
 START = from_rfc3339("2026-03-01T12:00:00Z")
 HORIZON = 16.0
@@ -66,6 +67,7 @@ class ScheduledMessage:
     """A message to publish, and when (seconds from the start)."""
 
     at: float
+    exchange: str
     key: str
     body: bytes
 
@@ -338,14 +340,15 @@ class _TableGenerator:
         body = json.dumps(event).encode()
         if key is None:
             table = self._table if rng.random() > 0.02 else f"t{rng.randrange(99)}"
-            key = key_for(name, table)
-        self.messages.append(ScheduledMessage(at + late, key, body))
+            key = routing_key(table)
+        scheduled = partial(ScheduledMessage, exchange=exchange_for(name), key=key)
+        self.messages.append(scheduled(at + late, body=body))
         while rng.random() < 0.08:
             duplicate = json.dumps(event | _trace(f"{event['id']} {len(self.messages)}")).encode()
-            self.messages.append(ScheduledMessage(at + late + rng.uniform(0, 4), key, duplicate))
+            self.messages.append(scheduled(at + late + rng.uniform(0, 4), body=duplicate))
         if rng.random() < 0.01:
             garbage = rng.choice(GARBAGE) or f"{len(self.messages)}".encode()
-            self.messages.append(ScheduledMessage(at, key, garbage))
+            self.messages.append(scheduled(at, body=garbage))
 
 
 def _messages(rng: random.Random) -> list[ScheduledMessage]:
@@ -376,18 +379,17 @@ def _batched(messages: list[ScheduledMessage], seed: int) -> tuple[ScheduledMess
     waiting: dict[tuple[str, str], list[ScheduledMessage]] = {}
 
     def flush(route: tuple[str, str]) -> None:
-        batch, (slot, role) = waiting.pop(route), route
+        batch, (slot, exchange) = waiting.pop(route), route
         elements = [item.body for item in batch]
         if rng.random() < 0.1:
             elements.insert(rng.randint(0, len(elements)), rng.choice(INVALID_ELEMENTS))
         space = rng.choice((b"", b" ", b"\n"))
         body = b"[" + (b"," + space).join(elements) + space + b"]"
-        key = f"{slot}.{role}" if slot in GROUPS else batch[0].key
-        scheduled.append(ScheduledMessage(batch[-1].at, key, body))
+        key = slot if slot in GROUPS else batch[0].key
+        scheduled.append(ScheduledMessage(batch[-1].at, exchange, key, body))
 
     for message in messages:
-        slot, _, role = message.key.partition(".")
-        route = groups.get(slot, slot), role or "gateway"
+        route = groups.get(message.key, message.key), message.exchange
         if rng.random() < 0.03:  # Misroute the message.
             route = rng.choice([route, *(other for other in waiting if other[1] == route[1])])
         if waiting.get(route) and message.at - waiting[route][0].at > max_wait:

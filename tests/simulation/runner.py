@@ -11,7 +11,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from unittest import mock
 
-from actors.broker.topology import DECISIONS, EVENTS, shared_topology
+from actors.broker.topology import DECISIONS, shared_topology
 from actors.broker.transport import Binding, Message, Queue, Topology
 from tests.simulation.faults import inject_fault
 from tests.simulation.loop import SimLoop, StuckError
@@ -82,7 +82,7 @@ async def _simulate(world: World) -> None:
     for index in range(world.plan.workers):
         world.spawn(world.start(index, world.rng.uniform(0, 0.5)))
     for message in world.plan.messages:
-        world.spawn(world.publish(message.at, Message(EVENTS, message.key, message.body)))
+        world.spawn(world.publish(message.at, Message(message.exchange, message.key, message.body)))
     for fault in world.plan.faults:
         world.spawn(inject_fault(world, fault))
     while world.tasks:

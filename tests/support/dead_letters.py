@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from actors.broker.slots import routing_key
-from actors.broker.topology import DEAD_LETTER_EXCHANGE, DEFAULT_RETENTION, EVENTS
+from actors.broker.topology import DEAD_LETTER_EXCHANGE, DEFAULT_RETENTION, ENGINE_EVENTS
 from actors.broker.transport import Connection, Delivery, Message
 from actors.worker import layout
 from actors.worker.messages import dead_letter
@@ -40,7 +40,7 @@ def make_dead_letter(
     seconds: float = 0,
 ) -> Message:
     """Return a dead letter as a worker would publish it, refused `seconds` after `NOW`."""
-    delivery = Delivery(1, EVENTS, routing_key("t1"), body)
+    delivery = Delivery(1, ENGINE_EVENTS, routing_key("t1"), body)
     received = NOW + round(seconds * SECOND)
     if code not in set(RefusalCode):
         return Message(DEAD_LETTER_EXCHANGE, str(code), body, headers={"code": str(code)})

@@ -10,8 +10,8 @@ from uuid import uuid4
 
 from actors.broker.memory import MemoryTransport
 from actors.broker.rabbitmq import RabbitTransport
-from actors.broker.slots import BROADCAST_KEY, routing_key
-from actors.broker.topology import DECISIONS, EVENTS, Layout
+from actors.broker.slots import routing_key
+from actors.broker.topology import DECISIONS, Layout
 from actors.broker.transport import Binding, Delivery, Message, PublishResult, Queue, Topology
 from statecharts.messages.outputs import gateway_key, routing_token
 from statecharts.messages.payloads import Role
@@ -37,6 +37,11 @@ class Backend:
     harness: WorkerHarness
     user: str
 
+    @property
+    def exchange(self) -> str:
+        """The exchange of the user's role."""
+        return f"seatwarden.events.{self.user}"
+
     def encode(
         self, name: str, data: Mapping[str, Any], subject: str = "t1/1", source: str = ""
     ) -> bytes:
@@ -48,14 +53,12 @@ class Backend:
         self, name: str, data: Mapping[str, Any], subject: str = "t1/1", source: str = ""
     ) -> None:
         """Publish an event with the correct routing key, and let 1 ms pass."""
-        key = routing_key(subject.partition("/")[0], self.user) if subject else BROADCAST_KEY
+        key = routing_key(subject.partition("/")[0])
         await self.send_body(self.encode(name, data, subject, source), key)
 
     async def send_body(self, body: bytes, key: str = "") -> None:
         """Publish an encoded event, and let 1 ms pass."""
-        await self.publish(
-            Message(EVENTS, key or routing_key("t1", self.user), body, user=self.user)
-        )
+        await self.publish(Message(self.exchange, key or routing_key("t1"), body, user=self.user))
 
     async def publish(self, message: Message) -> None:
         """Publish a message, and let 1 ms pass."""
@@ -77,12 +80,12 @@ class Backend:
     async def query(self) -> dict[str, Any]:
         """Return the `table.state` event of table t1."""
         replies: list[Delivery] = []
-        queue = f"reply.{uuid4().hex}"
+        queue = f"amq.gen-{uuid4().hex}"
         connection = await MemoryTransport(self.harness.broker, user=self.user).connect()
         await connection.declare(Topology(queues=(Queue(queue),)))
         await connection.consume(queue, replies.append, prefetch=1)
-        body, key = self.encode("table.query", {}, "t1"), routing_key("t1", self.user)
-        await self.publish(Message(EVENTS, key, body, user=self.user, reply_to=queue))
+        body, key = self.encode("table.query", {}, "t1"), routing_key("t1")
+        await self.publish(Message(self.exchange, key, body, user=self.user, reply_to=queue))
         await connection.close()
         reply: dict[str, Any] = json.loads(replies[0].body)
         return reply

@@ -19,7 +19,14 @@ import structlog
 from actors import policy as policies
 from actors.broker.memory import MemoryTransport
 from actors.broker.slots import routing_key
-from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS, Layout, shared_topology
+from actors.broker.topology import (
+    DEAD_LETTERS,
+    DECISIONS,
+    ENGINE_EVENTS,
+    GATEWAY_EVENTS,
+    Layout,
+    shared_topology,
+)
 from actors.broker.transport import (
     Binding,
     Connection,
@@ -78,10 +85,10 @@ def encode_event(
     return json.dumps(event).encode()
 
 
-def key_for(event_type: str, subject: str = "t1") -> str:
-    """Return the routing key of an event type's usual publisher. The type may be short or full."""
+def exchange_for(event_type: str) -> str:
+    """Return the exchange of an event type's usual publisher. The type may be short or full."""
     is_gateway = re.search(r"player\.(dis)?connected|gateway\.", event_type)
-    return routing_key(subject.partition("/")[0], "gateway" if is_gateway else "engine")
+    return GATEWAY_EVENTS if is_gateway else ENGINE_EVENTS
 
 
 def turn_started(turn_id: str = "u1", subject: str = "t1/1", **changes: Any) -> bytes:
@@ -195,12 +202,16 @@ class WorkerHarness:
         body = encode_event(
             name, f"e{next(self._ids)}", data, subject, timestamp, **(attributes or {})
         )
-        await self.publish_raw(body, key or key_for(name, subject))
+        await self.publish_raw(
+            body, key or routing_key(subject.partition("/")[0]), exchange_for(name)
+        )
 
-    async def publish_raw(self, body: bytes, key: str, **headers: str) -> None:
+    async def publish_raw(
+        self, body: bytes, key: str, exchange: str = ENGINE_EVENTS, /, **headers: str
+    ) -> None:
         """Publish a message body and let the worker process it."""
         assert self._backend is not None
-        message = Message(EVENTS, key, body, headers=headers)
+        message = Message(exchange, key, body, headers=headers)
         assert await self._backend.publish(message) is PublishResult.CONFIRMED
         await settle()
 

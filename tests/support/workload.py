@@ -12,7 +12,6 @@ from itertools import count
 from random import Random
 from typing import Any, NamedTuple
 
-from actors.broker.slots import routing_key
 from statecharts.base.time import SECOND, from_seconds, to_rfc3339
 
 SEATS_PER_TABLE = 6
@@ -33,7 +32,6 @@ class TimedEvent(NamedTuple):
     """An encoded event and the time at which it is to be published."""
 
     time: int
-    routing_key: str
     body: bytes
 
 
@@ -98,7 +96,7 @@ class Turn:
             "data": data,
         }
         body = json.dumps(event, separators=(",", ":")).encode()
-        return TimedEvent(time, routing_key(self.table_id, role), body)
+        return TimedEvent(time, body)
 
 
 @dataclass(frozen=True)

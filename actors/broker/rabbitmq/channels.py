@@ -225,7 +225,5 @@ def _to_delivery(message: DeliveredMessage) -> Delivery:
         user=properties.user_id or None,
         reply_to=properties.reply_to or None,
         correlation_id=properties.correlation_id or None,
-        # A stream keeps only the headers with simple values.
-        dead_lettered="x-death" in headers or "x-first-death-reason" in headers,
         can_expire=bool(properties.expiration),
     )

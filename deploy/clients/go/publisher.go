@@ -78,7 +78,7 @@ func (p *publisher) encode(e event) (key string, message amqp.Publishing, err er
 	key = "all"
 	if e.subject != "" {
 		table, _, _ := strings.Cut(e.subject, "/")
-		key = fmt.Sprintf("%d.%s", slotOf(table), p.role)
+		key = fmt.Sprint(slotOf(table))
 		envelope["subject"] = e.subject
 	}
 	message.Body, err = json.Marshal(envelope)
@@ -90,7 +90,7 @@ func (p *publisher) send(ctx context.Context, key string, message amqp.Publishin
 		return err
 	}
 	message.UserId = p.user
-	err := p.channel.PublishWithContext(ctx, "seatwarden.events", key, true, false, message)
+	err := p.channel.PublishWithContext(ctx, "seatwarden.events."+p.role, key, true, false, message)
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ var (
 	plainSource = regexp.MustCompile(`^[\w.:/@-]{1,96}$`)
 )
 
-// slotOf returns the table's slot, which is the first part of the routing key.
+// slotOf returns the table's slot, which is the routing key of its events.
 func slotOf(tableID string) uint32 {
 	return crc32.ChecksumIEEE([]byte(tableID)) % 256
 }

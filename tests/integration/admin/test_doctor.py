@@ -157,7 +157,7 @@ async def test_missing_virtual_host(broker: Broker) -> None:
         (("^$", ".*", ".*"), "no permission to configure"),
         ((".*", "^seatwarden", ".*"), "no permission to write to amq.default"),
         ((".*", ".*", "^$"), "no permission to read"),
-        ((".*", "^amq.default$", ".*"), "no permission to write to seatwarden.events"),
+        ((".*", "^amq.default$", ".*"), "no permission to write to seatwarden.events.engine"),
     ],
 )
 async def test_missing_permission(
@@ -196,7 +196,7 @@ async def test_altered_topology(broker: Broker) -> None:
     assert any(
         "x-max-length" in finding.message and "delete it" in finding.remedy for finding in findings
     )
-    assert any("routing key 128-159.#" in finding.message for finding in findings)
+    assert any("routing key 128-159" in finding.message for finding in findings)
 
 
 async def test_shard_count_mismatch_is_a_warning(broker: Broker) -> None:

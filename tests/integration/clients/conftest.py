@@ -6,7 +6,7 @@ import aio_pika
 import pytest
 from aio_pika.abc import AbstractChannel
 
-from actors.broker.topology import DECISIONS, EVENTS
+from actors.broker.topology import DECISIONS, EVENT_EXCHANGES
 from tests.conftest import Broker
 from tests.support.rabbitmq.proxy import Proxy
 
@@ -19,7 +19,7 @@ async def channel(
     monkeypatch.setattr("seatwarden_client.client.FIRST_REPLY_SECONDS", 0)
     async with await aio_pika.connect(broker.url) as connection:
         channel = await connection.channel()
-        for exchange in (EVENTS, DECISIONS):
+        for exchange in (*EVENT_EXCHANGES, DECISIONS):
             await channel.declare_exchange(exchange, "topic", durable=True)
         yield channel
 

@@ -6,7 +6,7 @@ import gc
 import pytest
 from aio_pika.abc import AbstractChannel
 
-from actors.broker.topology import EVENTS
+from actors.broker.topology import GATEWAY_EVENTS
 from seatwarden_client import AccessDeniedError, Engine, Gateway
 from tests.conftest import Broker
 from tests.support.clients import answer, until
@@ -27,7 +27,7 @@ async def test_closing_leaves_nothing_behind(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     """The gateways close at every stage of a heartbeat and of a ping."""
-    await (await channel.declare_queue("events", durable=True)).bind(EVENTS, "#")
+    await (await channel.declare_queue("events", durable=True)).bind(GATEWAY_EVENTS, "#")
     proxy.delay(0.02)
     connected = asyncio.Barrier(9)
 

@@ -9,7 +9,7 @@ import pytest
 from aio_pika import Message
 from aio_pika.abc import AbstractChannel
 
-from actors.broker.topology import DECISIONS, EVENTS
+from actors.broker.topology import DECISIONS, ENGINE_EVENTS
 from seatwarden_client import (
     Engine,
     OutputEvent,
@@ -167,7 +167,7 @@ async def test_deleted_queue_is_declared_again(
 ) -> None:
     handler = Handler()
     async with Engine(url, on_event=handler) as engine:
-        await (await channel.declare_queue(exclusive=True)).bind(EVENTS, "#")
+        await (await channel.declare_queue(exclusive=True)).bind(ENGINE_EVENTS, "#")
         await channel.queue_delete(QUEUE)
         await until(lambda: "cancelled the consumer" in caplog.text)
         await engine.publish(TableClosed(table_id="t1"))  # Confirmed after the reconnect.

@@ -16,7 +16,7 @@ from websockets.asyncio import client, server
 from websockets.exceptions import ConnectionClosed
 from websockets.sync import server as sync_server
 
-from actors.broker.topology import EVENTS
+from actors.broker.topology import GATEWAY_EVENTS
 from seatwarden_client import Gateway, Session, sync
 from tests.support.clients import answer, until
 
@@ -54,7 +54,7 @@ async def events(channel: AbstractChannel) -> list[Event]:
         received.extend(body if isinstance(body, list) else [body])
 
     queue = await channel.declare_queue(exclusive=True)
-    await queue.bind(EVENTS, "#")
+    await queue.bind(GATEWAY_EVENTS, "#")
     await queue.consume(collect, no_ack=True)
     return received
 

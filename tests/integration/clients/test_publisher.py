@@ -13,7 +13,7 @@ import aio_pika
 import pytest
 from aio_pika.abc import AbstractChannel, AbstractIncomingMessage, AbstractQueue
 
-from actors.broker.topology import DECISIONS, EVENTS
+from actors.broker.topology import DECISIONS, ENGINE_EVENTS, EVENT_EXCHANGES, GATEWAY_EVENTS
 from seatwarden_client import (
     BufferFullError,
     ClientClosedError,
@@ -36,7 +36,8 @@ TABLES = ("t1", "t2", "t5")  # t1 and t5 share a slot group.
 
 async def bound_queue(channel: AbstractChannel, key: str = "#") -> AbstractQueue:
     queue = await channel.declare_queue("events", durable=True)
-    await queue.bind(EVENTS, key)
+    for exchange in EVENT_EXCHANGES:
+        await queue.bind(exchange, key)
     return queue
 
 
@@ -118,9 +119,9 @@ async def test_gateway_restates_its_sessions(
             proxy.cut()
         else:
             monkeypatch.setattr("seatwarden_client.gateway.LATE_SECONDS", 0.5)
-            await queue.unbind(EVENTS, "#")
+            await queue.unbind(GATEWAY_EVENTS, "#")
             await asyncio.sleep(1)
-            await queue.bind(EVENTS, "#")
+            await queue.bind(GATEWAY_EVENTS, "#")
         after = await read_until_heartbeat_for_all()
     reset = next(event for event in after if "reset" in event["type"])
     last = {event["data"].get("player_id"): event for event in before}
@@ -151,7 +152,7 @@ async def test_gateway_lifecycle(url: str, queue: AbstractQueue) -> None:
     sessions_events = ["connected", "connected", "disconnected"]
     assert names(messages) == ["reset", "heartbeat", *sessions_events, "reset"]
     assert len({json.loads(body)["data"]["session_id"] for body in bodies(messages)[2:4]}) == 2
-    assert {message.routing_key for message in messages} == {"55.gateway", "32-63.gateway", "all"}
+    assert {message.routing_key for message in messages} == {"55", "32-63", "all"}
     age = datetime.now(UTC) - datetime.fromisoformat(json.loads(bodies(messages)[4])["time"])
     assert age // timedelta(hours=1) == 1
     first = messages[0]
@@ -162,14 +163,14 @@ async def test_gateway_lifecycle(url: str, queue: AbstractQueue) -> None:
 
 async def test_heartbeats_wait_for_a_stuck_disconnect(url: str, channel: AbstractChannel) -> None:
     queue = await bound_queue(channel, "all")
-    await queue.bind(EVENTS, "heartbeat")
+    await queue.bind(GATEWAY_EVENTS, "heartbeat")
     async with Gateway(url, heartbeat_seconds=0.01) as gateway:
         with gateway.watch("p1", answer) as session:
             session.join("t1", 1)
         await asyncio.sleep(0.2)
         assert set(names(await drain(queue))) <= {"reset", "heartbeat"}
         repaired = datetime.now(UTC)
-        await queue.bind(EVENTS, "#")
+        await queue.bind(GATEWAY_EVENTS, "#")
         messages = (await receive(queue, 3))[:3]
     assert names(messages) == ["connected", "disconnected", "heartbeat"]
     assert messages[2].routing_key == "heartbeat"
@@ -258,12 +259,12 @@ async def test_broker_alarm_does_not_block_close(url: str, shared_node: Node) ->
 async def test_order_survives_a_broker_crash(own_node: Node) -> None:
     async with await aio_pika.connect(own_node.url) as connection:
         channel = await connection.channel()
-        await channel.declare_exchange(EVENTS, "topic", durable=True)
+        await channel.declare_exchange(ENGINE_EVENTS, "topic", durable=True)
         await channel.declare_exchange(DECISIONS, "topic", durable=True)
         queue = await channel.declare_queue(
             "events", durable=True, arguments={"x-queue-type": "quorum"}
         )
-        await queue.bind(EVENTS, "#")
+        await queue.bind(ENGINE_EVENTS, "#")
     async with Engine(own_node.url) as publisher:
         await asyncio.to_thread(own_node.restart)  # Flushes the topology to disk on RabbitMQ 3.
         confirmations = publish_rounds(publisher, 20)
@@ -278,7 +279,7 @@ async def test_order_survives_a_broker_crash(own_node: Node) -> None:
 
 
 async def test_returned_batch_restarts_with_one_event(url: str, channel: AbstractChannel) -> None:
-    queue = await bound_queue(channel, "55.#")
+    queue = await bound_queue(channel, "55")
     async with Engine(url) as publisher:
         ids = await asyncio.gather(*(publisher.publish(EVENT) for _ in range(3)))
     assert [json.loads(message.body)["id"] for message in await drain(queue)] == ids
@@ -287,13 +288,13 @@ async def test_returned_batch_restarts_with_one_event(url: str, channel: Abstrac
 async def test_unroutable_event_blocks_only_its_slot_group(
     url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
 ) -> None:
-    queue = await bound_queue(channel, "4.#")
+    queue = await bound_queue(channel, "4")
     async with Engine(url) as publisher:
         blocked = [publisher.publish(EVENT) for _ in range(2)]
         await until(lambda: "unroutable" in caplog.text)
         other_id = await publisher.publish(TableClosed(table_id="table-7"))
         assert publisher.pending == 2
-        await queue.bind(EVENTS, "#")
+        await queue.bind(ENGINE_EVENTS, "#")
         ids = await asyncio.gather(*blocked)
     assert [json.loads(message.body)["id"] for message in await drain(queue)] == [other_id, *ids]
 
@@ -304,7 +305,7 @@ async def test_nack_is_retried(
     queue = await channel.declare_queue(
         exclusive=True, arguments={"x-max-length": 1, "x-overflow": "reject-publish"}
     )
-    await queue.bind(EVENTS, "55.#")
+    await queue.bind(ENGINE_EVENTS, "55")
     async with Engine(url) as publisher:
         await publisher.publish(EVENT)
         confirmation = publisher.publish(EVENT)
@@ -317,13 +318,13 @@ async def test_nack_is_retried(
 async def test_waits_for_the_broker_and_the_exchange(
     url: str, proxy: Proxy, channel: AbstractChannel
 ) -> None:
-    await channel.exchange_delete(EVENTS)
+    await channel.exchange_delete(ENGINE_EVENTS)
     await proxy.refuse()
     async with Engine(url) as publisher:
         confirmation = publisher.publish(EVENT)
         await proxy.restore()
         await until(lambda: "NOT_FOUND" in str(publisher.last_error))
-        await channel.declare_exchange(EVENTS, "topic", durable=True)
+        await channel.declare_exchange(ENGINE_EVENTS, "topic", durable=True)
         await bound_queue(channel)
         await confirmation
         assert publisher.last_error is None
@@ -374,7 +375,7 @@ async def test_batches_respect_the_service_limits(
     async with Engine(url) as publisher:
         ids = await asyncio.gather(*(publisher.publish(event) for _ in range(count)))
     single, full, _ = messages = await drain(queue)
-    assert (single.routing_key, full.routing_key) == ("55.engine", "32-63.engine")
+    assert (single.routing_key, full.routing_key) == ("55", "32-63")
     assert full.content_type == batches.CONTENT_TYPE
     assert len(full.body) <= 64 * 1024
     assert [json.loads(body)["id"] for body in bodies(messages)] == ids

@@ -7,7 +7,7 @@ from unittest.mock import patch
 import pytest
 from aio_pika.abc import AbstractChannel
 
-from actors.broker.topology import EVENTS
+from actors.broker.topology import EVENT_EXCHANGES
 from seatwarden_client import Engine, Gateway
 
 
@@ -18,7 +18,8 @@ from seatwarden_client import Engine, Gateway
 async def test_processes_with_one_name_run_together(
     url: str, channel: AbstractChannel, name: str | None, host: str, expected: str
 ) -> None:
-    await (await channel.declare_queue("events", durable=True)).bind(EVENTS, "#")
+    for exchange in EVENT_EXCHANGES:
+        await (await channel.declare_queue("events", durable=True)).bind(exchange, "#")
     with patch("socket.gethostname", return_value=host):
         clients = [role(url, name=name) for role in (Engine, Engine, Gateway)]
     async with clients[0], clients[1], clients[2]:

@@ -4,6 +4,7 @@ import asyncio
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager
+from datetime import UTC, datetime
 from functools import partial
 from typing import Any
 from uuid import uuid4
@@ -11,6 +12,7 @@ from uuid import uuid4
 import aio_pika
 import pytest
 from aiormq.abc import AbstractChannel
+from aiormq.exceptions import AMQPError
 from pamqp.commands import Basic
 
 from actors.broker.clock import SystemClock
@@ -18,8 +20,7 @@ from actors.broker.node import Installation
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import HEARTBEAT_KEY, routing_key
 from actors.broker.streams import find_end_offset, read_range
-from actors.broker.topology import EVENTS, HEARTBEATS
-from actors.broker.transport import Delivery
+from actors.broker.topology import DECISIONS, ENGINE_EVENTS, GATEWAY_EVENTS, ROSTER
 from tests.support.cli import invoke
 from tests.support.publishers import foreign_slot
 from tests.support.service import Service
@@ -29,7 +30,10 @@ from tests.system.deployment.broker import DeployedBroker, deploy
 SHARDS = 2
 SETTINGS = {"SEATWARDEN_SHARDS": str(SHARDS)}
 FORBIDDEN = "forbidden-publisher"
-ENGINE_KEY = routing_key("t1")
+KEY = routing_key("t1")
+TIMESTAMP = datetime(2026, 1, 1, tzinfo=UTC)
+WORKERS_USER = bytearray(b"\x00\x53\x73\xc0\x0e\x02\x40\xa0\x0aseatwarden")
+"""An AMQP 1.0 properties section with that `user-id`."""
 
 
 @pytest.fixture(scope="module")
@@ -40,12 +44,18 @@ def deployed(installation: Installation) -> Iterator[DeployedBroker]:
         yield broker
 
 
+@asynccontextmanager
+async def serve(broker: DeployedBroker) -> AsyncIterator[Service]:
+    async with Service(broker.url("seatwarden"), SETTINGS) as worker:
+        await worker.wait_for("ready")
+        yield worker
+        assert await worker.stop() == 0
+
+
 @pytest.fixture
 async def served(deployed: DeployedBroker) -> AsyncIterator[DeployedBroker]:
-    async with Service(deployed.url("seatwarden"), SETTINGS) as worker:
-        await worker.wait_for("ready")
+    async with serve(deployed):
         yield deployed
-        assert await worker.stop() == 0
 
 
 @asynccontextmanager
@@ -60,10 +70,26 @@ def forged_turn(id_: str) -> bytes:
     return encode_event("turn.started", id_, data, "t1/1", SystemClock().now())
 
 
+class HostileProperties(Basic.Properties):
+    """Encodes what pamqp would not: a repeated header, and a timestamp that it cannot decode."""
+
+    def marshal(self) -> bytes:
+        encoded = super().marshal().replace(b"X-", b"x-")
+        return encoded.replace(int(TIMESTAMP.timestamp()).to_bytes(8), (2**50).to_bytes(8))
+
+
+def twice(name: str, value: str) -> dict[str, str]:
+    """Return a header that `HostileProperties` repeats."""
+    return {name: value, name.capitalize(): value}
+
+
+POSING_AS_ENGINE = twice("x-exchange", ENGINE_EVENTS) | twice("x-routing-key", KEY)
+
+
 async def publish(
     channel: AbstractChannel, exchange: str, key: str, body: bytes, headers: Any = None
 ) -> None:
-    properties = Basic.Properties(headers=headers)
+    properties = HostileProperties(headers=headers)
     await channel.basic_publish(
         body, exchange=exchange, routing_key=key, properties=properties, mandatory=True
     )
@@ -85,35 +111,32 @@ async def assert_refused(broker: DeployedBroker, id_: str, count: int = 1) -> No
 
 
 async def test_forged_headers_give_a_gateway_no_right(served: DeployedBroker) -> None:
-    right, wrong = routing_key("t1", "gateway"), f"{foreign_slot('t1', SHARDS)}.gateway"
-    headers = {"seatwarden-rerouted": 1, "seatwarden-publisher": "engine"}
+    wrong = str(foreign_slot("t1", SHARDS))
+    headers = {"seatwarden-rerouted": 1, "seatwarden-publisher": "engine", **POSING_AS_ENGINE}
     body = forged_turn("headers")
     async with open_channel(served, "gateway") as channel:
-        await publish(channel, EVENTS, wrong, body, headers)
-        await publish(channel, EVENTS, right, body, {**headers, "BCC": [wrong]})
-        await publish(channel, EVENTS, f"{right}\n", body)
-        # A stream stores the routing key in an annotation of this name.
-        await publish(channel, EVENTS, HEARTBEAT_KEY, body, {"x-routing-key": ENGINE_KEY})
-    await assert_refused(served, "headers", count=5)
+        await publish(channel, GATEWAY_EVENTS, wrong, body, headers)
+        await publish(channel, GATEWAY_EVENTS, KEY, body, {**headers, "BCC": [wrong]})
+    await assert_refused(served, "headers", count=3)
 
 
-async def bind_exchange(channel: AbstractChannel, name: str) -> None:
+async def bind_exchange(channel: AbstractChannel, name: str, target: str) -> None:
     await channel.exchange_declare(name, exchange_type="fanout")
-    await channel.exchange_bind(EVENTS, name)
+    await channel.exchange_bind(target, name)
 
 
-async def use_alternate_exchange(channel: AbstractChannel, name: str) -> None:
-    await channel.exchange_declare(name, arguments={"alternate-exchange": EVENTS})
+async def use_alternate_exchange(channel: AbstractChannel, name: str, target: str) -> None:
+    await channel.exchange_declare(name, arguments={"alternate-exchange": target})
 
 
-async def dead_letter(channel: AbstractChannel, name: str, kind: str) -> None:
-    arguments: Any = {"x-queue-type": kind, "x-message-ttl": 1, "x-dead-letter-exchange": EVENTS}
+async def dead_letter(channel: AbstractChannel, name: str, target: str, kind: str) -> None:
+    arguments: Any = {"x-queue-type": kind, "x-message-ttl": 1, "x-dead-letter-exchange": target}
     await channel.exchange_declare(name, exchange_type="fanout")
     await channel.queue_declare(name, durable=True, arguments=arguments)
     await channel.queue_bind(name, name)
 
 
-ROUTES: dict[str, Callable[[AbstractChannel, str], Awaitable[None]]] = {
+ROUTES: dict[str, Callable[[AbstractChannel, str, str], Awaitable[None]]] = {
     "exchange binding": bind_exchange,
     "alternate exchange": use_alternate_exchange,
     "classic dead-lettering": partial(dead_letter, kind="classic"),
@@ -122,42 +145,43 @@ ROUTES: dict[str, Callable[[AbstractChannel, str], Awaitable[None]]] = {
 
 
 @pytest.mark.parametrize("route", ROUTES)
-@pytest.mark.parametrize("user", ["gateway", "engine"])
-async def test_route_past_the_topic_permissions_is_refused(
-    served: DeployedBroker, user: str, route: str
+async def test_broker_refuses_every_route_to_another_exchange(
+    deployed: DeployedBroker, route: str
 ) -> None:
-    """A CC header also sends a copy through the heartbeat stream, which stores other headers."""
-    id_ = uuid4().hex
-    key, copy, body = ENGINE_KEY, HEARTBEAT_KEY, forged_turn(id_)
-    if user == "engine":
-        key, copy, now = HEARTBEAT_KEY, ENGINE_KEY, SystemClock().now()
-        body = encode_event("gateway.heartbeat", id_, {"ttl_seconds": 1}, "", now)
-    async with open_channel(served, user) as channel:
-        await ROUTES[route](channel, f"{user}.{id_}")
-        await publish(channel, f"{user}.{id_}", key, body, {"CC": [copy]})
-    # RabbitMQ 3.10 drops a message that is dead-lettered to a stream.
-    is_stored = "dead-lettering" not in route or served.node.installation.version > (3, 10)
-    await assert_refused(served, id_, count=1 + is_stored)
-    connection = await RabbitTransport(served.url("seatwarden")).connect()
-    end = await find_end_offset(connection, HEARTBEATS)
-    async with read_range(connection, HEARTBEATS, "first", end) as deliveries:
-        assert (body in [delivery.body async for delivery in deliveries]) == is_stored
+    for user, other in (("gateway", ENGINE_EVENTS), ("engine", GATEWAY_EVENTS)):
+        for target in (other, DECISIONS, ""):
+            with pytest.raises(AMQPError, match="ACCESS_REFUSED"):
+                async with open_channel(deployed, user) as channel:
+                    await ROUTES[route](channel, f"{user}.{uuid4().hex}", target)
+
+
+async def test_no_route_to_its_own_exchange_makes_a_gateway_an_engine(
+    served: DeployedBroker,
+) -> None:
+    """A worker receives no headers, not even `x-death`, if it cannot decode one of them."""
+    for declare in ROUTES.values():
+        id_ = uuid4().hex
+        async with open_channel(served, "gateway") as channel:
+            await declare(channel, f"gateway.{id_}", GATEWAY_EVENTS)
+            for headers in (POSING_AS_ENGINE, {"undecodable": TIMESTAMP}):
+                await publish(channel, f"gateway.{id_}", KEY, forged_turn(id_), headers)
+        await assert_refused(served, id_, count=2)
+
+
+async def test_heartbeat_stream_carries_nothing_else(deployed: DeployedBroker) -> None:
+    """On RabbitMQ 4, these headers set the exchange, routing key and user that a stream reports."""
+    as_worker = {**twice("x-exchange", ""), "x-amqp-1.0-properties": WORKERS_USER}
+    report = b'{"worker": "forged", "live": {"0": 1}}'
+    async with serve(deployed) as worker, open_channel(deployed, "gateway") as channel:
+        async with asyncio.timeout(60):
+            while not worker.logged("invalid_heartbeats_dropped"):  # It may not be reading yet.
+                for body, headers in ((report, as_worker), (forged_turn("u"), POSING_AS_ENGINE)):
+                    await publish(channel, GATEWAY_EVENTS, HEARTBEAT_KEY, body, headers)
+                await asyncio.sleep(0.2)
+        await publish(channel, GATEWAY_EVENTS, KEY, forged_turn("later"))
+        await assert_refused(deployed, "later")
+    connection = await RabbitTransport(deployed.url("seatwarden")).connect()
+    end = await find_end_offset(connection, ROSTER)
+    async with read_range(connection, ROSTER, "first", end) as deliveries:
+        assert report not in [delivery.body async for delivery in deliveries]
     await connection.close()
-
-
-async def test_gateway_cannot_pose_as_a_worker_in_the_heartbeat_stream(
-    deployed: DeployedBroker,
-) -> None:
-    """A stream stores the exchange, by which workers recognize each other, as an annotation."""
-    arrived: asyncio.Queue[Delivery] = asyncio.Queue()
-    reader = await RabbitTransport(deployed.url("seatwarden")).connect()
-    await reader.consume(HEARTBEATS, arrived.put_nowait, since="first", prefetch=1000)
-    headers: dict[str, Any] = {"x-exchange": "", "x-routing-key": HEARTBEATS}
-    message = aio_pika.Message(b"forged", headers=headers, user_id="gateway")
-    async with await aio_pika.connect(deployed.url("gateway")) as connection, asyncio.timeout(60):
-        exchange = await (await connection.channel()).get_exchange(EVENTS, ensure=False)
-        await exchange.publish(message, HEARTBEAT_KEY)
-        while (delivery := await arrived.get()).body != message.body:
-            continue
-    await reader.close()
-    assert (delivery.exchange, delivery.user) == (EVENTS, "gateway")

@@ -12,7 +12,7 @@ from aiormq.exceptions import ChannelAccessRefused
 
 from actors.broker.node import LOCALHOST, Installation, free_ports
 from actors.broker.rabbitmq import RabbitTransport
-from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS, Layout
+from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DECISIONS, ENGINE_EVENTS, Layout
 from actors.broker.transport import Message
 from tests.support.cli import invoke
 from tests.support.service import TIMEOUT_SECONDS, Service
@@ -44,9 +44,9 @@ async def test_the_console_cannot_publish(deployed: DeployedBroker) -> None:
     attempts: list[tuple[str, dict[str, Any]]] = [
         *(
             ("basic_publish", {"body": b"", "exchange": exchange, "routing_key": AUDIT})
-            for exchange in ("", EVENTS, DECISIONS, DEAD_LETTER_EXCHANGE, "amq.direct")
+            for exchange in ("", ENGINE_EVENTS, DECISIONS, DEAD_LETTER_EXCHANGE, "amq.direct")
         ),
-        ("queue_bind", {"queue": AUDIT, "exchange": EVENTS, "routing_key": "#"}),
+        ("queue_bind", {"queue": AUDIT, "exchange": ENGINE_EVENTS, "routing_key": "#"}),
         ("queue_delete", {"queue": AUDIT}),
         ("queue_purge", {"queue": Layout(1).queue(0)}),
     ]
@@ -82,7 +82,7 @@ async def test_the_console_reads_shards_and_dead_letters(deployed: DeployedBroke
         await worker.wait_for("ready")
         await console.wait_for("console_listening")
         connection = await RabbitTransport(deployed.url("engine")).connect()
-        await connection.publish(Message(EVENTS, "0.engine", b"not JSON", user="engine"))
+        await connection.publish(Message(ENGINE_EVENTS, "0", b"not JSON", user="engine"))
         await connection.close()
         while True:
             overview = await asyncio.to_thread(request, "/api/overview")

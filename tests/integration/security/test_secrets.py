@@ -15,7 +15,7 @@ from actors.broker.clock import SystemClock
 from actors.broker.node import LOCALHOST, free_ports
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key
-from actors.broker.topology import EVENTS
+from actors.broker.topology import ENGINE_EVENTS
 from actors.broker.transport import Message, PublishResult
 from actors.cli.console import ConsoleSettings
 from actors.cli.settings import load_settings
@@ -109,7 +109,7 @@ async def publish_events(url: str, turn_id: str) -> None:
     now = SystemClock().now()
     turn = encode_event("turn.started", turn_id, data, "t1/1", now)
     for body in (turn, b"{", b"[" * 300):
-        message = Message(EVENTS, routing_key("t1"), body)
+        message = Message(ENGINE_EVENTS, routing_key("t1"), body)
         assert await connection.publish(message) is PublishResult.CONFIRMED
     await connection.close()
 

@@ -14,7 +14,7 @@ from zlib import crc32
 
 from actors.broker.memory import MemoryTransport
 from actors.broker.slots import BROADCAST_KEY, routing_key
-from actors.broker.topology import EVENTS
+from actors.broker.topology import ENGINE_EVENTS, GATEWAY_EVENTS
 from actors.broker.transport import Connection, Message, PublishResult
 from actors.worker.telemetry.metrics import SkipReason
 from actors.worker.ticks import TICK_TYPE
@@ -23,7 +23,7 @@ from statecharts.messages.batches import Batch, is_batch
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 from tests.property.fuzz.decoder import FuzzError
 from tests.support.telemetry import counts
-from tests.support.workers import QUEUE, WorkerHarness, key_for, settle
+from tests.support.workers import QUEUE, WorkerHarness, exchange_for, settle
 
 USERS = ("engine", "gateway", "stranger")
 SEPARATOR = b"\n"
@@ -70,8 +70,8 @@ class WorkerTarget:
     async def _send(self, line: bytes, checksum: int) -> None:
         user = USERS[checksum // 16 % len(USERS)] if checksum // 64 % 4 == 0 else "engine"
         has_user_id = checksum // 256 % 8 != 0
-        key = _choose_routing_key(line, checksum)
-        message = Message(EVENTS, key, line, user=user if has_user_id else None)
+        exchange, key = _choose_route(line, checksum)
+        message = Message(exchange, key, line, user=user if has_user_id else None)
         if checksum % 16 == 1:
             message = Message("", QUEUE, line, kind=TICK_TYPE)
         if await self._senders[user].publish(message) is not PublishResult.CONFIRMED:
@@ -90,7 +90,9 @@ class WorkerTarget:
                 "format": "cash", "to_call": 0, "contributed": 0, "pots": [0], "big_blind": 2,
             },
         }  # fmt: skip
-        message = Message(EVENTS, routing_key(turn_id), json.dumps(body).encode(), user="engine")
+        message = Message(
+            ENGINE_EVENTS, routing_key(turn_id), json.dumps(body).encode(), user="engine"
+        )
         await self._senders["engine"].publish(message)
         await settle()
         for _ in range(5):  # The turn time and the buffer.
@@ -151,16 +153,22 @@ class WorkerTarget:
             self._harness = None
 
 
-def _choose_routing_key(line: bytes, checksum: int) -> str:
-    """Return the routing key of the message's table, or occasionally a wrong one."""
+def _choose_route(line: bytes, checksum: int) -> tuple[str, str]:
+    """Return the message's exchange and routing key, or occasionally wrong ones."""
     if checksum // 2048 % 8 == 0:
-        return (BROADCAST_KEY, "7.engine", "7.gateway", "7.none")[checksum // 16384 % 4]
+        routes = (
+            (GATEWAY_EVENTS, BROADCAST_KEY),
+            (ENGINE_EVENTS, "7"),
+            (GATEWAY_EVENTS, "7"),
+            ("", QUEUE),
+        )
+        return routes[checksum // 16384 % 4]
     try:
         parsed = json.loads(line)
         first = parsed[0] if isinstance(parsed, list) else parsed
-        return key_for(first["type"], first["subject"])
+        return exchange_for(first["type"]), routing_key(first["subject"].partition("/")[0] or "t1")
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
-        return "0.engine"
+        return ENGINE_EVENTS, "0"
 
 
 def _count_events(line: bytes) -> int:

@@ -16,7 +16,7 @@ from playwright.async_api import expect
 
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key
-from actors.broker.topology import EVENTS
+from actors.broker.topology import ENGINE_EVENTS
 from actors.broker.transport import Message, PublishResult
 from tests.conftest import Broker
 from tests.support import timelines
@@ -112,7 +112,7 @@ async def start_turns(url: str, tables: Iterable[str], big_blind: int = 100) -> 
             "subject": f"{table}/1",
             "data": {**timelines.TURN, **data, "big_blind": big_blind},
         }
-        message = Message(EVENTS, routing_key(table), json.dumps(event).encode())
+        message = Message(ENGINE_EVENTS, routing_key(table), json.dumps(event).encode())
         assert await connection.publish(message) is PublishResult.CONFIRMED
     await connection.close()
 

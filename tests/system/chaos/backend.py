@@ -16,7 +16,8 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Self
 
 from actors.broker.rabbitmq import RabbitTransport
-from actors.broker.topology import DECISIONS, EVENTS, shared_topology
+from actors.broker.slots import routing_key
+from actors.broker.topology import DECISIONS, shared_topology
 from actors.broker.transport import (
     Binding,
     Connection,
@@ -28,7 +29,7 @@ from actors.broker.transport import (
     TransportError,
 )
 from statecharts.base.time import SECOND, to_rfc3339
-from tests.support.workers import key_for
+from tests.support.workers import exchange_for
 from tests.system.chaos.plans import Plan, ScriptedEvent, mixed_turns
 
 OUTPUT_QUEUE = "backend.outputs"
@@ -161,7 +162,7 @@ class Backend:
     async def send(self, turn: Turn, body: bytes) -> None:
         """Publish an event, retrying until the broker confirms it."""
         plan = turn.plan
-        message = Message(EVENTS, key_for(json.loads(body)["type"], plan.table), body)
+        message = Message(exchange_for(json.loads(body)["type"]), routing_key(plan.table), body)
         async with self._locks[plan.table]:
             turn.sent.setdefault(body, None)
             for wait in itertools.chain((0.1, 0.2), itertools.repeat(0.4)):

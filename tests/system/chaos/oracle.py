@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from actors import policy as policies
-from actors.broker.topology import EVENTS
+from actors.broker.slots import routing_key
 from actors.broker.transport import Delivery
 from actors.policy.simulate import END_OF_TIME
 from actors.shard.shard import Shard
@@ -26,7 +26,7 @@ from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import DecisionMade, Output
 from statecharts.model.context import MAX_CLOCK_LAG, TICK_INTERVAL
 from statecharts.model.step import Outage
-from tests.support.workers import key_for
+from tests.support.workers import exchange_for
 from tests.system.chaos.backend import Backend, Turn
 from tests.system.chaos.journals import Entry, Journals, Step
 from tests.system.chaos.plans import POLICY
@@ -140,7 +140,7 @@ def _is_late_start(sent: _Sent) -> bool:
 
 def event_key(table: str, body: bytes) -> str:
     """Return the deduplication key by which the journal refers to an event."""
-    return dedup_key(Delivery(1, EVENTS, key_for(decode(body).name, table), body))
+    return dedup_key(Delivery(1, exchange_for(decode(body).name), routing_key(table), body))
 
 
 def _possible_decisions(

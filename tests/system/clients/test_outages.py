@@ -19,7 +19,7 @@ import pytest
 from aio_pika.abc import AbstractConnection, AbstractQueue
 
 from actors.broker.node import Installation
-from actors.broker.topology import EVENTS
+from actors.broker.topology import ENGINE_EVENTS
 from statecharts.messages import batches
 from tests.support.clients import CLIENTS
 from tests.support.profiles import LONG
@@ -148,8 +148,8 @@ FAULTS: dict[str, Fault] = {
         f'ok = {USERS}:set_permissions({USER}, {HOST}, <<"^$">>, <<".*">>, <<"^$">>, {ADMIN})'
     ),
     "refused publish": refusing(
-        f'ok = {USERS}:set_topic_permissions({USER}, {HOST}, <<"{EVENTS}">>, <<"^$">>, <<"^$">>,'
-        f" {ADMIN})"
+        f'ok = {USERS}:set_permissions({USER}, {HOST}, <<".*">>, <<"^(engine|gateway)[.]">>,'
+        f' <<".*">>, {ADMIN})'
     ),
     "closed port and expired queues": expired_queues,
     "silent link": silent_link,
@@ -224,7 +224,7 @@ async def declare_tap(connection: AbstractConnection) -> AbstractQueue:
     queue = await (await connection.channel()).declare_queue(
         "seatwarden.tap", durable=True, arguments={"x-queue-type": "quorum"}
     )
-    await queue.bind(EVENTS, "*.engine")
+    await queue.bind(ENGINE_EVENTS, "*")
     return queue
 
 

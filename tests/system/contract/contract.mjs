@@ -48,7 +48,7 @@ const operations = {
     const { hostname: host, port, username, password, pathname } = new URL(url);
     const hostname = `vhost:${pathname.slice(1)}`;
     const connection = rhea.connect({ host, port, username, password, hostname, reconnect: false });
-    const sender = connection.open_sender("/exchanges/seatwarden.events/0.engine");
+    const sender = connection.open_sender("/exchanges/seatwarden.events.engine/0");
     await once(sender, "sendable");
     for (const [name, json] of Object.entries(events)) {
       sender.send({ durable: true, ...encodings(json)[name] });

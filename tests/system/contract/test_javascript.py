@@ -57,7 +57,7 @@ def test_ajv_accepts_the_examples_and_rejects_invalid_events(project: Path) -> N
 
 def test_asyncapi_parser_accepts_the_document(project: Path) -> None:
     broken = asyncapi.document()
-    broken["operations"]["receiveEvents"]["action"] = "unknown"
+    broken["operations"]["receiveEngineEvents"]["action"] = "unknown"
     results = call(project, "asyncapi", [asyncapi.document(), broken])
     errors, control_errors = (
         [item for item in result["diagnostics"] if item["code"] != "asyncapi-latest-version"]

@@ -20,8 +20,7 @@ from urllib.request import urlopen
 import aio_pika
 
 from actors.broker.node import LOCALHOST, free_ports
-from actors.broker.slots import slot_of
-from actors.broker.topology import EVENTS
+from actors.broker.slots import routing_key
 from tests.support.cli import invoke
 from tests.support.rabbitmq.nodes import find
 from tests.support.service import Service
@@ -32,7 +31,7 @@ WAIT_SECONDS = 300
 MIB = 1 << 20
 
 
-def turn_messages(number: int, tables: int) -> list[tuple[str, bytes]]:
+def turn_messages(number: int, tables: int) -> list[tuple[str, str, bytes]]:
     """Return the routing key and body of each event in a turn."""
     table, seat = f"t{number % tables}", 1 + number // tables % 6
     ids = {"hand_id": f"h{number // 24}", "turn_id": f"u{number}"}
@@ -59,7 +58,7 @@ def turn_messages(number: int, tables: int) -> list[tuple[str, bytes]]:
             "subject": f"{table}/{seat}",
             "data": data,
         }
-        messages.append((f"{slot_of(table)}.{role}.{table}", json.dumps(event).encode()))
+        messages.append((role, routing_key(table), json.dumps(event).encode()))
     return messages
 
 
@@ -68,15 +67,18 @@ async def publish_turns(deployed: DeployedBroker, turns: int, tables: int) -> in
     connection = await aio_pika.connect(deployed.url("seatwarden"))
     async with connection:
         channel = await connection.channel(publisher_confirms=True)
-        events = await channel.get_exchange(EVENTS, ensure=False)
+        exchanges = {
+            role: await channel.get_exchange(f"seatwarden.events.{role}", ensure=False)
+            for role in ("engine", "gateway")
+        }
         messages = [message for number in range(turns) for message in turn_messages(number, tables)]
         for start in range(0, len(messages), MAX_IN_FLIGHT):
             await asyncio.gather(
                 *(
-                    events.publish(
+                    exchanges[role].publish(
                         aio_pika.Message(body, delivery_mode=aio_pika.DeliveryMode.PERSISTENT), key
                     )
-                    for key, body in messages[start : start + MAX_IN_FLIGHT]
+                    for role, key, body in messages[start : start + MAX_IN_FLIGHT]
                 )
             )
     return len(messages)

@@ -8,7 +8,7 @@ from datetime import timedelta
 import aio_pika
 import pytest
 
-from actors.broker.topology import EVENTS
+from actors.broker.topology import GATEWAY_EVENTS
 from seatwarden_client import (
     BettingTurn,
     ClientClosedError,
@@ -129,7 +129,7 @@ async def test_forged_reply_address_does_not_end_a_lease(deployed: DeployedBroke
     body = encode_event("table.query", "q", {}, "t1", source="/gateway/1")
     forged = aio_pika.Message(body, user_id="gateway", reply_to="amq.rabbitmq.reply-to.x.y")
     async with await aio_pika.connect(deployed.url("gateway")) as connection:
-        exchange = await (await connection.channel()).get_exchange(EVENTS, ensure=False)
-        await exchange.publish(forged, "55.gateway")
+        exchange = await (await connection.channel()).get_exchange(GATEWAY_EVENTS, ensure=False)
+        await exchange.publish(forged, "55")
     async with Gateway(deployed.url("gateway")) as gateway:
         assert (await gateway.query("t1")).seats == []

@@ -12,7 +12,7 @@ from aio_pika.abc import AbstractChannel, AbstractIncomingMessage
 
 from actors.broker import streams, topology
 from actors.broker.rabbitmq import RabbitTransport
-from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, Layout
+from actors.broker.topology import AUDIT, DEAD_LETTERS, ENGINE_EVENTS, Layout
 from actors.timeline import audit_messages
 from statecharts.messages.batches import MAX_BYTES
 from statecharts.messages.payloads import Role
@@ -20,11 +20,11 @@ from tests.conftest import Broker
 from tests.support.cli import invoke
 from tests.support.publishers import declare_queue
 from tests.support.service import Service
-from tests.support.workers import TURN, encode_event, key_for
+from tests.support.workers import TURN, encode_event, exchange_for
 from tests.system.deployment.broker import RABBITMQ, VHOST, DeployedBroker
 
 LAYOUT = Layout(2)
-KEY = "55.engine"
+KEY = "55"
 
 
 @pytest.fixture
@@ -47,13 +47,13 @@ def permit(deployed: DeployedBroker, user: str, configure: str) -> None:
     deployed.node.eval(f"rabbit_auth_backend_internal:set_permissions({arguments})")
 
 
-async def publish(channel: AbstractChannel, body: bytes, key: str = KEY) -> None:
+async def publish(channel: AbstractChannel, body: bytes, to: str = ENGINE_EVENTS) -> None:
     """Publish for the table t1 as soon as its slot is bound."""
-    exchange = await channel.get_exchange(EVENTS)
+    exchange = await channel.get_exchange(to)
     async with asyncio.timeout(60):
         while True:
             try:
-                await exchange.publish(aio_pika.Message(body), key)
+                await exchange.publish(aio_pika.Message(body), KEY)
             except aio_pika.exceptions.PublishError:
                 await asyncio.sleep(0.2)
             else:
@@ -72,14 +72,17 @@ async def test_idle_worker_restores_the_topology(
     deployed: DeployedBroker, service: Service, channel: AbstractChannel
 ) -> None:
     for delete, names in (
-        (channel.exchange_delete, (EVENTS, topology.DECISIONS, topology.DEAD_LETTER_EXCHANGE)),
+        (
+            channel.exchange_delete,
+            (ENGINE_EVENTS, topology.DECISIONS, topology.DEAD_LETTER_EXCHANGE),
+        ),
         (channel.queue_delete, (AUDIT, DEAD_LETTERS, topology.LAYOUT)),
     ):
         for name in names:
             mark = len(service.log_lines())
             await delete(name)
             await service.wait_for("topology_restored", 20, after=mark)
-    await (await channel.get_queue(LAYOUT.queue(0))).unbind(EVENTS, "55.#")
+    await (await channel.get_queue(LAYOUT.queue(0))).unbind(ENGINE_EVENTS, KEY)
     await publish(channel, b"{")
     await read(channel, DEAD_LETTERS, 1)
     command = ("topology", "check", "--amqp", deployed.url("seatwarden"))
@@ -195,7 +198,7 @@ async def test_full_engine_queue_affects_nobody_else(
             await publish(
                 channel,
                 encode_event(name, str(seat), payload, subject, now, source=source),
-                key_for(name),
+                exchange_for(name),
             )
         await service.wait_for("decision", after=mark)
     for queue, count in (

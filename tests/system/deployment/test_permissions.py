@@ -16,7 +16,9 @@ from actors.broker.topology import (
     DEAD_LETTER_EXCHANGE,
     DEAD_LETTERS,
     DECISIONS,
-    EVENTS,
+    ENGINE_EVENTS,
+    EVENT_EXCHANGES,
+    GATEWAY_EVENTS,
     LAYOUT,
     WORKERS,
     Layout,
@@ -35,20 +37,6 @@ SERVICE_QUEUES = (
 )
 BACKEND_USERS = ("engine", "gateway", "backend", "reader")
 BACKEND_QUEUES = ("engine./engine/1", "gateway./gateway/1", "reader.decisions")
-ENGINE_KEYS = ("4.engine", "255.engine.ring-3.t1")
-GATEWAY_KEYS = ("4.gateway", "0.gateway.eu-1", "all", "heartbeat")
-OTHER_KEYS = (
-    "",
-    "4",
-    "#",
-    "4.enginex",
-    "4.gatewayx",
-    "4.x.engine",
-    "x.gateway",
-    "all.x",
-    "x.all",
-    "4.reader",
-)
 
 
 @pytest.fixture
@@ -87,43 +75,27 @@ async def publish(
 
 
 @pytest.mark.parametrize(
-    ("user", "permitted", "forbidden"),
+    ("user", "permitted"),
     [
-        ("engine", ENGINE_KEYS, GATEWAY_KEYS + OTHER_KEYS),
-        ("gateway", GATEWAY_KEYS, ENGINE_KEYS + OTHER_KEYS),
-        ("backend", ENGINE_KEYS + GATEWAY_KEYS, OTHER_KEYS),
-        ("reader", (), ENGINE_KEYS + GATEWAY_KEYS + OTHER_KEYS),
-        ("archiver", (), ENGINE_KEYS + GATEWAY_KEYS),
-        ("console", (), ENGINE_KEYS + GATEWAY_KEYS),
-        ("seatwarden", ENGINE_KEYS + GATEWAY_KEYS, ()),
+        ("engine", (ENGINE_EVENTS,)),
+        ("gateway", (GATEWAY_EVENTS,)),
+        ("backend", EVENT_EXCHANGES),
+        ("reader", ()),
+        ("archiver", ()),
+        ("console", ()),
+        ("seatwarden", EVENT_EXCHANGES),
     ],
 )
-async def test_event_routing_keys(
-    connection: AbstractConnection, permitted: tuple[str, ...], forbidden: tuple[str, ...]
-) -> None:
-    for key in permitted:
-        async with allowed(connection) as channel:
-            await publish(channel, EVENTS, key)
-    for key in forbidden:
-        async with refused(connection) as channel:
-            await publish(channel, EVENTS, key)
-
-
-@pytest.mark.parametrize("user", ["engine"])
-async def test_only_rabbitmq_4_checks_keys_in_cc_and_bcc(
-    deployed: DeployedBroker, connection: AbstractConnection
-) -> None:
-    is_checked = deployed.node.installation.version >= (4, 0)
-    for header in ("CC", "BCC"):
-        properties = Basic.Properties(headers={header: ["4.gateway"]})
-        async with refused(connection) if is_checked else allowed(connection) as channel:
-            await publish(channel, EVENTS, "4.engine", properties)
+async def test_event_exchanges(connection: AbstractConnection, permitted: tuple[str, ...]) -> None:
+    for exchange in EVENT_EXCHANGES:
+        async with allowed(connection) if exchange in permitted else refused(connection) as channel:
+            await publish(channel, exchange, "4")
 
 
 @pytest.mark.parametrize("user", ["engine"])
 async def test_user_id_cannot_be_forged(connection: AbstractConnection) -> None:
     async with refused(connection, "user_id property set to 'gateway'") as channel:
-        await publish(channel, EVENTS, "4.engine", Basic.Properties(user_id="gateway"))
+        await publish(channel, ENGINE_EVENTS, "4", Basic.Properties(user_id="gateway"))
 
 
 @pytest.mark.parametrize("user", [*BACKEND_USERS, "archiver", "console"])
@@ -138,7 +110,7 @@ async def test_only_workers_publish_to_other_exchanges(connection: AbstractConne
         "amq.headers",
     ):
         async with refused(connection) as channel:
-            await publish(channel, exchange, "4.engine")
+            await publish(channel, exchange, "4")
 
 
 @pytest.mark.parametrize("user", BACKEND_USERS)
@@ -153,7 +125,7 @@ async def test_backends_cannot_touch_service_queues(connection: AbstractConnecti
         async with refused(connection) as channel:
             await channel.queue_delete(queue)
         async with refused(connection) as channel:
-            await channel.queue_bind(queue, EVENTS, "#")
+            await channel.queue_bind(queue, ENGINE_EVENTS, "#")
 
 
 @pytest.mark.parametrize("user", BACKEND_USERS)
@@ -165,8 +137,9 @@ async def test_backends_declare_only_their_roles_queues(
         async with allowed(connection) if prefix in roles else refused(connection) as channel:
             await channel.queue_declare(f"{prefix}.x", durable=True)
     for role in roles:
-        async with refused(connection) as channel:
-            await channel.queue_bind(f"{role}.x", EVENTS, "#")
+        for exchange in EVENT_EXCHANGES:
+            async with refused(connection) as channel:
+                await channel.queue_bind(f"{role}.x", exchange, "#")
         for exchange in ("", DECISIONS, DEAD_LETTER_EXCHANGE):  # The first would forge ticks.
             async with refused(connection) as channel:
                 await channel.queue_declare(

@@ -10,8 +10,7 @@ from typing import Any
 import aio_pika
 import pytest
 
-from actors.broker.slots import slot_of
-from actors.broker.topology import EVENTS
+from actors.broker.slots import routing_key
 from seatwarden_client import AccessDeniedError, BettingTurn, Engine, Gateway
 from statecharts.messages.batches import load_all
 from tests.support.cli import invoke
@@ -58,8 +57,8 @@ async def publish(deployed: DeployedBroker, user: str, name: str, data: dict[str
     message = aio_pika.Message(json.dumps(event).encode(), user_id=user)
     async with await aio_pika.connect(deployed.url(user)) as connection:
         channel = await connection.channel(on_return_raises=True)
-        exchange = await channel.get_exchange(EVENTS, ensure=False)
-        await exchange.publish(message, f"{slot_of('t1')}.{user}")
+        exchange = await channel.get_exchange(f"seatwarden.events.{user}", ensure=False)
+        await exchange.publish(message, routing_key("t1"))
 
 
 async def receive(deployed: DeployedBroker, name: str, **fields: str) -> dict[str, Any]:

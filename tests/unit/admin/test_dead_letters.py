@@ -140,7 +140,7 @@ async def test_messages_beyond_the_prefetch_are_counted(
 
 async def test_dead_letters_expire() -> None:
     async with running_worker() as harness:
-        await harness.publish_raw(b"not json", "55.engine")
+        await harness.publish_raw(b"not json", "55")
         await harness.stop()
         harness.clock.advance((DEAD_LETTER_DAYS * 86_400 - 1) * SECOND)
         assert harness.broker.depth(DEAD_LETTERS) == 1

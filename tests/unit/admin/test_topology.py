@@ -14,7 +14,7 @@ from actors.broker.memory import MemoryConnection, MemoryTransport
 from actors.broker.topology import (
     AUDIT,
     DEFAULT_RETENTION,
-    EVENTS,
+    ENGINE_EVENTS,
     LAYOUT,
     Layout,
     Retention,
@@ -69,10 +69,10 @@ async def test_apply_recreates_a_missing_queue(
     broker.delete("seatwarden.shard.2")
     differences = await check(connection)
     assert any("seatwarden.shard.2" in line and "missing" in line for line in differences)
-    assert "missing binding for routing key 128-159.# (and 65 more)" in differences
+    assert any(f"128-159 of {ENGINE_EVENTS} (and 131 more)" in line for line in differences)
     assert await apply(connection) == [
         "created seatwarden.shard.2",
-        "bound the shard queues to seatwarden.events",
+        "bound the shard queues to the event exchanges",
     ]
     assert await check(connection) == []
 
@@ -129,7 +129,7 @@ async def test_number_of_shards_survives_deletions(
 
 async def test_check_reports_different_queue_arguments(connection: MemoryConnection) -> None:
     await connection.declare(
-        Topology((Exchange(EVENTS),), (Queue("seatwarden.workers", max_bytes=5),))
+        Topology((Exchange(ENGINE_EVENTS),), (Queue("seatwarden.workers", max_bytes=5),))
     )
     await apply(connection)
     differences = await check(connection)

@@ -151,7 +151,7 @@ def test_decisions_tolerate_new_fields_and_rules(example: dict[str, Any]) -> Non
 def test_slots_match_the_published_vectors() -> None:
     for table_id, slot, word, *_ in json.loads((CLIENTS / "slots.json").read_text()):
         assert slot_of(table_id) == slot
-        assert routing_key(table_id, "engine") == f"{slot}.engine"
+        assert routing_key(table_id) == str(slot)
         [group] = (name for name, slots in GROUPS.items() if slot in slots)
-        assert group_key(table_id, "engine") == f"{group}.engine"
+        assert group_key(table_id) == group
         assert token(table_id) == word

@@ -8,7 +8,12 @@ from typing import Any
 import pytest
 
 from actors.broker.slots import routing_key
-from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS, shared_topology
+from actors.broker.topology import (
+    DEAD_LETTERS,
+    DECISIONS,
+    EVENT_EXCHANGES,
+    shared_topology,
+)
 from actors.contract import examples, files
 from actors.contract.messages import NAMES
 
@@ -51,17 +56,14 @@ def test_channels_match_the_topology(document: dict[str, Any]) -> None:
         else:
             assert binding["exchange"]["type"] == exchanges[binding["exchange"]["name"]]
             names.add(binding["exchange"]["name"])
-    assert names == {EVENTS, DECISIONS, DEAD_LETTERS}
+    assert names == {*EVENT_EXCHANGES, DECISIONS, DEAD_LETTERS}
 
 
 def test_addresses_match_the_routing_keys(document: dict[str, Any]) -> None:
     channels = document["channels"]
-    slot, role = (
-        channels["events"]["parameters"]["slot"],
-        channels["events"]["parameters"]["role"],
-    )
-    key = channels["events"]["address"].format(slot=slot["examples"][0], role=role["examples"][0])
-    assert key == routing_key("t1")
+    for channel in (channels["engineEvents"], channels["gatewayEvents"]):
+        slot = channel["parameters"]["slot"]["examples"][0]
+        assert channel["address"].format(slot=slot) == routing_key("t1")
     for name, outputs in examples.OUTPUT_EXAMPLES.items():
         if name == "table.state":
             continue

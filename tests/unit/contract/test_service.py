@@ -6,7 +6,7 @@ import json
 from typing import Any
 
 from actors import policy as policies
-from actors.broker.slots import BROADCAST_KEY
+from actors.broker.slots import routing_key
 from actors.contract import asyncapi, examples
 from actors.contract.messages import OUTPUTS
 from actors.policy import simulate
@@ -15,7 +15,7 @@ from actors.worker.options import Options
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.messages.payloads import full_type
 from tests.support.schemas import strict_validator
-from tests.support.workers import START, WorkerHarness, key_for, running_worker
+from tests.support.workers import START, WorkerHarness, exchange_for, running_worker
 
 FIRST_EVENT_TIME = from_rfc3339(examples.EVENTS[0]["time"])
 NAMES = {full_type(name): name for name in OUTPUTS}
@@ -28,10 +28,6 @@ def shift_time(event: dict[str, Any]) -> dict[str, Any]:
 
 
 EVENTS = [shift_time(event) for event in examples.EVENTS]
-
-
-def event_routing_key(event: dict[str, Any]) -> str:
-    return key_for(event["type"], event["subject"]) if "subject" in event else BROADCAST_KEY
 
 
 def assert_valid(outputs: list[dict[str, Any]]) -> None:
@@ -51,7 +47,8 @@ async def publish_examples(harness: WorkerHarness) -> None:
     for event in EVENTS:
         wait = from_rfc3339(event["time"]) - harness.clock.now()
         await harness.advance(wait / SECOND)
-        await harness.publish_raw(json.dumps(event).encode(), event_routing_key(event))
+        key = routing_key(event.get("subject", "").partition("/")[0])
+        await harness.publish_raw(json.dumps(event).encode(), key, exchange_for(event["type"]))
     await harness.advance(1)
 
 
@@ -76,11 +73,11 @@ async def test_batch_and_dead_letter_examples() -> None:
         offset = from_rfc3339(examples.BATCH[-1]["time"]) - FIRST_EVENT_TIME
         await harness.advance(offset / SECOND)
         await harness.publish_raw(
-            json.dumps([*map(shift_time, examples.BATCH)]).encode(), key_for("turn.started")
+            json.dumps([*map(shift_time, examples.BATCH)]).encode(), routing_key("t1")
         )
         assert harness.outputs == []  # Routine state changes are not published.
         letter = asyncapi.document()["components"]["messages"]["deadLetter"]["examples"][0]
-        await harness.publish_raw(json.dumps(letter["payload"]).encode(), key_for("turn.started"))
+        await harness.publish_raw(json.dumps(letter["payload"]).encode(), routing_key("t1"))
         [notice] = harness.outputs
         assert_valid(harness.outputs)
         [example, _] = examples.OUTPUT_EXAMPLES["event.refused"]

@@ -116,7 +116,7 @@ async def test_extreme_binary_event_survives_rerouting_and_restart(blind: Any, p
     amounts = {"to_call": pot, "contributed": blind, "pots": [pot], "big_blind": blind}
     data, headers = to_binary(turn_started("u1", f"{table}/0", connected=False, **amounts))
     async with running_worker() as harness:
-        await harness.publish_raw(data, "55.engine", **headers)
+        await harness.publish_raw(data, "55", **headers)
         await harness.advance(1)
         await harness.kill()
         harness.restart()

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from actors.broker.memory import MemoryBroker, MemoryTransport
-from actors.broker.topology import DECISIONS, EVENTS, shared_topology
+from actors.broker.topology import DECISIONS, EVENT_EXCHANGES, shared_topology
 from actors.broker.transport import Binding, ConnectionLostError, Exchange, Message, Queue, Topology
 from actors.demo import game, hand_history, script
 from actors.demo.engine import Engine, run_in_virtual_time
@@ -80,9 +80,9 @@ class FakeService:
         self._connection = await self._transport.connect()
         await self._connection.declare(
             Topology(
-                exchanges=(Exchange(EVENTS), Exchange(DECISIONS)),
+                exchanges=tuple(map(Exchange, (*EVENT_EXCHANGES, DECISIONS))),
                 queues=(Queue("service"),),
-                bindings=(Binding("service", EVENTS),),
+                bindings=tuple(Binding("service", name) for name in EVENT_EXCHANGES),
             )
         )
         await self._connection.consume("service", self._handle, prefetch=0)

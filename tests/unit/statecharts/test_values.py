@@ -79,11 +79,11 @@ def test_amounts_up_to_38_digits_are_accepted(amount: object) -> None:
 
 def test_table_routing() -> None:
     assert (slot_of("table-7"), slot_of("t1")) == (4, 55)
-    assert routing_key("t1", "gateway") == "55.gateway"
+    assert routing_key("t1") == "55"
     assert is_routed_correctly(routing_key("t1"), "t1")
     assert is_routed_correctly("all", "")
     assert not is_routed_correctly("all", "t1")
-    assert not is_routed_correctly("55.x", "")
+    assert not is_routed_correctly("55", "")
 
 
 @pytest.mark.parametrize(

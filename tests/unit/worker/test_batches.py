@@ -11,8 +11,8 @@ import pytest
 import structlog
 
 from actors import policy as policies
-from actors.broker.slots import routing_key, slot_of
-from actors.broker.topology import DEAD_LETTER_EXCHANGE, EVENTS
+from actors.broker.slots import routing_key
+from actors.broker.topology import DEAD_LETTER_EXCHANGE, ENGINE_EVENTS
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Message
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker.deduplication import POISON_DELIVERY_COUNT
@@ -37,7 +37,7 @@ from tests.support.workers import (
 )
 
 KEY = routing_key("t1")
-GROUP_KEY = "32-63.engine"
+GROUP_KEY = "32-63"
 """Covers t5 (slot 46) and t1 (slot 55), which have different owners with 5 or 24 shards."""
 
 
@@ -163,7 +163,7 @@ async def test_redelivered_batch_is_skipped() -> None:
 
 
 async def test_commit_batch_size_counts_events() -> None:
-    same_slot = (f"t{n}" for n in count(1) if routing_key(f"t{n}").startswith(f"{slot_of('t1')}."))
+    same_slot = (f"t{n}" for n in count(1) if routing_key(f"t{n}") == KEY)
     async with running_worker(Options(commit_batch_size=10)) as harness:
         await harness.advance(1)
         await harness.stop()
@@ -322,14 +322,12 @@ def test_split_republishes_elements_and_refuses_malformed_batch() -> None:
     processor = DeliveryProcessor(
         policies.load_bundled(), Options(), log, metrics, Record(ShardSnapshot({}, {}))
     )
-    # Each invalid byte became a three-byte character, so the key is too long to republish.
-    key = "55.engine." + 240 * "\N{REPLACEMENT CHARACTER}"
-    message = Delivery(1, EVENTS, key, b'[{"id": 1}, 2]')
+    message = Delivery(1, ENGINE_EVENTS, KEY, b'[{"id": 1}, 2]')
     assert processor.split_poison_batch(message, START) == [
-        Message(EVENTS, "55.engine", body, headers={ORIGINAL_PUBLISHER_HEADER: ""})
+        Message(ENGINE_EVENTS, "55", body, headers={ORIGINAL_PUBLISHER_HEADER: ""})
         for body in (b'{"id": 1}', b"2")
     ]
-    *_, letter = processor.split_poison_batch(Delivery(2, EVENTS, KEY, b"[1"), START)
+    *_, letter = processor.split_poison_batch(Delivery(2, ENGINE_EVENTS, KEY, b"[1"), START)
     assert (letter.exchange, letter.headers["code"], letter.body) == (
         DEAD_LETTER_EXCHANGE,
         "malformed",

@@ -6,15 +6,16 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+import structlog
 from structlog.testing import capture_logs
 
 from actors.broker.memory import MemoryConnection, MemoryConsumer
 from actors.broker.slots import BROADCAST_KEY, HEARTBEAT_KEY
-from actors.broker.topology import EVENTS, HEARTBEATS
-from actors.broker.transport import Delivery, Message
+from actors.broker.topology import GATEWAY_EVENTS, HEARTBEATS
+from actors.broker.transport import Delivery
 from actors.worker.heartbeats import HeartbeatDecoder
 from actors.worker.options import Options
-from actors.worker.outbox import Outbox
+from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.payloads import Role
 from tests.support.clients import until
@@ -139,8 +140,8 @@ class Stream:
 async def test_delayed_heartbeats_do_not_hide_a_crash(monkeypatch: pytest.MonkeyPatch) -> None:
     stream = Stream(monkeypatch)
     stream.is_stalled = True
-    monkeypatch.setattr("actors.worker.roster.REPORT_SECONDS", 0.01)
-    monkeypatch.setattr("actors.worker.roster.MAX_UNREAD", 10**6)
+    monkeypatch.setattr("actors.worker.live_stream.WRITE_SECONDS", 0.01)
+    monkeypatch.setattr("actors.worker.live_stream.MAX_UNREAD", 10**6)
     async with running_worker() as harness:
         await start_gateway_and_turn(harness)
         await until(lambda: len(stream.delayed) >= 2)
@@ -160,7 +161,7 @@ async def test_short_stall_of_the_stream_costs_no_grace_period(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     stream = Stream(monkeypatch)
-    monkeypatch.setattr("actors.worker.roster.REPORT_SECONDS", 3600)
+    monkeypatch.setattr("actors.worker.live_stream.WRITE_SECONDS", 3600)
     async with running_worker() as harness:
         await start_gateway_and_turn(harness)
         await harness.advance(0.9)
@@ -177,7 +178,7 @@ async def test_short_stall_of_the_stream_costs_no_grace_period(
 async def test_gateway_with_a_wrong_clock_does_not_expire(
     offsets: list[int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("actors.worker.roster.REPORT_SECONDS", 0.01)
+    monkeypatch.setattr("actors.worker.live_stream.WRITE_SECONDS", 0.01)
     async with running_worker() as harness:
         for ahead in offsets:
             await wait_for_worker_heartbeat(harness)
@@ -197,25 +198,27 @@ async def test_gateway_with_a_wrong_clock_does_not_expire(
     ],
 )
 def test_last_heartbeat_is_dated_when_it_was_sent(skews: list[float], delays: list[float]) -> None:
-    decoder = HeartbeatDecoder()
+    decoder = HeartbeatDecoder(structlog.get_logger(), Metrics())
     for second, (skew, delay) in enumerate(zip(skews, delays, strict=True)):
         sent = START + second * SECOND
         body = encode_event("gateway.heartbeat", "h", TTL, "", sent + from_seconds(skew))
-        delivery = Delivery(second, EVENTS, HEARTBEAT_KEY, body)
-        event = decoder.decode(delivery, sent - SECOND, sent + from_seconds(delay))
-    assert event is not None
-    assert event.timestamp == sent
+        delivery = Delivery(second, GATEWAY_EVENTS, HEARTBEAT_KEY, body)
+        decoded = decoder.decode(delivery, sent - SECOND, sent + from_seconds(delay))
+    assert decoded is not None
+    assert decoded.event.timestamp == sent
 
 
 def test_skews_of_the_least_recent_gateways_are_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("actors.worker.heartbeats.MAX_SOURCES", 2)
-    decoder = HeartbeatDecoder()
+    decoder = HeartbeatDecoder(structlog.get_logger(), Metrics())
 
     def date(source: str, delay: int = 0) -> int:
         body = encode_event("gateway.heartbeat", "h", TTL, "", START + 60 * SECOND, source=source)
-        event = decoder.decode(Delivery(1, EVENTS, HEARTBEAT_KEY, body), START, START + delay)
-        assert event is not None
-        return event.timestamp
+        decoded = decoder.decode(
+            Delivery(1, GATEWAY_EVENTS, HEARTBEAT_KEY, body), START, START + delay
+        )
+        assert decoded is not None
+        return decoded.event.timestamp
 
     for source in ("/a", "/b", "/a", "/c"):
         date(source)
@@ -223,35 +226,19 @@ def test_skews_of_the_least_recent_gateways_are_forgotten(monkeypatch: pytest.Mo
     assert date("/b", delay=SECOND) == START + SECOND
 
 
-async def test_flood_of_other_messages_fills_no_commit(monkeypatch: pytest.MonkeyPatch) -> None:
-    add, sizes = Outbox.add, list[int]()
-
-    def count_and_add(outbox: Outbox, messages: list[Message]) -> object:
-        sizes.append(len(messages))
-        return add(outbox, messages)
-
-    monkeypatch.setattr(Outbox, "add", count_and_add)
-    monkeypatch.setattr("actors.worker.lease.MAX_INVALID", 30)
-    async with running_worker(Options(commit_batch_size=10)) as harness:
+async def test_anything_but_a_heartbeat_is_counted_and_dropped() -> None:
+    async with running_worker(shards=4) as harness:
         await start_gateway_and_turn(harness)
         with capture_logs() as log:
-            for _ in range(100):
-                await harness.publish_raw(b"not an event", HEARTBEAT_KEY)
+            await harness.publish("gateway.heartbeat", {"ttl_seconds": -1}, key=HEARTBEAT_KEY)
+            await harness.publish("player.disconnected", SESSION, key=HEARTBEAT_KEY)
+            cancel = encode_event("turn.cancelled", "c", {"turn_id": "u1"})
+            for body in (b"{", b'{"worker": "forged", "live": {"0": 1}}', cancel, b"[%b]" % cancel):
+                await harness.publish_raw(body, HEARTBEAT_KEY, GATEWAY_EVENTS)
             await send_heartbeats(harness, 25)
-        assert [item["count"] for item in log if item["event"].endswith("_dropped")] == [70]
-        assert max(sizes) <= 3 * 10  # A refusal, a dead letter and an audit record for each.
-        assert (len(harness.dead_letters()), harness.worker.counts["dropped_messages"]) == (30, 70)
+        assert [item["event"] for item in log].count("invalid_heartbeats_dropped") == 1
+        assert (harness.dead_letters(), harness.worker.counts["dropped_messages"]) == ([], 6)
         assert harness.decisions() == CONNECTED_TIMEOUT
-
-
-async def test_other_messages_are_refused_or_rerouted_once() -> None:
-    async with running_worker(shards=4) as harness:
-        await harness.publish("gateway.heartbeat", {"ttl_seconds": -1}, key=HEARTBEAT_KEY)
-        await harness.publish_raw(b'{"worker": "forged", "live": {"0": 1}}', HEARTBEAT_KEY)
-        await harness.publish("player.connected", SESSION, key=HEARTBEAT_KEY)
-        await harness.advance(2)
-        assert [letter.routing_key for letter in harness.dead_letters()] == ["invalid", "malformed"]
-        assert harness.worker.counts["rerouted"] == 1
 
 
 async def test_countdowns_reach_only_the_gateways_of_their_table() -> None:

@@ -55,7 +55,7 @@ async def test_events_without_outputs_share_the_next_commit(cause: str) -> None:
         if cause == "tick":
             await harness.advance(0.5)
         elif cause == "output":
-            await harness.publish_raw(b"{", "55.engine")
+            await harness.publish_raw(b"{", "55")
         else:
             await harness.stop()
             assert harness.broker.depth(QUEUE) == 1

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS
+from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DECISIONS, ENGINE_EVENTS
 from actors.broker.transport import Message, PublishResult
 from actors.worker.outbox import (
     MAX_REFUSALS,
@@ -19,7 +19,7 @@ from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.time import to_rfc3339
 
 DECISION = Message(DECISIONS, "decision.made.t1", json.dumps({"time": to_rfc3339(0)}).encode())
-REROUTED = Message(EVENTS, "55.engine", b"{}")
+REROUTED = Message(ENGINE_EVENTS, "55", b"{}")
 RECORD = Message("", AUDIT, b"")
 REFUSAL = [Message(DECISIONS, "event.refused.t1", b"{}"), Message(DEAD_LETTER_EXCHANGE, "", b"1")]
 

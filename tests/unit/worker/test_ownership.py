@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from actors.broker.memory import MemoryConsumer, MemoryTransport
-from actors.broker.topology import EVENTS, Layout
+from actors.broker.topology import ENGINE_EVENTS, Layout
 from actors.broker.transport import Delivery, Message, QueueStats, StreamPosition
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker import processor
@@ -61,7 +61,7 @@ async def test_shards_are_rebalanced_as_workers_join_and_leave(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("actors.worker.supervisor.REBALANCE_SECONDS", 0.05)
-    monkeypatch.setattr("actors.worker.roster.REPORT_SECONDS", 0.05)
+    monkeypatch.setattr("actors.worker.live_stream.WRITE_SECONDS", 0.05)
     harness = WorkerHarness(Options(), shards=8)
     await harness.connect_backend()
     cluster = Cluster(harness)
@@ -191,7 +191,7 @@ async def test_only_poison_messages_are_dead_lettered(
         await harness.start_turn("u1", subject="t1/1")
         crashes = 0
         for body in (b"1 poison", b"2 poison"):
-            await harness.publish_raw(body, "55.engine")
+            await harness.publish_raw(body, "55")
         await harness.start_turn("u2", subject="t2/2")
         while harness.running is not None and harness.running.done():
             assert isinstance(harness.running.exception(), BaseExceptionGroup)
@@ -211,7 +211,7 @@ async def test_only_poison_messages_are_dead_lettered(
 
 def test_identical_deliveries_count_as_one_attempt() -> None:
     owner = Deduplicator(Record(ShardSnapshot({}, {})), prefetch=10)
-    copies = [Delivery(tag, EVENTS, "55.engine", b"the same") for tag in (1, 2)]
+    copies = [Delivery(tag, ENGINE_EVENTS, "55", b"the same") for tag in (1, 2)]
     owner.record_attempts(copies)
     assert owner.attempt_count(copies[0]) == owner.attempt_count(copies[1]) == 1
 

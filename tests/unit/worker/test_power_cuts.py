@@ -7,7 +7,8 @@ import pytest
 from structlog.testing import capture_logs
 
 from actors.broker.memory import MemoryTransport
-from actors.broker.topology import AUDIT, EVENTS
+from actors.broker.slots import routing_key
+from actors.broker.topology import AUDIT, ENGINE_EVENTS
 from actors.broker.transport import Message
 from actors.worker.options import Options
 from statecharts.base.time import SECOND, from_rfc3339
@@ -21,7 +22,6 @@ from tests.support.workers import (
     TURN,
     WorkerHarness,
     encode_event,
-    key_for,
     running_worker,
     settle,
 )
@@ -117,7 +117,7 @@ async def test_event_that_expires_during_a_handover_is_not_taken_for_a_rollback(
         await harness.advance(0.1)
         backend = await MemoryTransport(harness.broker).connect()
         body = encode_event("turn.extended", "x", {"turn_id": "u1", "seconds": 1})
-        await backend.publish(Message(EVENTS, key_for("turn.extended"), body, expires=0.5))
+        await backend.publish(Message(ENGINE_EVENTS, routing_key("t1"), body, expires=0.5))
         await backend.close()
         await harness.advance(0.1)
         await harness.publish("hand.ended", {"hand_id": "h"}, subject="t2")  # Awaits a commit.
@@ -136,7 +136,7 @@ async def test_more_expiring_events_than_the_prefetch_are_not_taken_for_a_rollba
         backend = await MemoryTransport(harness.broker).connect()
         for number in range(50):
             body = encode_event("hand.ended", f"x{number}", {"hand_id": f"h{number}"}, subject="t2")
-            await backend.publish(Message(EVENTS, key_for("hand.ended", "t2"), body, expires=60))
+            await backend.publish(Message(ENGINE_EVENTS, routing_key("t2"), body, expires=60))
         await backend.close()
         await harness.advance(0.2)
         await cut_power(harness, harness.broker.sync())

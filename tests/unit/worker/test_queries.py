@@ -8,7 +8,7 @@ import pytest
 
 from actors import policy
 from actors.broker.memory import MemoryTransport
-from actors.broker.topology import AUDIT, EVENTS
+from actors.broker.topology import AUDIT
 from actors.broker.transport import Delivery, Message, Queue, Topology
 from actors.shard.shard import Shard
 from actors.worker.journal import Journal, LeaseLossReason, LeaseLostError
@@ -31,17 +31,24 @@ TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 async def send(
     harness: WorkerHarness,
     body: bytes = QUERY,
-    key: str = "55.engine",
+    key: str = "55",
     user: str = "engine",
-    reply_to: str | None = "reply.test",
+    reply_to: str | None = "amq.gen-test",
 ) -> list[Any]:
     """Publish a message and return the replies to it."""
     connection = await MemoryTransport(harness.broker, user=user).connect()
-    await connection.declare(Topology(queues=(Queue("reply.test", "private"),)))
+    await connection.declare(Topology(queues=(Queue("amq.gen-test", "private"),)))
     replies: list[Delivery] = []
-    await connection.consume("reply.test", replies.append, prefetch=0)
+    await connection.consume("amq.gen-test", replies.append, prefetch=0)
     await connection.publish(
-        Message(EVENTS, key, body, user=user, reply_to=reply_to, correlation_id="c1")
+        Message(
+            f"seatwarden.events.{user}",
+            key,
+            body,
+            user=user,
+            reply_to=reply_to,
+            correlation_id="c1",
+        )
     )
     await settle()
     await harness.advance(0.1)
@@ -77,12 +84,12 @@ async def test_only_an_engine_sees_a_card(role: str, *, sees_discard: bool) -> N
     async with running_worker() as harness:
         await send(harness, turn_started(kind="discard", cards=["As", "Kh", "Qs"], turn_seconds=1))
         await harness.advance(5)
-        [reply] = await send(harness, key=f"55.{role}")
+        [reply] = await send(harness, user=role)
         visible = [card in json.dumps(reply) for card in ("As", "Kh", "Qs")]
         assert visible == [False, False, sees_discard]
 
 
-@pytest.mark.parametrize("reply_to", [None, AUDIT, "engine./engine", "reply.\ufffd"])
+@pytest.mark.parametrize("reply_to", [None, AUDIT, "engine./engine", "reply.x", "amq.\ufffd"])
 async def test_forbidden_reply_address_is_refused(reply_to: str | None) -> None:
     async with running_worker() as harness:
         await send(harness, reply_to=reply_to)
@@ -91,7 +98,7 @@ async def test_forbidden_reply_address_is_refused(reply_to: str | None) -> None:
 
 
 @pytest.mark.parametrize(
-    ("body", "key"), [(QUERY, "56.engine"), (encode_event("table.query", "q", {}), "55.engine")]
+    ("body", "key"), [(QUERY, "56"), (encode_event("table.query", "q", {}), "55")]
 )
 async def test_refusal_is_the_reply_to_an_invalid_query(body: bytes, key: str) -> None:
     async with running_worker() as harness:
@@ -101,10 +108,10 @@ async def test_refusal_is_the_reply_to_an_invalid_query(body: bytes, key: str) -
 
 async def test_reply_to_a_vanished_requester_is_not_retried_or_audited() -> None:
     async with running_worker() as harness:
-        await send(harness, reply_to="reply.gone")
-        await harness.declare(Topology(queues=(Queue("reply.gone"),)))
+        await send(harness, reply_to="amq.gen-gone")
+        await harness.declare(Topology(queues=(Queue("amq.gen-gone"),)))
         await harness.advance(6)
-        assert harness.broker.messages("reply.gone") == harness.broker.messages(AUDIT) == []
+        assert harness.broker.messages("amq.gen-gone") == harness.broker.messages(AUDIT) == []
         assert harness.outputs == []
 
 

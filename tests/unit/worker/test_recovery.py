@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from actors.broker.memory import MemoryConsumer, MemoryTransport
-from actors.broker.topology import HEARTBEATS, WORKERS, is_stream
+from actors.broker.topology import ROSTER, WORKERS, is_stream
 from actors.broker.transport import (
     Delivery,
     Message,
@@ -72,7 +72,7 @@ def faults(monkeypatch: pytest.MonkeyPatch) -> Faults:
             await super().declare(topology)
 
     monkeypatch.setattr("tests.support.broker.FaultyConnection", SlowConnection)
-    monkeypatch.setattr("actors.worker.roster.REPORT_SECONDS", INTERVAL)
+    monkeypatch.setattr("actors.worker.live_stream.WRITE_SECONDS", INTERVAL)
     monkeypatch.setattr("actors.worker.supervisor.REBALANCE_SECONDS", INTERVAL)
     monkeypatch.setattr("actors.worker.worker.TOPOLOGY_CHECK_SECONDS", INTERVAL)
     return faults
@@ -86,7 +86,7 @@ async def other_worker(harness: WorkerHarness, *live: int) -> AsyncIterator[None
 
     async def beat() -> None:
         while True:
-            await connection.publish(Message("", HEARTBEATS, body))
+            await connection.publish(Message("", ROSTER, body))
             await asyncio.sleep(INTERVAL)
 
     task = asyncio.create_task(beat())
@@ -136,8 +136,8 @@ async def test_restore_offset_from_heartbeats_saves_subscriptions(
         await harness.advance(10)
         [lease] = harness.worker.leases
         monkeypatch.setattr(type(lease), "restore_offset", lease.restore_offset + error)
-        seen = harness.broker.depth(HEARTBEATS)
-        await until(lambda: harness.broker.depth(HEARTBEATS) > seen + 1)
+        seen = harness.broker.depth(ROSTER)
+        await until(lambda: harness.broker.depth(ROSTER) > seen + 1)
         faults.journal_subscriptions.clear()
         harness.drop_worker_connection("the node is gone")
         await until(lambda: restores(harness) == 2)

@@ -3,12 +3,13 @@
 import pytest
 
 from actors.broker.slots import BROADCAST_KEY
+from actors.broker.topology import GATEWAY_EVENTS
 from actors.worker.refusals import MAX_SEPARATE
 from statecharts.messages.batches import is_batch, split
 from tests.support.telemetry import counts
 from tests.support.workers import START, TURN, encode_event, running_worker, turn_started
 
-KEY = "55.engine"
+KEY = "55"
 LONG_AGO = START - 10**10
 
 
@@ -64,6 +65,6 @@ async def test_grouped_dead_letters_keep_their_codes() -> None:
 
 async def test_invalid_broadcast_is_refused_by_one_shard() -> None:
     async with running_worker(shards=4) as harness:
-        await harness.publish_raw(b"nonsense", BROADCAST_KEY)
+        await harness.publish_raw(b"nonsense", BROADCAST_KEY, GATEWAY_EVENTS)
         await harness.advance(1)
         assert [letter.body for letter in harness.dead_letters()] == [b"nonsense"]

@@ -1,4 +1,4 @@
-"""A publisher is limited to the role in its routing key, whatever else it claims."""
+"""A publisher is limited to the role of its exchange, whatever else it claims."""
 
 import json
 from collections.abc import AsyncIterator
@@ -9,8 +9,8 @@ import pytest
 import structlog
 
 from actors import policy as policies
-from actors.broker.slots import BROADCAST_KEY, HEARTBEAT_KEY, routing_key
-from actors.broker.topology import AUDIT, DECISIONS, EVENTS
+from actors.broker.slots import BROADCAST_KEY, routing_key
+from actors.broker.topology import AUDIT, DECISIONS, ENGINE_EVENTS, GATEWAY_EVENTS
 from actors.broker.transport import (
     ORIGINAL_PUBLISHER_HEADER,
     Binding,
@@ -85,17 +85,6 @@ async def test_event_of_the_other_role_is_refused(harness: WorkerHarness, name: 
     assert counts(harness.worker.metrics.events)[name, "refused"] == 1
 
 
-@pytest.mark.parametrize(
-    "key",
-    [BROADCAST_KEY, HEARTBEAT_KEY, "55", "55.t1", "55.enginex", "55.x.engine", "55.gateway.engine"],
-)
-async def test_only_an_engine_key_starts_a_turn(harness: WorkerHarness, key: str) -> None:
-    engine = Backend(harness, "engine")
-    await engine.send_body(engine.encode("turn.started", FORGED_TURN), key)
-    await assert_turn_is_unaffected(harness)
-    assert refusals(harness) == [(FORBIDDEN, "engine")]
-
-
 async def test_each_event_of_a_batch_is_checked(harness: WorkerHarness) -> None:
     gateway = Backend(harness, "gateway")
     forged = gateway.encode("turn.cancelled", OWN_IDS)
@@ -104,34 +93,30 @@ async def test_each_event_of_a_batch_is_checked(harness: WorkerHarness) -> None:
     assert (await gateway.query())["data"]["seats"][0]["connected"] is False
 
 
-@pytest.mark.parametrize(
-    ("exchange", "headers"),
-    [("amq.topic", {}), (EVENTS, {"x-death": 1})],
-    ids=["another exchange", "dead-lettered"],
-)
-async def test_key_that_the_broker_has_not_checked_is_refused(
-    harness: WorkerHarness, exchange: str, headers: dict[str, int]
+@pytest.mark.parametrize("exchange", ["gateway.x", f"{ENGINE_EVENTS}.x", ""])
+async def test_event_from_another_exchange_is_refused(
+    harness: WorkerHarness, exchange: str
 ) -> None:
-    gateway, queue = Backend(harness, "gateway"), harness.broker.route(Message(EVENTS, "55", b""))
+    gateway, queue = (
+        Backend(harness, "gateway"),
+        harness.broker.route(Message(ENGINE_EVENTS, "55", b"")),
+    )
     body = gateway.encode("turn.started", FORGED_TURN)
-    queue[0].put(Message(exchange, "55.engine", body, headers=headers, user="gateway"))
+    queue[0].put(Message(exchange, "55", body, user="gateway"))
     await assert_turn_is_unaffected(harness)
     assert refusals(harness) == [(FORBIDDEN, "gateway")]
 
 
 @pytest.mark.parametrize("data", [FORGED_TURN, OWN_IDS], ids=["valid", "invalid"])
-@pytest.mark.parametrize(
-    ("key", "headers"),
-    [("55.gateway", {}), ("55.gateway\n", {}), ("all", {}), ("55.engine", {"x-death": 1})],
-)
+@pytest.mark.parametrize("key", ["55", BROADCAST_KEY])
 async def test_gateway_cannot_send_an_engine_a_refusal(
-    harness: WorkerHarness, data: dict[str, Any], key: str, headers: dict[str, int]
+    harness: WorkerHarness, data: dict[str, Any], key: str
 ) -> None:
     binding = Binding("victim", DECISIONS, "*.*.*.*./engines/1")
     await harness.declare(Topology(queues=(Queue("victim"),), bindings=(binding,)))
     gateway = Backend(harness, "gateway")
     body = gateway.encode("turn.started", data, source="/engines/1")
-    await gateway.publish(Message(EVENTS, key, body, headers=headers, user="gateway"))
+    await gateway.publish(Message(GATEWAY_EVENTS, key, body, user="gateway"))
     assert [name for _, name in refusals(harness)] == ["gateway"]
     assert harness.broker.depth("victim") == 0
     await Backend(harness, "engine").send("turn.started", OWN_IDS, source="/engines/1")
@@ -142,7 +127,7 @@ async def test_gateway_cannot_send_an_engine_a_refusal(
 
 
 async def test_backend_cannot_forge_a_tick(harness: WorkerHarness) -> None:
-    forged = Message(EVENTS, "55.gateway", b"worker-1-1", kind=TICK_TYPE, user="gateway")
+    forged = Message(GATEWAY_EVENTS, "55", b"worker-1-1", kind=TICK_TYPE, user="gateway")
     await Backend(harness, "gateway").publish(forged)
     assert refusals(harness) == [("malformed", "gateway")]
     await assert_turn_is_unaffected(harness)
@@ -155,7 +140,7 @@ async def test_service_headers_from_a_backend_are_dropped(harness: WorkerHarness
         "seatwarden-sender": "/engines/1",
         "x-delivery-count": 99,
     }
-    forged = Message(EVENTS, "55.gateway", b"{", headers=headers, user="gateway")
+    forged = Message(GATEWAY_EVENTS, "55", b"{", headers=headers, user="gateway")
     await Backend(harness, "gateway").publish(forged)
     [letter] = harness.dead_letters()
     assert (letter.headers["code"], letter.headers["publisher"]) == ("malformed", "gateway")
@@ -169,10 +154,10 @@ async def test_shard_never_applies_another_shards_event(
     # Like a CC header, this delivers a correctly addressed event to the other shard.
     engine, [other] = (
         Backend(harness, "engine"),
-        harness.broker.route(Message(EVENTS, str(WRONG_SLOT), b"")),
+        harness.broker.route(Message(ENGINE_EVENTS, str(WRONG_SLOT), b"")),
     )
     body = engine.encode("turn.started", {**FORGED_TURN, "turn_id": "u1"})
-    other.put(Message(EVENTS, routing_key("t1"), body, headers=headers, user="engine"))
+    other.put(Message(ENGINE_EVENTS, routing_key("t1"), body, headers=headers, user="engine"))
     await assert_turn_is_unaffected(harness)
     assert refusals(harness) == [("turn-id-reused", "engine")]
 
@@ -186,30 +171,32 @@ async def test_rerouted_event_keeps_its_role(harness: WorkerHarness, user: str) 
     await Backend(harness, "engine").send("turn.started", discard)
     sender = Backend(harness, user)
     body = sender.encode("card.chosen", {"hand_id": "h1", "card": "2c"}, source="/engine/1")
-    await sender.send_body(body, f"{WRONG_SLOT}.{user}")
+    await sender.send_body(body, str(WRONG_SLOT))
     assert harness.worker.counts["rerouted"] == 1
     assert refusals(harness) == ([("unknown-card", "engine")] if user == "engine" else [])
 
 
 @pytest.mark.parametrize(
-    ("key", "republished"),
+    ("exchange", "key", "republished"),
     [
-        ("55.engine.t1", "55.engine"),
-        ("0-31.gateway", "0-31.gateway"),
-        ("all", "all"),
-        ("heartbeat", "0.gateway"),
-        ("55.t1", "55"),
+        (ENGINE_EVENTS, "55", "55"),
+        (GATEWAY_EVENTS, "0-31", "0-31"),
+        (GATEWAY_EVENTS, "all", "all"),
+        # A CC header delivers a message whose own key would not reach a shard.
+        (ENGINE_EVENTS, "all", "0"),
+        (GATEWAY_EVENTS, "heartbeat", "0"),
+        (ENGINE_EVENTS, 255 * "\N{REPLACEMENT CHARACTER}", "0"),
     ],
 )
-def test_split_batch_keeps_its_role_and_user(key: str, republished: str) -> None:
-    batch = Delivery(1, EVENTS, key, b"[1]", user="someone")
+def test_split_batch_keeps_its_role_and_user(exchange: str, key: str, republished: str) -> None:
+    batch = Delivery(1, exchange, key, b"[1]", user="someone")
     headers = {ORIGINAL_PUBLISHER_HEADER: "someone"}
-    expected = Message(EVENTS, republished, b"1", headers=headers)
+    expected = Message(exchange, republished, b"1", headers=headers)
     assert create_processor().split_poison_batch(batch, START) == [expected]
 
 
-def test_splitting_does_not_launder_an_unchecked_key() -> None:
-    batch = Delivery(1, "gateway.x", "55.engine", b"[%b]" % turn_started(), user="gateway")
+def test_splitting_gives_no_role_to_another_exchange() -> None:
+    batch = Delivery(1, "gateway.x", "55", b"[%b]" % turn_started(), user="gateway")
     notice, letter = create_processor().split_poison_batch(batch, START)
     assert json.loads(notice.body)["data"]["refused_user"] == "gateway"
     assert (letter.body, letter.headers["publisher"]) == (batch.body, "gateway")
@@ -219,7 +206,7 @@ async def test_timeline_names_the_user_of_each_event(harness: WorkerHarness) -> 
     gateway, engine = Backend(harness, "gateway"), Backend(harness, "engine")
     await gateway.send("player.disconnected", SESSION)
     await gateway.send("turn.cancelled", OWN_IDS, source="/engine/1")
-    misrouted = Message(EVENTS, f"{WRONG_SLOT}.engine", b"")
+    misrouted = Message(ENGINE_EVENTS, str(WRONG_SLOT), b"")
     await engine.publish(replace(misrouted, body=engine.encode("table.paused", {}, "t1")))
     await engine.send_body(engine.encode("turn.acted", OWN_IDS), misrouted.routing_key)
     await harness.advance(1)

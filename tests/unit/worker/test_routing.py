@@ -73,7 +73,7 @@ async def test_each_backend_receives_its_own_messages_after_a_restart() -> None:
 async def test_unparsable_message_is_refused_to_its_sender(body: bytes, recipient: str) -> None:
     async with running_worker() as harness:
         await harness.declare(backend_topology(Role.ENGINE, "/engine"))
-        await harness.publish_raw(body, "55.engine")
+        await harness.publish_raw(body, "55")
         await harness.advance(0.1)
     assert len(harness.payloads("event.refused")) == 1
     assert len(harness.broker.messages("engine./engine")) == (recipient == "/engine")

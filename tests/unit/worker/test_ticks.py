@@ -56,7 +56,7 @@ def test_only_own_ticks_in_flight_count() -> None:
 def test_event_cannot_pose_as_a_tick() -> None:
     tick = send(Ticker("me", VirtualClock(NOW), THRESHOLD, None, 0))
     assert is_tick(tick)
-    assert not is_tick(structs.replace(tick, exchange="seatwarden.events"))
+    assert not is_tick(structs.replace(tick, exchange="seatwarden.events.engine"))
 
 
 @pytest.mark.parametrize(

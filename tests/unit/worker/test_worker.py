@@ -80,7 +80,7 @@ async def test_all_changes_publishes_routine_transitions() -> None:
 
 async def test_refused_message_is_dead_lettered_and_reported() -> None:
     async with running_worker() as harness:
-        await harness.publish_raw(b"\xff{", "55.engine")
+        await harness.publish_raw(b"\xff{", "55")
         await harness.start_turn()
         letters = harness.dead_letters()
         assert [(letter.body, letter.headers["code"]) for letter in letters] == [
@@ -193,7 +193,7 @@ async def test_full_consumer_queue_does_not_block_decisions() -> None:
         binding = Binding(bounded.name, DECISIONS, "event.refused.#")
         await harness.declare(Topology(queues=(bounded,), bindings=(binding,)))
         for number in range(3):
-            await harness.publish_raw(f"{number}".encode(), "55.engine")
+            await harness.publish_raw(f"{number}".encode(), "55")
         await harness.start_turn(to_call=0)
         await harness.advance(24)
         assert [turn for turn, *_ in harness.decisions()] == ["u1"]
@@ -206,7 +206,7 @@ async def test_message_waits_for_a_deleted_queue(
     monkeypatch.setattr("actors.worker.outbox.MAX_ATTEMPTS", 1)
     async with running_worker() as harness, asyncio.timeout(30):
         harness.broker.delete(queue)
-        await harness.publish_raw(b"{", "55.engine")
+        await harness.publish_raw(b"{", "55")
         await harness.declare(shared_topology())
         while not harness.broker.depth(queue):
             await harness.advance(0.05)

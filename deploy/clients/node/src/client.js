@@ -237,7 +237,7 @@ export class Client {
 
   /** Send a query after the table's earlier events, and repeat it, because a reply can be lost. */
   async #ask(table_id, correlationId) {
-    await this.#outgoing.get(groupKey(table_id, this._options.role))?.at(-1)?.settled;
+    await this.#outgoing.get(groupKey(table_id))?.at(-1)?.settled;
     for (let delay = QUERY_RETRY_MS; ; delay = Math.min(2 * delay, MAX_QUERY_RETRY_MS)) {
       await this._connected();
       if (!this.#queries.has(correlationId)) return;

@@ -5,7 +5,6 @@ import { ClientError, withTimeout } from './errors.js';
 import { tokenOf } from './messages.js';
 import { refuse } from './validation.js';
 
-const EVENTS = 'seatwarden.events';
 const OUTPUTS = 'seatwarden.decisions';
 const REPLIES = 'amq.rabbitmq.reply-to';
 const QUEUE_ARGUMENTS = { 'x-queue-type': 'quorum', 'x-expires': 300_000 };
@@ -81,7 +80,7 @@ export class Connection {
       ...(correlationId && { correlationId, replyTo: REPLIES }),
     };
     const confirmed = new Promise((resolve) => {
-      this.#publisher.publish(EVENTS, routingKey, body, properties, resolve);
+      this.#publisher.publish(`seatwarden.events.${this.#options.role}`, routingKey, body, properties, resolve);
     });
     const error = await this.#guard(confirmed, 'publisher confirm');
     // The broker also confirms an unroutable message, after returning it.

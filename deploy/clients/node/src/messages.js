@@ -20,9 +20,9 @@ export function newSource(role, name = hostname().replace(/[^\w.-]/g, '-').slice
 export const slotOf = (tableId) => crc32(tableId) % 256;
 
 /** Return the routing key for a batch with events of the table's slot group. */
-export function groupKey(tableId, role) {
+export function groupKey(tableId) {
   const first = Math.floor(slotOf(tableId) / GROUP_SIZE) * GROUP_SIZE;
-  return `${first}-${first + GROUP_SIZE - 1}.${role}`;
+  return `${first}-${first + GROUP_SIZE - 1}`;
 }
 
 /** Return a source as one word of a routing key. */
@@ -40,7 +40,7 @@ function timestamp() {
 }
 
 /** Encode an event once, so that every retry has the same id, time and content. */
-export function encode({ role, source }, type, { table_id, seat, ...data }, { time, traceparent } = {}) {
+export function encode({ source }, type, { table_id, seat, ...data }, { time, traceparent } = {}) {
   const event = {
     specversion: '1.0',
     id: randomUUID(),
@@ -51,8 +51,8 @@ export function encode({ role, source }, type, { table_id, seat, ...data }, { ti
     traceparent,
     data,
   };
-  const routingKey = table_id ? `${slotOf(table_id)}.${role}` : 'all';
-  const group = table_id ? groupKey(table_id, role) : 'all';
+  const routingKey = table_id ? String(slotOf(table_id)) : 'all';
+  const group = table_id ? groupKey(table_id) : 'all';
   const body = Buffer.from(JSON.stringify(event));
   if (body.length > MAX_BYTES) refuse(type, `the event has ${body.length} bytes, but the limit is ${MAX_BYTES}`);
   return { id: event.id, routingKey, group, body, count: 1 };

@@ -27,11 +27,11 @@ beforeEach(async () => {
   cleanups = [() => connection.close()];
   operator = await connection.createChannel();
   const { queue } = await operator.assertQueue(`seatwarden.${randomUUID()}`, { exclusive: true });
-  for (const key of ['all', 'heartbeat', '*.engine', '*.gateway']) {
-    await operator.bindQueue(queue, 'seatwarden.events', key);
+  for (const role of ['engine', 'gateway']) {
+    await operator.bindQueue(queue, `seatwarden.events.${role}`, '*');
   }
   await operator.consume(queue, ({ content, fields }) => {
-    if (JSON.parse(content).subject === 'probe') return;
+    if (!content.length || JSON.parse(content).subject === 'probe') return;
     keys.push(fields.routingKey);
     published.push(...[JSON.parse(content)].flat());
   });
@@ -256,7 +256,7 @@ for (const [refusal, edit] of Object.entries({
   'its password': [/\0engine\0[^]/, '\0engine\0!'],
   'its virtual host': ['\nseatwarden', '\nseatwardeN'],
   'its queue': ['engine./engines/', 'denied./engines/'],
-  'its routing key': [/(seatwarden\.events[^]\d+)\.engine/g, '$1.denied'],
+  'its exchange': [/seatwarden\.events\.engine/g, 'seatwarden.events.denied'],
 })) {
   test(`a running client keeps trying when the broker refuses ${refusal}`, async () => {
     const proxy = await startProxy(ENGINE_URL);
@@ -330,7 +330,7 @@ test('waiting events of a slot group form a batch, which a query follows', async
   for (const id of ['t1', 't1', 't5']) engine.publish('table.paused', { table_id: id });
   assert.equal((await engine.query('t5')).paused, true);
   await until(() => sent('table.query').length);
-  assert.deepEqual(keys.slice(0, 3), ['55.engine', '32-63.engine', '46.engine']);
+  assert.deepEqual(keys.slice(0, 3), ['55', '32-63', '46']);
   await engine.publish('table.resumed', { table_id: 't1' }); // The guide plays at this table.
   const players = Array(300).fill('p'.repeat(256));
   assert.throws(() => engine.publish('hand.ended', { table_id, hand_id: 'h1', players }), { code: 'invalid' });

@@ -20,7 +20,6 @@ from seatwarden_client.errors import BufferFullError, ClientError
 from seatwarden_client.events import InputEvent, TableEvent, TableQuery
 from seatwarden_client.outputs import OutputEvent, decode
 
-EXCHANGE = "seatwarden.events"
 REPLY_QUEUE = "amq.rabbitmq.reply-to"
 CONTENT_TYPE = "application/cloudevents+json"
 BATCH_CONTENT_TYPE = "application/cloudevents-batch+json"
@@ -37,17 +36,17 @@ DROPS_PER_LOG_LINE = 1000
 Role = Literal["engine", "gateway"]
 
 
-def routing_key(table_id: str | None, role: Role) -> str:
+def routing_key(table_id: str | None) -> str:
     """Return the routing key for a table, or for every shard if `table_id` is `None`."""
-    return "all" if table_id is None else f"{crc32(table_id.encode()) % SLOTS}.{role}"
+    return "all" if table_id is None else str(crc32(table_id.encode()) % SLOTS)
 
 
-def group_key(table_id: str | None, role: Role) -> str:
+def group_key(table_id: str | None) -> str:
     """Return the routing key for a batch with events of the table's slot group."""
     if table_id is None:
         return "all"
     first = crc32(table_id.encode()) % SLOTS // GROUP_SIZE * GROUP_SIZE
-    return f"{first}-{first + GROUP_SIZE - 1}.{role}"
+    return f"{first}-{first + GROUP_SIZE - 1}"
 
 
 def encode(
@@ -119,7 +118,7 @@ class Publisher:
         self._dropped = 0
         self._on_reply = on_reply
         self._connector = connector
-        self._role = role
+        self._exchange = f"seatwarden.events.{role}"
         self._user_id = user_id
         self._confirm_seconds = confirm_seconds
         self._max_pending = max_pending
@@ -176,7 +175,7 @@ class Publisher:
             return confirmation
 
         table_id = event.table_id if isinstance(event, TableEvent) else None
-        group = group_key(table_id, self._role)
+        group = group_key(table_id)
         buffer = self._buffers.setdefault(group, deque())
         buffer.append(_PendingEvent(event_id, table_id, body, confirmation, asyncio.Event()))
         self.pending += 1
@@ -209,7 +208,7 @@ class Publisher:
         )
         table_id = event.table_id if isinstance(event, TableEvent) else None
         try:
-            return await self._send(link, message, key or routing_key(table_id, self._role))
+            return await self._send(link, message, key or routing_key(table_id))
         except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - the connector's job
             raise_if_cancelled()
             link.fail(error)
@@ -217,7 +216,7 @@ class Publisher:
 
     async def request(self, query: TableQuery) -> OutputEvent:
         """Send a query after its table's queued events, and repeat it until there is a reply."""
-        if buffer := self._buffers.get(group_key(query.table_id, self._role)):
+        if buffer := self._buffers.get(group_key(query.table_id)):
             await buffer[-1].settled.wait()
         correlation_id = uuid4().hex
         replies = self._replies[correlation_id] = asyncio.Queue()
@@ -266,7 +265,7 @@ class Publisher:
         while buffer:
             if count == 1:
                 message = Message(buffer[0].body, content_type=CONTENT_TYPE)
-                key = routing_key(buffer[0].table_id, self._role)
+                key = routing_key(buffer[0].table_id)
             else:
                 body = b"[%b]" % b",".join(event.body for event in islice(buffer, count))
                 message, key = Message(body, content_type=BATCH_CONTENT_TYPE), group
@@ -288,7 +287,7 @@ class Publisher:
         """Return whether the broker accepted a message. Connection and channel errors propagate."""
         message.delivery_mode = DeliveryMode.PERSISTENT
         message.user_id = self._user_id or link.user
-        exchange = await link.channel.get_exchange(EXCHANGE, ensure=False)
+        exchange = await link.channel.get_exchange(self._exchange, ensure=False)
         try:
             async with asyncio.timeout(self._confirm_seconds):
                 await exchange.publish(message, key, mandatory=True)

@@ -32,7 +32,7 @@ async def test_events_and_refusals() -> None:
         await harness.start_turn()
         await harness.disconnect_player()
         await harness.start_turn("u9", subject="t2/1", policy="unknown")
-        await harness.publish_raw(b"\xff{", "55.engine")
+        await harness.publish_raw(b"\xff{", "55")
         metrics = harness.worker.metrics
         assert counts(metrics.events) == {
             ("turn.started", "applied"): 1,

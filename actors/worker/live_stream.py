@@ -1,0 +1,74 @@
+"""Following the end of a stream, and noticing when that falls behind."""
+
+import asyncio
+from collections.abc import Callable
+from uuid import uuid4
+
+from actors.broker.clock import Clock
+from actors.broker.topology import PROBE_TYPE, is_probe
+from actors.broker.transport import Connection, Delivery, Headers, Message, close_consumer
+
+WRITE_SECONDS = 1.0
+MAX_UNREAD = 3
+"""Subscribe again when this many own messages are unread: readers can be dropped silently."""
+PREFETCH = 5000
+"""Enough for all gateways' heartbeats between two acknowledgements."""
+
+
+class LiveStream:
+    """Reads a stream's new messages, and appends one every second to measure its own delay.
+
+    It recognizes its own messages by a random id, which only those who may read the stream know.
+    Their exchange or user would not do: a stream reports those as the publisher likes.
+
+    Args:
+        name: The name of the stream.
+        clock: The worker's clock.
+        on_message: Called with each message, except probes and this reader's own.
+    """
+
+    def __init__(self, name: str, clock: Clock, on_message: Callable[[Delivery], None]) -> None:
+        self.read_until = 0
+        """A time before the broker stored any message that is still unread."""
+        self._name = name
+        self._clock = clock
+        self._on_message = on_message
+        self._id = uuid4().hex
+        self._sent = self._read_back = self._last_tag = 0
+
+    @property
+    def is_delayed(self) -> bool:
+        """Whether reading is more than one interval behind."""
+        return self._sent - self._read_back > 1
+
+    async def run(self, connection: Connection, body: Callable[[], bytes] = bytes) -> None:
+        """Read the stream, and append `body` or else a probe, until cancelled.
+
+        Raises:
+            ConnectionLostError: If the connection closes.
+        """
+        while True:
+            self._read_back, self.read_until, self._last_tag = self._sent, self._clock.now(), 0
+            reader = await connection.consume(
+                self._name, self._read, since="next", prefetch=PREFETCH
+            )
+            while self._sent - self._read_back < MAX_UNREAD:
+                self._sent += 1
+                await connection.publish(self._message(body()))
+                await asyncio.sleep(WRITE_SECONDS)
+                tag, self._last_tag = self._last_tag, 0
+                if tag:
+                    await reader.acknowledge(tag, multiple=True)
+            await close_consumer(reader)
+
+    def _message(self, body: bytes) -> Message:
+        headers: Headers = {"writer": self._id, "number": self._sent, "time": self._clock.now()}
+        kind = None if body else PROBE_TYPE
+        return Message("", self._name, body, "application/json", kind, headers)
+
+    def _read(self, delivery: Delivery) -> None:
+        self._last_tag, headers = delivery.tag, delivery.headers
+        if headers.get("writer") == self._id:
+            self._read_back, self.read_until = int(headers["number"]), int(headers["time"])
+        elif not is_probe(delivery):
+            self._on_message(delivery)
