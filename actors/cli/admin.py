@@ -153,12 +153,12 @@ def shards(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
 def doctor(
     amqp_url: AmqpOption = None,
     timeout: Annotated[
-        float, typer.Option(min=1, max=3600, help="Seconds allowed for the broker checks.")
+        float, typer.Option(min=1, max=3600, help="Seconds allowed for the checks.")
     ] = TIMEOUT_SECONDS,
     *,
     as_json: JsonOption = False,
 ) -> None:
-    """Check the settings, broker, workers and backend, and suggest fixes.
+    """Check the settings, archive, broker, workers and backend, and suggest fixes.
 
     Run it with the workers' settings. It is safe in production: it publishes only probes.
 
@@ -223,9 +223,16 @@ def _run_checks(amqp_url: str | None, timeout: float, report: Callable[[Finding]
         loaded_policies, status = policies.load_bundled(), EXIT_USAGE
     context = _check_context(settings, loaded_policies)._replace(timeout=timeout)
 
-    async def check_broker() -> None:
-        async for finding in run_checks(create_node_transports(settings), context):
-            report(finding)
-
-    asyncio.run(check_broker())
+    asyncio.run(_check_servers(settings, context, report))
     return status
+
+
+async def _check_servers(
+    settings: Settings, context: CheckContext, report: Callable[[Finding], None]
+) -> None:
+    from actors.admin.archive import check_archive  # noqa: PLC0415 - slow import
+
+    archive = asyncio.create_task(check_archive(settings.archive_url, context))
+    findings = [each async for each in run_checks(create_node_transports(settings), context)]
+    for finding in (await archive, *findings):
+        report(finding)

@@ -1,0 +1,47 @@
+"""`doctor`'s check of the archive."""
+
+import asyncio
+
+import sqlalchemy as sa
+
+from actors.admin.findings import CheckContext, Finding, Level
+from actors.audit.database import Archive, ArchiveError, start_thread
+from actors.audit.schema import state
+from statecharts.base.time import SECOND, to_rfc3339
+
+MAX_LAG = 60 * SECOND
+"""A working archiver stays within 20 s of the present, even if no turns are played."""
+_SEE_ARCHIVER = (
+    "Check that the archiver is running, and its log for `archive_retrying`.\n"
+    "Decisions are unaffected, but recent turns cannot be explained."
+)
+
+
+async def check_archive(url: str | None, context: CheckContext) -> Finding:
+    """Check that the archive at `url` responds and is up to date."""
+    if url is None:
+        return Finding("archive", Level.OK, "not checked: SEATWARDEN_ARCHIVE_URL is not set")
+    started = context.clock.now()
+    try:
+        async with asyncio.timeout(context.timeout):
+            until = await start_thread(lambda: _read_covered_until(url))
+    except TimeoutError:
+        message = f"the database did not respond in {context.timeout:g} s"
+        return Finding("archive", Level.ERROR, message, "Check the database's host, disk and log.")
+    except ArchiveError as error:
+        remedy = "Check the database, and SEATWARDEN_ARCHIVE_URL or SEATWARDEN_ARCHIVE_URL_FILE."
+        return Finding("archive", Level.ERROR, str(error), remedy)
+    if until is None:
+        return Finding("archive", Level.WARNING, "nothing has been archived yet", _SEE_ARCHIVER)
+    if started - until > MAX_LAG:
+        message = f"{(started - until) // SECOND} s behind: it ends at {to_rfc3339(until)}"
+        return Finding("archive", Level.WARNING, message, _SEE_ARCHIVER)
+    return Finding("archive", Level.OK, f"up to date: it ends at {to_rfc3339(until)}")
+
+
+def _read_covered_until(url: str) -> int | None:
+    with Archive(url) as archive:
+        archive.check()
+        with archive.read() as db:
+            until: int | None = db.scalar(sa.select(state.c.covered_until))
+            return until
