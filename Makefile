@@ -61,7 +61,7 @@ clients: .venv/ready ## Test the Node.js client, AMQP 1.0, the examples and the 
 
 deployment: .venv/ready ## Run the shipped programs, broker users and database roles as local processes
 	@tests/setup.sh rabbitmq postgresql
-	$(PYTEST) $(patsubst %,tests/system/deployment/test_%.py,platforms files permissions users archive) $(ARGS)
+	$(PYTEST) $(patsubst %,tests/system/deployment/test_%.py,platforms files permissions users archive upgrades) $(ARGS)
 
 browser: .venv/ready ## Test the web console in Chromium
 	@tests/setup.sh rabbitmq browser

@@ -1,6 +1,6 @@
 # syntax=docker/dockerfile:1
 # The image for workers, the archiver, the console and operator commands. From the repository root:
-#   docker build -f deploy/Dockerfile -t seatwarden:0.1.0 .
+#   docker build -f deploy/Dockerfile -t seatwarden:local .
 ARG PYTHON=python:3.14-slim-bookworm
 
 # Python dependencies come only from lock files, and their hashes are verified.

@@ -21,7 +21,8 @@ x-hardened: &hardened
 
 x-worker: &worker
   <<: *hardened
-  image: seatwarden:0.1.0
+  # Built from this checkout. To upgrade it, see "Upgrade" in deploy/upgrades.md.
+  image: seatwarden:local
   pull_policy: never
   environment: &settings
     SEATWARDEN_AMQP_URL: amqp://broker:5672/seatwarden

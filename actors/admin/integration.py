@@ -297,7 +297,7 @@ def _find_other_policies(traffic: Traffic, configured: Policies) -> Iterator[Fin
         return
     remedy = (
         "Run doctor with the workers' SEATWARDEN_POLICY and SEATWARDEN_POLICIES.\n"
-        "If the workers are out of date, reload their policies (SIGHUP) or restart them."
+        "If the workers are out of date, run `seatwarden reload` for each, or restart them."
     )
     yield Finding("policy usage", Level.WARNING, message, remedy)
 

@@ -28,6 +28,7 @@ HELP_SECTIONS = {
     },
     "For operators": {
         "run": "actors.cli.run:run",
+        "reload": "actors.cli.reload:reload",
         "config": "actors.cli.run:config",
         "doctor": "actors.cli.admin:doctor",
         "shards": "actors.cli.admin:shards",

@@ -10,6 +10,7 @@ import time
 from collections.abc import Iterator
 from contextlib import AsyncExitStack, contextmanager, suppress
 from dataclasses import asdict
+from importlib.metadata import version
 from pathlib import Path
 from typing import Annotated
 from urllib.parse import urlsplit
@@ -322,7 +323,9 @@ def migrate(*, url: ArchiveOption = None) -> None:
     url = load_settings(archive_url=url).archive_url or DEFAULT_ARCHIVE
     with Archive(url, writable=True) as archive:
         archive.migrate()
-    typer.echo(f"The tables of {archive.name} are up to date.")
+    typer.echo(
+        f"The tables of {archive.name} are up to date for seatwarden {version('seatwarden')}."
+    )
 
 
 def _show_progress() -> verification.Progress:

@@ -58,7 +58,8 @@ def run(
 
     Settings come from SEATWARDEN_* environment variables; flags override them.
 
-    SIGTERM or Ctrl-C stops the worker gracefully. SIGHUP reloads the policies.
+    SIGTERM or Ctrl-C stops the worker gracefully. SIGHUP reloads the policies, and
+    `seatwarden reload` also checks the result.
     """
     settings = require_service_settings(
         amqp_url=amqp_url,
@@ -126,8 +127,9 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
         clock, options = SystemClock(), settings.options
         worker = Worker(transport, active, clock, options, log, name, ready)
         load = partial(policies.load_for_service, settings.policy, settings.policies)
+        on_failure = partial(worker.metrics.reload_failed.set, 1)
         reload_task = asyncio.create_task(
-            reload_policies(_on_sighup(), active, load, worker.set_policies, log)
+            reload_policies(_on_sighup(), active, load, worker.set_policies, log, on_failure)
         )
         stack.callback(reload_task.cancel)
         if listener is not None:
@@ -187,12 +189,18 @@ async def reload_policies(
     load: Callable[[], Policies],
     activate: Callable[[Policies], None],
     log: FilteringBoundLogger,
+    on_failure: Callable[[], None],
 ) -> None:
     """Pass the result of `load` to `activate` whenever `requested` is set, until cancelled.
 
-    If any file is invalid, the active policies are kept. A request during a reload causes one more.
+    If any file is invalid, the active policies are kept and `on_failure` is called. A request
+    during a reload causes one more.
     """
-    report_failure = partial(log.error, "policy_reload_failed", detail=_POLICIES_KEPT)
+
+    def report_failure(**fields: object) -> None:
+        on_failure()
+        log.error("policy_reload_failed", detail=_POLICIES_KEPT, **fields)
+
     while await requested.wait():
         requested.clear()
         try:

@@ -33,7 +33,7 @@ from actors.worker.replies import ReplyPublisher
 from actors.worker.roster import Roster
 from actors.worker.supervisor import ShardSupervisor, UnreadyShard, live_shards, rebalance
 from actors.worker.tasks import run_unless_stopped, sleep_unless_stopped, unwrap_group
-from actors.worker.telemetry.metrics import Metrics
+from actors.worker.telemetry.metrics import Metrics, describe_policies
 from statecharts.policies.policy import Policies
 
 MIN_RECONNECT_SECONDS = 0.1
@@ -88,6 +88,7 @@ class Worker:
         self.ready = ready or asyncio.Event()
         """Set while every shard is live or on standby, and some worker has a live shard."""
         self.metrics = Metrics()
+        self.metrics.policies.info(describe_policies(policies))
         self.supervisors: list[ShardSupervisor] = []
         self._transport = transport
         self._replies = ReplyPublisher(transport, log)
@@ -284,6 +285,8 @@ class Worker:
     def set_policies(self, policies: Policies) -> None:
         """Apply these policies to new turns. Open turns keep their policy."""
         self._active.policies = policies
+        self.metrics.policies.info(describe_policies(policies))
+        self.metrics.reload_failed.set(0)
 
     @property
     def leases(self) -> list[Lease]:

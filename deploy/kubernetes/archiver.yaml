@@ -1,4 +1,4 @@
-# Copies the audit stream to PostgreSQL. Two archivers may overlap safely, as in a rolling update.
+# Copies the audit stream to PostgreSQL.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -7,6 +7,9 @@ metadata:
   labels: {app.kubernetes.io/name: seatwarden-archiver}
 spec:
   replicas: 1
+  # A new version is not ready before the migration. A rolling update would keep the old one until
+  # then, which would set aside any records of the new workers that it cannot read.
+  strategy: {type: Recreate}
   selector:
     matchLabels: {app.kubernetes.io/name: seatwarden-archiver}
   template:
@@ -28,7 +31,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: archiver
-          image: seatwarden:0.1.0
+          image: seatwarden
           imagePullPolicy: IfNotPresent
           args: [archive, run]
           envFrom:
@@ -66,6 +69,6 @@ spec:
               - {key: archiver, path: archiver}
               - {key: archive_writer, path: archive_writer}
         - name: policies
-          configMap: {name: seatwarden-policies, optional: true}
+          configMap: {name: seatwarden-policies}
         - name: tls
           secret: {secretName: seatwarden-tls, defaultMode: 0440, optional: true}

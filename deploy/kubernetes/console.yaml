@@ -25,7 +25,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: console
-          image: seatwarden:0.1.0
+          image: seatwarden
           imagePullPolicy: IfNotPresent
           args: [console]
           envFrom:
@@ -66,6 +66,6 @@ spec:
               - {key: console_token, path: console_token}
               - {key: archive_reader, path: archive_reader}
         - name: policies
-          configMap: {name: seatwarden-policies, optional: true}
+          configMap: {name: seatwarden-policies}
         - name: tls
           secret: {secretName: seatwarden-tls, defaultMode: 0440, optional: true}

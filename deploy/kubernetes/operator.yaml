@@ -8,6 +8,8 @@ metadata:
   labels: {app.kubernetes.io/name: seatwarden-operator}
 spec:
   replicas: 1
+  # During a rolling update, `kubectl exec` could run a migration in the old version's pod.
+  strategy: {type: Recreate}
   selector:
     matchLabels: {app.kubernetes.io/name: seatwarden-operator}
   template:
@@ -27,7 +29,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: operator
-          image: seatwarden:0.1.0
+          image: seatwarden
           imagePullPolicy: IfNotPresent
           command: [sleep, infinity]
           envFrom:
@@ -56,6 +58,6 @@ spec:
               - {key: seatwarden, path: seatwarden}
               - {key: archive_reader, path: archive_reader}
         - name: policies
-          configMap: {name: seatwarden-policies, optional: true}
+          configMap: {name: seatwarden-policies}
         - name: tls
           secret: {secretName: seatwarden-tls, defaultMode: 0440, optional: true}

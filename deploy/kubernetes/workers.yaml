@@ -57,7 +57,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: seatwarden}
       containers:
         - name: seatwarden
-          image: seatwarden:0.1.0
+          image: seatwarden
           imagePullPolicy: IfNotPresent
           args: [run]
           envFrom:
@@ -103,7 +103,7 @@ spec:
             items:
               - {key: seatwarden, path: seatwarden}
         - name: policies
-          configMap: {name: seatwarden-policies, optional: true}
+          configMap: {name: seatwarden-policies}
         - name: tls
           secret: {secretName: seatwarden-tls, defaultMode: 0440, optional: true}
 ---

@@ -26,6 +26,13 @@ groups:
           summary: "{{ $labels.instance }} is not ready or is unreachable."
           runbook: deploy/runbooks.md#workernotready
 
+      - alert: PolicyReloadFailed
+        expr: seatwarden_policy_reload_failed == 1
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} could not reload its policies, and would not start again."
+          runbook: deploy/runbooks.md#policyreloadfailed
+
       - alert: DecisionsUnroutable
         expr: increase(seatwarden_unroutable_decisions_total[5m]) > 0
         labels: {severity: page}

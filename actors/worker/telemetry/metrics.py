@@ -20,9 +20,11 @@ from prometheus_client import (
 
 from actors.timeline.gaps import GapReason
 from actors.worker.journal import LeaseLossReason
+from statecharts.base.digests import digest128
 from statecharts.base.formatting import process_name
 from statecharts.base.states import Impairment, Trigger
 from statecharts.messages.errors import RefusalCode
+from statecharts.policies.policy import Policies
 
 NAMESPACE = "seatwarden"
 UNDECODED = "undecoded"
@@ -48,6 +50,12 @@ class SkipReason(StrEnum):
     """A suspected poison batch whose events were republished individually."""
 
 
+def describe_policies(policies: Policies) -> dict[str, str]:
+    """Return the labels of `Metrics.policies`: the default's name, and a digest of all policies."""
+    digests = (f"{name} {policy.digest}" for name, policy in sorted(policies.by_name.items()))
+    return {"default": policies.default.name, "digest": digest128(*digests)}
+
+
 class Metrics:
     """The metrics of one worker, in their own registry so that workers can share a process."""
 
@@ -60,6 +68,9 @@ class Metrics:
         self._declare_histograms()
         self._declare_gauges()
         self.build = Info("build", "Program version", namespace=NAMESPACE, registry=self.registry)
+        self.policies = Info(
+            "policies", "The active policies", namespace=NAMESPACE, registry=self.registry
+        )
         ProcessCollector(registry=self.registry)
 
     def _declare_counters(self) -> None:
@@ -132,6 +143,7 @@ class Metrics:
         self.unconfirmed = gauge(
             "unconfirmed_messages", "Outbox messages without a publisher confirm"
         )
+        self.reload_failed = gauge("policy_reload_failed", "Whether the last reload failed")
         self.ready = gauge("ready", "Whether the worker is ready")
         self.connected = gauge("connected", "Whether the worker is connected to the broker")
         self.blocked = gauge("blocked", "Whether the broker has blocked the connection")

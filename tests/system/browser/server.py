@@ -89,7 +89,7 @@ class StubServer:
     async def _info(self, _: Request) -> Response:
         return JSONResponse(
             {
-                "version": "0.1.0",
+                "version": "1.2.3",
                 "policy": self.data.policy,
                 "has_broker": True,
                 "requires_token": self._access.requires_token,

@@ -34,6 +34,7 @@ tests:
       - {eval_time: 20m, alertname: NoLiveShards}
       - {eval_time: 20m, alertname: WorkerNotReady}
       - {eval_time: 20m, alertname: ShardsUnowned}
+      - {eval_time: 20m, alertname: PolicyReloadFailed}
       - {eval_time: 20m, alertname: DecisionsUnroutable}
       - {eval_time: 20m, alertname: DecisionsUnapplied}
       - {eval_time: 20m, alertname: DecisionsLate}
@@ -177,6 +178,16 @@ tests:
       - expr: count(ALERTS{alertname="BrokerDiskLow", alertstate="firing"})
         eval_time: 6m
         exp_samples: [{labels: '{}', value: 1}]
+
+  - name: a reload fails, and the file is fixed an hour later
+    interval: 1m
+    input_series:
+      - {series: 'seatwarden_policy_reload_failed{instance="w1"}', values: 0 1x60 0x5}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="PolicyReloadFailed", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{labels: '{}', value: 1}]
+      - {expr: 'ALERTS{alertname="PolicyReloadFailed"}', eval_time: 63m}
 
   - name: an engine crashes and leaves decisions unapplied
     interval: 30s

@@ -36,7 +36,7 @@ def alerts() -> list[Document]:
 
 
 def manifests() -> list[Document]:
-    """Return all Kubernetes objects."""
+    """Return all Kubernetes objects, except the ConfigMaps that Kustomize generates."""
     files = sorted((DEPLOY / "kubernetes").glob("*.yaml"))
     return [
         resource

@@ -17,9 +17,18 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from actors.broker.node import LOCALHOST, free_ports
-from tests.system.deployment.files import DEPLOY, Document, compose, final_stage, manifests, unit
+from tests.system.deployment.files import (
+    DEPLOY,
+    Document,
+    compose,
+    final_stage,
+    manifests,
+    read,
+    unit,
+)
 
 GUIDE = (DEPLOY / "README.md").read_text()
+CONFIG_MAPS = read("kubernetes/kustomization.yaml")["configMapGenerator"]
 ALL_INTERFACES = "0.0.0.0"  # noqa: S104 - translated to loopback
 _PATH = re.compile(r"(?<![\w/])/(?=(etc|opt|run|usr/local)/)")
 _LISTENERS = ("SEATWARDEN_HEALTH", "SEATWARDEN_CONSOLE")
@@ -228,10 +237,12 @@ def _pod(site: Site, spec: Document, objects: Mapping[str, Mapping[str, Path]]) 
         files = objects[volume.get("secretName") or volume["name"]]
         for item in volume.get("items") or [{"key": key, "path": key} for key in files]:
             machine.mount(files[item["key"]], f"{mount['mountPath']}/{item['path']}")
-    maps = {each["metadata"]["name"]: each["data"] for each in manifests() if "data" in each}
+    generators = {each["name"]: each for each in CONFIG_MAPS}
     variables = _image_variables()
     for reference in container["envFrom"]:
-        variables |= maps[reference["configMapRef"]["name"]]
+        for file in generators[reference["configMapRef"]["name"]]["envs"]:
+            lines = (DEPLOY / "kubernetes" / file).read_text().splitlines()
+            variables |= _assignments(line for line in lines if not line.startswith("#"))
     variables |= {item["name"]: item["value"] for item in container["env"]}
     ports = {port["name"]: port["containerPort"] for port in container.get("ports", ())}
     requests = [value["httpGet"] for key, value in container.items() if key.endswith("Probe")]
@@ -243,7 +254,8 @@ def on_kubernetes(site: Site) -> Platform:
     """Return one pod of each deployment."""
     *_, secret, files = guide_command("kubectl .* create secret")
     folder, _, names = files.removeprefix("--from-file=").removesuffix("}").partition("{")
-    policies, certificates = re.findall(r"The (?:ConfigMap|Secret) `(.+?)`", GUIDE)
+    (certificates,) = re.findall(r"The Secret `(.+?)`", GUIDE)
+    (policies,) = [each["name"] for each in CONFIG_MAPS if "files" in each]
     objects = {
         secret: {name: site.checkout / folder / name for name in names.split(",")},
         policies: {file.name: file for file in site.checkout.glob("deploy/policies/*")},

@@ -180,7 +180,8 @@ def test_containers_are_hardened() -> None:
         assert service["security_opt"] == ["no-new-privileges:true"], name
         commands = {"operator": "no", "example": "no", "archive-owner": "on-failure"}
         assert service["restart"] == commands.get(name, "unless-stopped"), name
-        assert re.search(r"(:v?\d+\.|^postgres:)\d+\.\d+$", service["image"]), name
+        is_pinned = re.search(r"(:v?\d+\.|^postgres:)\d+\.\d+$", service["image"])
+        assert is_pinned or service.get("pull_policy") == "never", name
         assert "mem_limit" in service, name
     for name in ("broker", "database", "prometheus", "grafana"):
         assert "healthcheck" in compose()["services"][name]
@@ -225,15 +226,23 @@ def test_kustomization_lists_every_manifest() -> None:
 # -- Image and provisioning
 
 
-def test_image_tag_matches_the_version() -> None:
-    project = (ROOT / "pyproject.toml").read_text()
-    (version,) = re.findall(r'^version = "(.*)"$', project, re.MULTILINE)
-    image = f"seatwarden:{version}"
-    assert {compose()["services"][name]["image"] for name in WORKERS} == {image}
+def test_kustomization_sets_the_image_of_every_pod() -> None:
+    (image,) = read("kubernetes/kustomization.yaml")["images"]
     for name in DEPLOYMENTS:
         (container,) = manifest("Deployment", name)["spec"]["template"]["spec"]["containers"]
-        assert container["image"] == image
-    assert image in (DEPLOY / "Dockerfile").read_text()
+        assert container["image"] == image["name"]
+
+
+def test_changed_settings_and_policies_replace_the_pods() -> None:
+    """Kustomize puts a hash of the content in the name of each ConfigMap that it generates."""
+    kustomization = read("kubernetes/kustomization.yaml")
+    assert "disableNameSuffixHash" not in str(kustomization)
+    generated = {each["name"] for each in kustomization["configMapGenerator"]}
+    for name in DEPLOYMENTS:
+        pod = manifest("Deployment", name)["spec"]["template"]["spec"]
+        mounted = {each["configMap"]["name"] for each in pod["volumes"] if "configMap" in each}
+        settings = {each["configMapRef"]["name"] for each in pod["containers"][0]["envFrom"]}
+        assert mounted | settings == generated
 
 
 def test_compose_builds_the_image_once_and_never_pulls_it() -> None:

@@ -11,6 +11,7 @@ import threading
 import venv
 from collections.abc import Iterator
 from contextlib import contextmanager
+from importlib.metadata import version
 from pathlib import Path
 
 import pytest
@@ -46,7 +47,7 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def test_installed_command_runs(installed: Path) -> None:
-    assert "seatwarden 0." in run_tool(installed / "seatwarden", "--version", cwd=installed)
+    assert version("seatwarden") in run_tool(installed / "seatwarden", "--version", cwd=installed)
     assert "doctor" in run_tool(installed / "seatwarden", "--help", cwd=installed)
     assert "adda52" in run_tool(installed / "seatwarden", "policy", "list", cwd=installed)
 

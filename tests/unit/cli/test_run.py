@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import cast
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 import structlog
@@ -44,7 +44,9 @@ class ReloadHarness:
         self._lines = []
         active = self.activated[-1] if self.activated else self._active
         task = asyncio.create_task(
-            reload_policies(self.requested, active, self._read, self.activated.append, self._log())
+            reload_policies(
+                self.requested, active, self._read, self.activated.append, self._log(), Mock()
+            )
         )
         self.requested.set()
         async with asyncio.timeout(60):

@@ -1,0 +1,86 @@
+"""The `reload` command."""
+
+import os
+import signal
+import time
+from contextlib import closing
+from http.client import HTTPConnection, HTTPException
+from typing import Annotated
+
+import typer
+from prometheus_client.parser import text_string_to_metric_families
+
+from actors import policy as policies
+from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, exit_with_error
+from actors.policy import PolicyError
+from actors.worker.telemetry.endpoint import parse_address
+from actors.worker.telemetry.metrics import NAMESPACE, describe_policies
+
+POLL_SECONDS = 0.2
+
+
+def reload(
+    pid: Annotated[int, typer.Argument(min=1, max=2**31 - 1, help="The worker's process id.")],
+    *,
+    health: Annotated[
+        str,
+        typer.Option(
+            metavar="HOST:PORT", envvar="SEATWARDEN_HEALTH", help="The worker's health address."
+        ),
+    ],
+    policy: Annotated[
+        str,
+        typer.Option(metavar="NAME|FILE", envvar="SEATWARDEN_POLICY", help="The default policy."),
+    ] = policies.DEFAULT,
+    policy_directory: PolicyDirectoryOption = None,
+    timeout: Annotated[
+        float, typer.Option(min=0, max=3600, help="Seconds to wait for the worker.")
+    ] = 20,
+) -> None:
+    """Make a worker on this machine reload its policies, and wait until it uses them.
+
+    Run it with the worker's settings. Open turns keep their policy.
+
+    Exit status: 0 reloaded, 1 the worker did not load them, 2 invalid options or policies.
+    """
+    try:
+        host, port = parse_address(health)
+    except ValueError as error:
+        exit_with_error(f"--health: {error}")
+    try:
+        # Even if a file is invalid: the worker then raises the alert, since it could not restart.
+        os.kill(pid, signal.SIGHUP)
+    except OSError as error:
+        exit_with_error(f"cannot signal process {pid}: {error.strerror}", EXIT_FAILURE)
+    try:
+        expected = describe_policies(policies.load_for_service(policy, policy_directory))
+    except PolicyError as error:
+        exit_with_error(f"the worker keeps its policies, because these are invalid: {error}")
+    deadline = time.monotonic() + timeout
+    while problem := _check_worker(host, port, expected):
+        if time.monotonic() > deadline:
+            exit_with_error(problem, EXIT_FAILURE)
+        time.sleep(POLL_SECONDS)
+    typer.echo(f"The worker uses these policies; the default is {expected['default']}.")
+
+
+def _check_worker(host: str, port: int, expected: dict[str, str]) -> str | None:
+    """Return a problem unless the worker's last load succeeded with the expected policies."""
+    try:
+        with closing(HTTPConnection(host, port, timeout=5)) as connection:
+            connection.request("GET", "/metrics")
+            page = connection.getresponse().read().decode()
+        families = text_string_to_metric_families(page)
+        samples = {sample.name: sample for family in families for sample in family.samples}
+        active = samples[f"{NAMESPACE}_policies_info"].labels
+        has_failed = samples[f"{NAMESPACE}_policy_reload_failed"].value
+    except (OSError, HTTPException, ValueError, KeyError) as error:
+        return f"cannot read a worker's metrics at {host}:{port}: {error}; check --health"
+    if has_failed:
+        return "the worker could not load the policies; see policy_reload_failed in its log"
+    if active != expected:
+        return (
+            f"the worker has other policies, with the default {active['default']}; restart it if"
+            " SEATWARDEN_POLICY, SEATWARDEN_POLICIES or the version has changed"
+        )
+    return None
