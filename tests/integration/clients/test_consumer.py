@@ -118,18 +118,18 @@ async def test_connection_loss_neither_repeats_nor_reorders(
     assert handler.started == ["slow", "reconnected", "a", "b"]
 
 
-async def test_failing_handler_is_retried_in_order(
+async def test_failing_handler_is_logged_and_not_repeated(
     url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
 ) -> None:
     handler = Handler(RuntimeError("engine is busy"), asyncio.CancelledError())
     async with Engine(url, on_event=handler):
-        await send(channel, "a", "b")
-        await handler.wait_for("b")
-    assert handler.started == ["a", "a", "a", "b"]
+        await send(channel, "a", "b", "c")
+        await handler.wait_for("c")
+    assert handler.started == ["a", "b", "c"]
     assert "engine is busy" in caplog.text
 
 
-async def test_failing_table_does_not_block_the_others(
+async def test_stuck_table_does_not_block_the_others(
     url: str,
     channel: AbstractChannel,
     caplog: pytest.LogCaptureFixture,
@@ -138,9 +138,9 @@ async def test_failing_table_does_not_block_the_others(
     monkeypatch.setattr(_consumer, "MAX_BACKLOG", 300)
     handled = []
 
-    def handle(event: OutputEvent) -> None:
+    async def handle(event: OutputEvent) -> None:
         if event.table_id == "t1":
-            raise RuntimeError("the table is broken")
+            await asyncio.Event().wait()
         handled.append(event.event_id)
 
     async with Engine(url, on_event=handle):

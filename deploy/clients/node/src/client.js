@@ -271,7 +271,7 @@ export class Client {
     const backlog = this.#backlogs.get(table_id);
     if (!backlog) {
       const events = [event];
-      const handled = this.#handleTable(table_id, events).catch(this.#ignoreStop);
+      const handled = this.#handleTable(table_id, events);
       this.#backlogs.set(table_id, { events, handled });
     } else if (backlog.events.push(event) > MAX_BACKLOG) {
       const dropped = JSON.stringify(backlog.events.shift());
@@ -280,9 +280,10 @@ export class Client {
   }
 
   async #handleTable(tableId, events) {
-    while (events.length) {
-      const { type, data } = events.shift();
-      await this.#retry(`The handler for ${type}`, () => this._options.onEvent(type, data));
+    const handle = async ({ type, data }) => this._options.onEvent(type, data);
+    while (events.length && !this.#stop.signal.aborted) {
+      const event = events.shift();
+      await handle(event).catch((error) => this._log('error', `onEvent failed for ${event.type}: ${describe(error)}`));
     }
     this.#backlogs.delete(tableId);
   }

@@ -7,7 +7,7 @@ export type * from './events.js';
 export interface Options {
   /** The name of this process in metrics and reports. Default: the host name. */
   name?: string;
-  /** Receives outputs, such as countdowns and advice. It is retried if it throws. */
+  /** Receives outputs, such as countdowns and advice. An error is logged. */
   onEvent?: (...output: Output) => unknown;
   /** The limit for a connection attempt, a confirm, a query and `close`. Default: 10,000. */
   timeoutMs?: number;

@@ -280,9 +280,12 @@ test('a client that starts without a broker keeps trying', async () => {
   await until(() => engine.isAnswering && sent('turn.acted').length);
 });
 
-test('a handler that keeps failing does not block other tables', async () => {
+test('a handler that is stuck does not block other tables', async () => {
   const handled = [];
-  const onEvent = (_, data) => (data.table_id === table_id && !handled.length ? data.fail() : handled.push(data));
+  const onEvent = async (_, data) => {
+    if (data.table_id === table_id) await until(() => handled.length);
+    handled.push(data);
+  };
   const engine = await startEngine({ onEvent });
   for (const table of [...Array(1001).fill(table_id), 'other']) {
     const event = { id: randomUUID(), type: 'seatwarden.seat.changed.v1', data: { table_id: table } };
@@ -307,7 +310,8 @@ test('outputs are handled once and in order, despite duplicates and failures', a
   deliver([decision('c')]);
   await until(() => calls.includes('c'));
   await engine.close();
-  assert.deepEqual(calls, ['a', 'a', 'b', 'c']);
+  assert.deepEqual(calls, ['a', 'b', 'c']);
+  assert.ok(logged.some((line) => line.includes('the database is down')));
 });
 
 for (const failure of ['cut', 'freeze']) {

@@ -11,7 +11,7 @@ from aio_pika.abc import AbstractIncomingMessage
 from aio_pika.exceptions import CONNECTION_EXCEPTIONS
 from pydantic import ValidationError
 
-from seatwarden_client._connection import Backoff, Link, Tasks, log, raise_if_cancelled
+from seatwarden_client._connection import Link, Tasks, log, raise_if_cancelled
 from seatwarden_client._publisher import Role
 from seatwarden_client.outputs import OutputEvent, decode_all
 
@@ -37,9 +37,9 @@ def token(value: str) -> str:
 class Consumer:
     """Passes each output to the client at once, and then to the backend's handler.
 
-    A table's outputs are handled one at a time, and different tables concurrently. A handler that
-    raises is retried indefinitely. Messages are acknowledged on receipt, because no other process
-    will read this queue.
+    A table's outputs are handled one at a time, and different tables concurrently. A handler's
+    exception is logged. Messages are acknowledged on receipt, because no other process will read
+    this queue.
     """
 
     def __init__(self, observe: Callable[[OutputEvent], None], handler: Handler | None) -> None:
@@ -121,18 +121,10 @@ class Consumer:
         backlog = self._backlogs[table_id]
         while backlog:
             await self._started.wait()
-            await _call_until_successful(handler, backlog.popleft())
+            event = backlog.popleft()
+            try:
+                await handler(event)
+            except (Exception, asyncio.CancelledError):  # noqa: BLE001 - the backend's code
+                raise_if_cancelled()
+                log.exception("on_event failed for %s %s", event.name, event.event_id)
         del self._backlogs[table_id]
-
-
-async def _call_until_successful(handler: Handler, event: OutputEvent) -> None:
-    backoff = Backoff()
-    while True:
-        try:
-            await handler(event)
-        except (Exception, asyncio.CancelledError):  # noqa: BLE001 - the backend's code
-            raise_if_cancelled()
-            log.exception("handling %s %s failed; retrying", event.name, event.event_id)
-            await backoff.sleep()
-        else:
-            return

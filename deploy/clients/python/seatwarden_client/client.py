@@ -29,7 +29,7 @@ class Options(TypedDict, total=False):
 
     Attributes:
         name: What metrics and reports call this process. Defaults to the host name.
-        on_event: The handler for outputs, such as countdowns and advice. Retried if it raises.
+        on_event: The handler for outputs, such as countdowns and advice. Its errors are logged.
         user_id: The broker user name, if it is not the one in the URL.
         confirm_seconds: How long to wait for a confirm before reconnecting. Defaults to 5.
         drain_seconds: How long closing waits for confirms. Defaults to 10.
