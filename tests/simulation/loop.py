@@ -95,6 +95,10 @@ class SimLoop(asyncio.BaseEventLoop):
     def time(self) -> float:
         return self._micros / MICROS_PER_SECOND
 
+    def block(self, seconds: float) -> None:
+        """Let time pass within a callback, so that every timer is late."""
+        self._micros += round(seconds * MICROS_PER_SECOND)
+
     # -- Processes
 
     def freeze(self, process: str) -> None:

@@ -3,10 +3,12 @@
 # A turn of 20 seconds that faces a bet starts at 0, and the service does not answer queries. Each
 # step is [second, kind, name, data]. `publish` is an event of the engine and `receive` an output.
 # `state` answers all later queries with these fields of the seat. Times in data are in seconds.
+# `stall` blocks the event loop for `seconds`, in as many consecutive `passes`. A message's `time` and
+# a decision's `deadline` default to its arrival. The broker confirms only events with `confirmed`.
 # The client has learned the allowances unless `learned` is false: 28 seconds for the default policy.
 # `ends` is [second, by, action, card], and a fallback that had to wait for a reply ends 1.5 s late.
 # `shows` lists the calls of the deadline callback as [second, deadline]. The service counts as
-# answering unless `answering` is false.
+# answering unless `answering` is false. No turn may end before the deadline that was last shown.
 - name: a connected player's buffer is not shown
   steps:
     - [20, receive, seat.changed, {until: 23, act_by: 23}]
@@ -27,25 +29,25 @@
   steps:
     - [5, publish, table.paused, {}]
     - [15, publish, table.resumed, {}]
-    - [15.1, receive, seat.changed, {to: acting, until: 30.1, act_by: 33.1}]
+    - [15.1, receive, seat.changed, {trigger: table.resumed, to: acting, until: 30.1, act_by: 33.1}]
     - [16, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 10}]
     - [17, act, call, {}]
   shows: [[0, 20], [5, null], [15, 30], [16, 40]]
   ends: [17, player, call]
-- name: a known outage shows the fallback at once, and an extension moves it
+- name: a known outage shows no deadline, except for an extension
   answering: false
   steps: [[25, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 10}]]
-  shows: [[0, 20], [20, 48], [25, 58]]
+  shows: [[0, 20], [20, null], [25, 30], [30, null]]
   ends: [59.5, fallback, fold]
 - name: an outage in the buffer, from which the service returns
   steps:
     - [20, receive, seat.changed, {until: 23, act_by: 23}]
     - [30, receive, seat.changed, {until: 36, act_by: 36}]
     - [36, receive, decision.made, {}]
-  shows: [[0, 20], [24.5, 48], [30, 36]]
+  shows: [[0, 20], [24.5, null], [30, 36]]
   ends: [36, decision, fold]
 - name: a silent service
-  shows: [[0, 20], [21.5, 48]]
+  shows: [[0, 20], [21.5, null]]
   ends: [49.5, fallback, fold]
 - name: a free check and a time bank
   turn: {to_call: 0, time_bank_seconds: 60}
@@ -84,8 +86,9 @@
 - name: an announced deadline
   steps: [[21, receive, seat.changed, {until: 70, act_by: 90}]]
   ends: [91.5, fallback, fold]
-- name: an announcement never brings the fallback forward
+- name: an announcement never cuts the turn timer or brings the fallback forward
   steps: [[5, receive, seat.changed, {until: 6, act_by: 6}]]
+  shows: [[0, 20], [21.5, null]]
   ends: [49.5, fallback, fold]
 - name: a deadline that only a query reveals
   steps: [[0, state, "", {until: 80, act_by: 80}]]
@@ -99,7 +102,7 @@
   ends: [200, decision, fold]
 - name: an older pause, which recover missed and so nobody would end
   steps: [[0, state, "", {paused: true}], [0.1, receive, seat.changed, {trigger: turn.started}]]
-  shows: [[0, 20], [21.5, 48]]
+  shows: [[0, 20], [21.5, null]]
   ends: [48.5, fallback, fold]
 - name: a turn that the service gives up keeps the time that the policy could add
   steps: [[5, receive, turn.uncovered, {reason: failed}]]
@@ -112,6 +115,7 @@
   ends: [25, fallback, fold]
 - name: a refused turn ignores the decision of its namesake
   steps: [[0, state, "", {decision: true}], [0.1, receive, event.refused, {}]]
+  shows: [[0, 20], [20, 48]]
   ends: [48, fallback, fold]
 - name: a turn that is refused for a misspelt policy gets the default policy's time
   turn: {policy: dubble}
@@ -175,3 +179,228 @@
   steps: [[23, receive, decision.made, {}], [400, act, fold, {by: engine}]]
   shows: [[0, 20]]
   ends: [400, engine, fold]
+
+# A decision that is early, late or outdated
+- name: a slow worker
+  steps: [[22.7, receive, decision.made, {deadline: 20}]]
+  shows: [[0, 20], [21.5, null]]
+  ends: [22.7, decision, fold]
+- name: a slow worker's grace period
+  steps:
+    - [26, receive, seat.changed, {time: 20, until: 23, act_by: 48}]
+    - [48, receive, decision.made, {}]
+  shows: [[0, 20], [21.5, null], [26, 48]]
+  ends: [48, decision, fold]
+- name: an early decision is held, and nothing replaces it
+  steps: [[5, receive, decision.made, {action: all_in}], [6, receive, turn.uncovered, {}]]
+  shows: [[0, 20]]
+  ends: [20, decision, all_in]
+- name: the player acts while a decision is held
+  steps: [[5, receive, decision.made, {}], [19.9, act, call, {}]]
+  ends: [19.9, player, call]
+- name: a pause and an extension move a held decision past the fallback deadline
+  steps:
+    - [5, receive, decision.made, {action: all_in}]
+    - [10, publish, table.paused, {}]
+    - [110, publish, table.resumed, {}]
+    - [115, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 10}]
+  shows: [[0, 20], [10, null], [110, 120], [115, 130]]
+  ends: [130, decision, all_in]
+- name: the hand ends while a decision is held
+  steps: [[5, receive, decision.made, {}], [6, publish, hand.ended, {hand_id: h1}]]
+  ends: [6, cancelled]
+- name: an extension during a stalled link
+  steps:
+    - [19, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 30}]
+    - [26, receive, seat.changed, {time: 20, until: 23, act_by: 23}]
+    - [26, receive, decision.made, {action: all_in}]
+  shows: [[0, 20], [19, 50]]
+  ends: [50, decision, all_in]
+- name: an extension too small to show
+  steps:
+    - [19, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 0.24}]
+    - [20, receive, decision.made, {}]
+  shows: [[0, 20]]
+  ends: [20.24, decision, fold]
+- name: a missed extension is added to the time bank and the grace period
+  turn: {time_bank_seconds: 10}
+  steps:
+    - [19, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 10}]
+    - [26, receive, seat.changed, {time: 20, to: time_bank, until: 30, act_by: 33}]
+    - [30, receive, seat.changed, {until: 33, act_by: 48}]
+    - [48, receive, decision.made, {}]
+  shows: [[0, 20], [19, 30], [26, 40], [30, 58]]
+  ends: [58, decision, fold]
+- name: a decision that missed an extension leaves the time bank, whose announcement it overtook
+  turn: {time_bank_seconds: 10}
+  steps:
+    - [19, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 10}]
+    - [34, receive, decision.made, {}]
+    - [34, receive, seat.changed, {time: 20, to: time_bank, until: 30, act_by: 33}]
+  shows: [[0, 20], [19, 30], [31.5, null], [34, 40]]
+  ends: [40, decision, fold]
+- name: an extension that the service has announced counts once
+  steps:
+    - [10, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 10}]
+    - [10.5, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 5}]
+    - [11, receive, seat.changed, {trigger: turn.extended, to: acting, until: 30, act_by: 33}]
+    - [12, receive, seat.changed, {trigger: turn.extended, to: acting, until: 35, act_by: 38}]
+    - [35, receive, seat.changed, {until: 38, act_by: 63}]
+    - [40, receive, seat.changed, {to: returned, until: 50, act_by: 50}]
+    - [50, receive, decision.made, {}]
+  shows: [[0, 20], [10, 30], [10.5, 35], [35, 63], [40, 50]]
+  ends: [50, decision, fold]
+- name: a resume also announces an extension during the pause
+  steps:
+    - [5, publish, table.paused, {}]
+    - [6, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 10}]
+    - [15, publish, table.resumed, {}]
+    - [15.1, receive, seat.changed, {trigger: table.resumed, to: acting, until: 40, act_by: 43}]
+    - [43, receive, decision.made, {}]
+  shows: [[0, 20], [5, null], [15, 40], [41.5, null]]
+  ends: [43, decision, fold]
+- name: a reply includes an extension whose announcement was lost
+  steps:
+    - [10, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 10}]
+    - [10, state, "", {until: 33, act_by: 58, state: buffer, seq: 3}]
+    - [31, receive, seat.changed, {seq: 1, time: 10, to: acting, until: 30, act_by: 33}]
+    - [58, receive, decision.made, {}]
+  shows: [[0, 20], [10, 30], [30.5, 58]]
+  ends: [58, decision, fold]
+- name: a pause during a stalled link
+  steps:
+    - [18, publish, table.paused, {}]
+    - [26, receive, seat.changed, {time: 20, until: 23, act_by: 23}]
+    - [26, receive, decision.made, {action: all_in}]
+    - [118, publish, table.resumed, {}]
+  shows: [[0, 20], [18, null], [118, 120]]
+  ends: [120, decision, all_in]
+- name: a whole pause during a stalled link, and a decision that a query finds
+  steps:
+    - [10, publish, table.paused, {}]
+    - [20, state, "", {decision: true}]
+    - [30, publish, table.resumed, {}]
+  shows: [[0, 20], [10, null], [30, 40]]
+  ends: [40.5, decision, fold]
+- name: a decision that a query finds during the grace period that is shown
+  steps: [[20, receive, seat.changed, {until: 23, act_by: 48}], [21, state, "", {decision: true}]]
+  shows: [[0, 20], [20, 48]]
+  ends: [48, decision, fold]
+- name: a decision waits for the end of a pause that began after the player's time
+  steps: [[21, publish, table.paused, {}], [23, receive, decision.made, {}], [60, publish, table.resumed, {}]]
+  ends: [60, decision, fold]
+- name: a decision that overtakes the shortening of a grace period
+  steps:
+    - [20, receive, seat.changed, {to: disconnection_grace, until: 48, act_by: 48}]
+    - [45, receive, decision.made, {}]
+    - [45, receive, seat.changed, {time: 35, to: returned, until: 45, act_by: 45}]
+  shows: [[0, 20], [20, 48]]
+  ends: [48, decision, fold]
+- name: a late shortening leaves the player the time that it announces
+  steps:
+    - [20, receive, seat.changed, {to: disconnection_grace, until: 90, act_by: 90}]
+    - [46, receive, seat.changed, {time: 35, to: returned, until: 45, act_by: 45}]
+    - [46, receive, seat.changed, {time: 44, to: disconnection_grace, until: 45, act_by: 45}]
+    - [46, receive, decision.made, {}]
+  shows: [[0, 20], [20, 90], [46, 56]]
+  ends: [56, decision, fold]
+- name: a grace period is not withdrawn without notice
+  steps:
+    - [20, receive, seat.changed, {until: 23, act_by: 48}]
+    - [23, receive, seat.changed, {until: 23, act_by: 23}]
+    - [23, receive, decision.made, {}]
+  shows: [[0, 20], [20, 48], [23, 24.5]]
+  ends: [24.5, decision, fold]
+- name: a clock that stops in the buffer, because the player was cut off
+  steps:
+    - [20, receive, seat.changed, {until: 23, act_by: 23}]
+    - [22, receive, seat.changed, {until: 38, act_by: 38}]
+    - [38, receive, decision.made, {}]
+  shows: [[0, 20], [22, 38]]
+  ends: [38, decision, fold]
+- name: a smaller allowance does not cut a refused turn's countdown
+  learned: false
+  steps: [[0.1, receive, event.refused, {}], [60, receive, table.state, {}]]
+  shows: [[0, 20], [20, 320]]
+  ends: [320, fallback, fold]
+- name: a slow worker's uncovered turn
+  turn: {time_bank_seconds: 10}
+  steps: [[26, receive, turn.uncovered, {}]]
+  shows: [[0, 20], [21.5, null], [26, 30]]
+  ends: [30, fallback, fold]
+
+# The card of a decision
+- name: a choice during a stalled link
+  turn: &discard {kind: discard, cards: [As, Kd, 2c]}
+  steps:
+    - [5, publish, card.chosen, {seat: 1, hand_id: h1, card: As, confirmed: 5}]
+    - [19, publish, card.chosen, {seat: 1, hand_id: h1, card: Kd, confirmed: 25}]
+    - [26, receive, decision.made, {deadline: 23, action: discard, card: As}]
+  ends: [26, decision, discard, Kd]
+- name: a choice while a decision is held
+  turn: *discard
+  steps:
+    - [5, receive, decision.made, {action: discard, card: 2c}]
+    - [6, publish, card.chosen, {seat: 1, hand_id: h1, card: Kd, confirmed: 6}]
+  ends: [20, decision, discard, Kd]
+- name: a held decision takes the engine's choice
+  turn: *discard
+  steps:
+    - [1, publish, card.chosen, {seat: 1, hand_id: h1, card: Kd, confirmed: 1}]
+    - [5, receive, decision.made, {action: discard, card: 2c}]
+  ends: [20, decision, discard, Kd]
+- name: a held decision keeps a choice made through a gateway
+  turn: *discard
+  steps: [[5, receive, decision.made, {action: discard, card: As}]]
+  ends: [20, decision, discard, As]
+- name: a gateway's later choice beats one that the service had received
+  turn: *discard
+  steps:
+    - [5, publish, card.chosen, {seat: 1, hand_id: h1, card: Kd, confirmed: 5}]
+    - [23, receive, decision.made, {action: discard, card: As}]
+  ends: [23, decision, discard, As]
+- name: a choice that is cleared during a stalled link
+  turn: {<<: *discard, chosen: As}
+  steps:
+    - [19, publish, card.chosen, {seat: 1, hand_id: h1, card: null}]
+    - [26, receive, decision.made, {action: discard, card: As}]
+  ends: [26, decision, discard, 2c]
+- name: a choice of a card that is not held, or for another turn, changes nothing
+  turn: *discard
+  steps:
+    - [17, publish, card.chosen, {seat: 1, hand_id: h1, card: Kd}]
+    - [18, publish, card.chosen, {seat: 1, hand_id: h1, card: Qh}]
+    - [19, publish, card.chosen, {seat: 1, hand_id: h1, turn_id: other, card: As}]
+    - [26, receive, decision.made, {action: discard, card: 2c}]
+  ends: [26, decision, discard, Kd]
+- name: the player discards
+  turn: *discard
+  steps: [[3, act, discard, {card: As}]]
+  ends: [3, player, discard, As]
+
+# The backend's own stalls
+- name: a frozen backend reads the decision that was waiting
+  steps: [[19, stall, "", {seconds: 40}], [62, receive, decision.made, {action: all_in}]]
+  ends: [62, decision, all_in]
+- name: a frozen backend reads the player's action before it applies a decision
+  steps: [[19, stall, "", {seconds: 6}], [25, receive, decision.made, {}], [25.3, act, call, {}]]
+  ends: [25.3, player, call]
+- name: a stall delays a held decision only briefly
+  steps: [[5, receive, decision.made, {}], [19, stall, "", {seconds: 6}]]
+  ends: [25.5, decision, fold]
+- name: a stall is added to the fallback deadline
+  steps: [[10, stall, "", {seconds: 6}]]
+  ends: [55.5, fallback, fold]
+- name: a stall during the last query
+  steps: [[49, stall, "", {seconds: 6}], [55.8, receive, decision.made, {}]]
+  ends: [55.8, decision, fold]
+- name: a flooded backend
+  steps: [[15, stall, "", {seconds: 2, passes: 20}], [60, receive, decision.made, {action: all_in}]]
+  ends: [60, decision, all_in]
+- name: stalls add at most a minute
+  steps: [[1, stall, "", {seconds: 45}], [50, stall, "", {seconds: 45}]]
+  ends: [109.5, fallback, fold]
+- name: a stall at the end of an uncovered turn
+  steps: [[0.1, receive, turn.uncovered, {}], [18, stall, "", {seconds: 6}]]
+  shows: [[0, 20], [24, 26]]
+  ends: [26, fallback, fold]

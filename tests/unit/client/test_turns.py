@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+from collections.abc import Iterator
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
 from itertools import chain, count
@@ -15,6 +16,7 @@ from tests.simulation.loop import SimLoop
 from tests.support.clients import FALLBACK_CASES
 from tests.unit.client.test_contract import to_model
 
+START = datetime(2026, 3, 1, tzinfo=UTC)
 IDS = {"table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": "u1", "player_id": "p1"}
 AMOUNTS = {"to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100}
 ALLOWANCES = [
@@ -22,7 +24,7 @@ ALLOWANCES = [
     outputs.Allowance(policy="double", seconds=10, turn_time_factor=2),
 ]
 OUTPUTS: dict[str, tuple[type[outputs.OutputEvent], dict[str, Any]]] = {
-    "decision.made": (outputs.Decision, {"action": "fold"}),
+    "decision.made": (outputs.Decision, {"action": "fold", "card": None}),
     "event.refused": (outputs.EventRefused, {"refused_id": "start"}),
     "seat.changed": (outputs.SeatChanged, {"to": "buffer", "trigger": "deadline", "until": None}),
     "table.state": (TableState, {"default_policy": "house", "allowances": ALLOWANCES}),
@@ -30,20 +32,49 @@ OUTPUTS: dict[str, tuple[type[outputs.OutputEvent], dict[str, Any]]] = {
 }
 
 
+@pytest.fixture
+def loop(monkeypatch: pytest.MonkeyPatch) -> Iterator[SimLoop]:
+    """Provide a loop whose virtual time is also the client's monotonic and wall clock."""
+    ticks = count()
+    with closing(SimLoop(random.Random(0), fifo=True, max_steps=100_000)) as loop:
+        # A real clock has always passed a timer's time when it fires.
+        monkeypatch.setattr(_turns, "monotonic", lambda: loop.time() + next(ticks) * 1e-7)
+        monkeypatch.setattr(_turns, "datetime", Mock(now=lambda _: START + timedelta(0, now())))
+        yield loop
+        assert loop.problems == []
+
+
 def now() -> float:
     return asyncio.get_running_loop().time()
 
 
 def with_dates(data: dict[str, Any]) -> dict[str, Any]:
-    start = datetime.now(UTC) - timedelta(seconds=now())
-    keys = data.keys() & {"time", "until", "act_by"}
-    return data | {key: start + timedelta(seconds=data[key]) for key in keys}
+    keys = data.keys() & {"time", "until", "act_by", "deadline"}
+    return data | {key: START + timedelta(seconds=data[key]) for key in keys}
 
 
 def output(name: str, **data: Any) -> Any:
     model, defaults = OUTPUTS[name]
-    fields: dict[str, Any] = IDS | defaults | with_dates(data)
+    fields: dict[str, Any] = (
+        IDS | defaults | with_dates({"seq": 0, "time": now(), "deadline": now()} | data)
+    )
     return model.model_construct(**fields)
+
+
+def publish(turns: _turns.OpenTurns, name: str, data: dict[str, Any]) -> None:
+    time, confirmation = data.pop("time", None), asyncio.Future[str]()
+    if "confirmed" in data:
+        asyncio.get_running_loop().call_at(data.pop("confirmed"), confirmation.set_result, "id")
+    event: Any = to_model(name, {"subject": "t1", "data": data})
+    turns.observe_input(event, time, confirmation)
+
+
+async def stall(seconds: float, passes: int = 1) -> None:
+    loop = asyncio.get_running_loop()
+    assert isinstance(loop, SimLoop)
+    for _ in range(passes):
+        await asyncio.sleep(0.001)
+        loop.block(seconds)
 
 
 async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple[float, Outcome]:
@@ -53,14 +84,14 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
         if not seat:
             await asyncio.sleep(timeout_seconds)
             raise UnavailableError
+        await asyncio.sleep(0.01)
         decision = output("decision.made") if "decision" in seat else None
-        state = Mock(
-            **{**IDS, "state": "acting", "until": None, **with_dates(seat), "decision": decision}
-        )
-        return output("table.state", time=now(), paused="paused" in seat, seats=[state])
+        defaults = {**IDS, "state": "acting", "seq": 0, "until": None}
+        state = Mock(**defaults | with_dates(seat) | {"decision": decision})
+        return output("table.state", paused="paused" in seat, seats=[state])
 
     async def show(deadline: datetime | None) -> None:
-        shown.extend([now(), deadline and now() + (deadline - datetime.now(UTC)).total_seconds()])
+        shown.extend([now(), deadline and (deadline - START).total_seconds()])
 
     turns = _turns.OpenTurns(
         publisher,
@@ -79,17 +110,18 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
     following = asyncio.create_task(turn.follow(show))
     turn.outcome.add_done_callback(lambda _: ended.append(now()))
     for second, kind, name, data in case.get("steps", []):
-        await asyncio.sleep(second - now())
+        if second > now():
+            await asyncio.sleep(second - now())
         if kind == "state":
             seat.update(data)
+        elif kind == "stall":
+            await stall(**data)
         elif kind == "act":
             was_open = not turn.outcome.done()
-            assert turns.end(turn, Outcome(data.get("by", "player"), name)) == was_open
+            outcome = Outcome(data.get("by", "player"), name, data.get("card"))
+            assert turns.end(turn, outcome) == was_open
         elif kind == "publish":
-            dated = with_dates(data)
-            time = dated.pop("time", None)
-            published: Any = to_model(name, {"subject": "t1", "data": dated})
-            turns.observe_input(published, time)
+            publish(turns, name, with_dates(data))
         elif name == "table.state":
             turns.learn_allowances(output(name))
         else:
@@ -101,22 +133,23 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
 
 
 @pytest.mark.parametrize("case", FALLBACK_CASES, ids=lambda case: case["name"])
-def test_turn_ends_once(case: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
-    publisher, ticks, shown = Mock(), count(), list[Any]()
-    with closing(SimLoop(random.Random(0), fifo=True, max_steps=10_000)) as loop:
-        # A real clock has always passed a timer's time when it fires.
-        monkeypatch.setattr(_turns, "monotonic", lambda: loop.time() + next(ticks) * 1e-6)
-        second, outcome = loop.run_until_complete(play(case, publisher, shown))
+def test_turn_ends_once(case: dict[str, Any], loop: SimLoop) -> None:
+    publisher, shown = Mock(), list[Any]()
+    second, outcome = loop.run_until_complete(play(case, publisher, shown))
     expected_second, *expected = case["ends"]
     assert [*filter(None, (outcome.by, outcome.action, outcome.card))] == expected
     assert second == pytest.approx(expected_second, abs=0.2)
+    assert second >= (shown[-1] or 0) - 0.01 or outcome.by not in ("decision", "fallback")
     if "shows" in case:
         assert shown == pytest.approx([*chain(*case["shows"])], abs=0.2)
-    reported = [(call.args[0].by, call.args[0].action) for call in publisher.publish.mock_calls]
-    assert reported == ([] if outcome.by == "cancelled" else [(outcome.by, outcome.action)])
+    reported = [call.args[0].payload() for call in publisher.publish.mock_calls]
+    summaries = [
+        [data[key] for key in ("by", "action", "card") if key in data] for data in reported
+    ]
+    assert summaries == ([] if outcome.by == "cancelled" else [expected])
 
 
-def test_busy_service_gets_few_queries_until_the_fallbacks(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_busy_service_gets_few_queries_until_the_fallbacks(loop: SimLoop) -> None:
     asked: list[float] = []
 
     async def query(_: str, timeout_seconds: float) -> Any:
@@ -131,15 +164,12 @@ def test_busy_service_gets_few_queries_until_the_fallbacks(monkeypatch: pytest.M
             turns.add(events.BettingTurn(**fields, format="cash", turn_seconds=20))
         await asyncio.sleep(60)
 
-    ticks = count()
-    with closing(SimLoop(random.Random(0), fifo=True, max_steps=100_000)) as loop:
-        monkeypatch.setattr(_turns, "monotonic", lambda: loop.time() + next(ticks) * 1e-6)
-        loop.run_until_complete(start_turns())
+    loop.run_until_complete(start_turns())
     assert sum(second < 22 for second in asked) == _turns.MAX_QUERIES
     assert sum(second > 50 for second in asked) == 100
 
 
-def test_many_lost_decisions_are_recovered_promptly(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_many_lost_decisions_are_recovered_promptly(loop: SimLoop) -> None:
     async def query(_: str, timeout_seconds: float) -> Any:
         await asyncio.sleep(timeout_seconds / 10)
         return output("table.state", seats=[Mock(**IDS, decision=output("decision.made"))])
@@ -151,7 +181,4 @@ def test_many_lost_decisions_are_recovered_promptly(monkeypatch: pytest.MonkeyPa
         async with asyncio.timeout(22):
             return await asyncio.gather(*(turns.add(event).outcome for event in started))
 
-    ticks = count()
-    with closing(SimLoop(random.Random(0), fifo=True, max_steps=100_000)) as loop:
-        monkeypatch.setattr(_turns, "monotonic", lambda: loop.time() + next(ticks) * 1e-6)
-        assert {outcome.by for outcome in loop.run_until_complete(play_turns())} == {"decision"}
+    assert {outcome.by for outcome in loop.run_until_complete(play_turns())} == {"decision"}

@@ -38,7 +38,11 @@ export class Engine extends Client {
       get deadline() {
         return turn.deadline;
       },
-      act: (action, more) => this.#turns.end(turn, { by: 'player', ...checkCall('act', { action }, more) }),
+      act: (action, more) => {
+        const outcome = { by: 'player', ...checkCall('act', { action }, more) };
+        if (outcome.card && !event.cards?.includes(outcome.card)) refuse('act', "card must be one of the turn's cards");
+        return this.#turns.end(turn, outcome);
+      },
       cancel: () => this.#turns.end(turn, CANCELLED),
       extend: (seconds) => void this.publish('turn.extended', { ...idsOf(event), seconds }),
       choose: (card) => {
@@ -78,7 +82,7 @@ export class Engine extends Client {
 
   publish(type, fields, options) {
     const confirmed = super.publish(type, fields, options);
-    this.#turns.observeInput(type, fields, options?.time);
+    this.#turns.observeInput(type, fields, options?.time, confirmed);
     // A reply that is on its way would report the pause from before this event.
     if (PAUSE_EVENTS.includes(type)) this.#recovering.delete(fields.table_id);
     return confirmed;

@@ -98,17 +98,19 @@ export interface Turn {
   /** How the turn ended, which the client has already reported. Rejects if the engine closes first. */
   readonly outcome: Promise<Outcome>;
   /**
-   * The time to count down to, or null while the table is paused: the end of the turn timer, then of
-   * the time bank, then of any grace period. If no decision is coming, it is the time of the fallback.
+   * The time to count down to, or null during a pause and while the service is overdue. It is the end of the
+   * turn timer, and then of any time bank or grace period. In an uncovered or refused turn, it then becomes
+   * the time of the fallback. No decision or fallback ends the turn before it.
    */
   readonly deadline: Date | null;
   /**
    * End the turn with an action that you have validated, but not yet applied.
    *
-   * @param options `data` is passed on in the outcome. Set `by` for your own timeout.
+   * @param options `data` is passed on in the outcome. Set `by` for your own timeout, and `card` to the
+   *   card that the action discards, for the audit records.
    * @returns Whether the action counts. It does not if the turn has already ended.
    */
-  act(action: string, options?: { data?: unknown; by?: 'player' | 'engine' }): boolean;
+  act(action: string, options?: { data?: unknown; by?: 'player' | 'engine'; card?: string }): boolean;
   /** End the turn without an action, and return whether it was still open. */
   cancel(): boolean;
   extend(seconds: number): void;
@@ -117,7 +119,7 @@ export interface Turn {
 }
 
 export type Outcome =
-  | { by: 'player' | 'engine'; action: string; data?: unknown }
+  | { by: 'player' | 'engine'; action: string; card?: string; data?: unknown }
   | { by: 'decision'; action: Decision['action']; card?: string; decision: Decision }
   | { by: 'fallback'; action: string; card?: string; reason: 'uncovered' | 'refused' | 'unavailable' }
   | { by: 'cancelled'; action?: undefined };

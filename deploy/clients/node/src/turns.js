@@ -1,13 +1,20 @@
 // The open turns of an engine, their countdowns, and the timeout that ends them if the service does not.
+// Neither a decision nor a fallback ends a turn before its countdown does. The service's messages may be
+// late, out of order, or older than the engine's own events, so a decision is held until then.
 // Times are on the monotonic clock. A pause moves all of a turn's times when it ends.
 import { deferred, describe } from './errors.js';
 
 const OVERDUE_MS = 500; // How late a message may be before the table is queried.
 const QUERY_MS = 1000; // With OVERDUE_MS, the longest that a turn outlasts its fallback deadline.
+const NOTICE_MS = OVERDUE_MS + QUERY_MS; // The least time that remains when a countdown is shortened.
 const RECHECK_MS = 2000;
 const MAX_QUERIES = 8; // If this many are unanswered, only a fallback is worth another.
 const MAX_TIMER_MS = 2 ** 31 - 1;
 const MIN_CHANGE_MS = 250; // A smaller move of a countdown comes from latency or the hosts' clocks.
+const SAMPLE_MS = 100;
+const MIN_LAG_MS = 50; // A healthy event loop's timers can be this late.
+const MAX_LAG_MS = 60_000;
+const STALL_MS = 500; // After a stall of this length, a decision waits as long for the backend to read its sockets.
 const OWN_TIME = ['acting', 'discarding', 'time_bank'];
 const GIVEN_UP = ['failed', 'expired']; // The policy covers such a turn, so it keeps its allowance.
 const FORCED_ACTIONS = { bring_in: 'post', draw: 'stand_pat' };
@@ -16,61 +23,174 @@ export const CANCELLED = Object.freeze({ by: 'cancelled' });
 
 const now = () => performance.now();
 const toMonotonic = (time, reference = Date.now()) => now() + (new Date(time) - new Date(reference));
-const decided = (decision) => ({ by: 'decision', action: decision.action, card: decision.card, decision });
 
 export const idsOf = ({ table_id, seat, hand_id, turn_id }) => ({ table_id, seat, hand_id, turn_id });
+
+/** Measures how long the event loop has failed to run, while `isNeeded` returns true. */
+class LoopLag {
+  #totalMs = 0;
+  #dueAt = Infinity;
+  #stalledAt = -Infinity;
+  #isNeeded;
+
+  constructor(isNeeded) {
+    this.#isNeeded = isNeeded;
+  }
+
+  start() {
+    if (this.#dueAt < Infinity) return;
+    this.#dueAt = now() + SAMPLE_MS;
+    setTimeout(() => this.#sample(), SAMPLE_MS).unref();
+  }
+
+  /** Return the total. After a stall, a turn's timer may run before the sample's, and must already see the lag. */
+  measure() {
+    const lag = now() - this.#dueAt;
+    if (lag > MIN_LAG_MS) [this.#totalMs, this.#dueAt] = [this.#totalMs + lag, now()];
+    if (lag > STALL_MS) this.#stalledAt = now();
+    return this.#totalMs;
+  }
+
+  /** Return whether input that arrived during a stall may still be unread. */
+  hasJustStalled() {
+    this.measure();
+    return now() < this.#stalledAt + STALL_MS;
+  }
+
+  #sample() {
+    this.measure();
+    this.#dueAt = Infinity;
+    if (this.#isNeeded()) this.start();
+  }
+}
 
 class OpenTurn {
   started = now();
   actBy = -Infinity; // The latest deadline that the service has announced.
   reason = 'unavailable'; // Why a fallback would apply. With any other, no decision will come.
-  follows = 'service'; // What the countdown shows: `given`, the `fallback`, or another engine's `pause`.
+  moves = []; // The engine's resumes and extensions.
+  movesSeen = 0; // How many of them the service is known to have applied.
+  seq = 0;
+  decision; // It is held until `given`.
+  wasEarly = false; // Whether it arrived while the countdown was running or paused.
   result = deferred();
   notified = Promise.resolve(); // The latest call of `onDeadline`.
   isOpen = true;
   isCovered = true;
+  isOverdue = false; // If so, no deadline is shown.
   wasPaused = false; // Whether the service has announced a pause that began during the turn.
+  hasWaitedForInput = false;
   recheckMs = RECHECK_MS;
 
-  constructor(event, table, allowanceMs, start, onDeadline) {
-    Object.assign(this, { event, table, allowanceMs, start, onDeadline });
-    this.durationMs = (event.turn_seconds + (event.time_bank_seconds ?? 0)) * 1000;
-    this.ends = this.started + this.durationMs;
-    this.given = this.started + event.turn_seconds * 1000; // The end of the player's current time.
+  constructor(event, table, allowanceMs, start, onDeadline, lag) {
+    Object.assign(this, { event, table, allowanceMs, start, onDeadline, lag, earlierLagMs: lag.measure() });
+    this.bankMs = (event.time_bank_seconds ?? 0) * 1000;
+    // The end of the player's current time. The turn lasts at least until then.
+    this.given = this.started + event.turn_seconds * 1000;
+    this.ends = this.given + this.bankMs;
+    this.offered = this.given; // The same, according to the service's latest message.
     this.until = this.given; // The end of the seat's state, when the service's next message is due.
     this.expected = this.given; // The same, but postponed after each query.
   }
 
-  /** The earliest time for a fallback, which is infinite during a pause. */
-  get fallbackAt() {
-    if (this.table.pausedAt !== undefined) return Infinity;
-    return Math.max(this.actBy, this.ends + (this.isCovered ? this.allowanceMs : 0));
+  get isPaused() {
+    return this.table.pausedAt !== undefined;
+  }
+
+  /** How long the event loop has failed to run during the turn, up to a limit. */
+  get lagMs() {
+    return Math.min(this.lag.measure() - this.earlierLagMs, MAX_LAG_MS);
+  }
+
+  /** When to apply the decision or else to fall back, which is infinite during a pause. */
+  get endsAt() {
+    if (this.isPaused) return Infinity;
+    if (this.decision) return this.given;
+    // While the loop was not running, the decision may have been waiting unread.
+    const allowed = this.ends + (this.isCovered ? this.allowanceMs : 0);
+    return Math.max(this.given, Math.max(this.actBy, allowed) + this.lagMs);
   }
 
   get isDecidable() {
-    return this.reason === 'unavailable' && this.fallbackAt < Infinity;
+    return this.reason === 'unavailable' && !this.decision && !this.isPaused;
   }
 
-  /** When to query the table or, if no decision can come, to fall back. */
+  /** When to query the table or, if no decision can come, to end the turn. */
   get dueAt() {
-    return this.isDecidable ? Math.min(this.fallbackAt, this.expected) + OVERDUE_MS : this.fallbackAt;
+    return this.isDecidable ? Math.min(this.endsAt, this.expected) + OVERDUE_MS : this.endsAt;
   }
 
-  postpone(milliseconds) {
-    for (const time of ['ends', 'actBy', 'given', 'until', 'expected']) this[time] += milliseconds;
+  /** Move every time, because the engine has published an event of this type. */
+  postpone(type, milliseconds) {
+    this.moves.push({ type, milliseconds });
+    for (const time of ['ends', 'actBy', 'offered', 'until', 'expected']) this[time] += milliseconds;
+    this.#give(this.given + milliseconds);
   }
 
-  /** Record the service's deadlines. Its own reading of the time cancels out clock skew. */
-  announce(state, { until, act_by }, time) {
-    if (!until) return;
-    const actBy = toMonotonic(act_by ?? until, time);
-    this.until = this.expected = toMonotonic(until, time);
+  /** Apply a `seat.changed`, whose trigger shows which of the engine's events it includes. */
+  observeChange(change, time) {
+    this.wasPaused ||= change.trigger === 'table.paused';
+    const unseen = this.moves.slice(this.movesSeen);
+    if (change.seq >= this.seq) this.movesSeen += unseen.findIndex(({ type }) => type === change.trigger) + 1;
+    this.announce(change.to, change, { delayMs: now() - toMonotonic(time) });
+  }
+
+  /**
+   * Record the service's deadlines, plus the moves that it has yet to apply. `time` is its own reading
+   * of the time, which cancels out clock skew, and `delayMs` how long the message took to arrive.
+   */
+  announce(state, message, { time, delayMs = 0 }) {
+    if (!message.until) return;
+    const unseenMs = this.moves.slice(this.movesSeen).reduce((sum, move) => sum + move.milliseconds, 0);
+    const until = toMonotonic(message.until, time) + unseenMs;
+    const actBy = toMonotonic(message.act_by ?? message.until, time) + unseenMs;
     this.actBy = Math.max(this.actBy, actBy);
-    if (OWN_TIME.includes(state)) this.given = this.until;
+    if (message.seq < this.seq) return;
+    let offered = OWN_TIME.includes(state) ? until : actBy;
     // A buffer with no grace period after it is not shown, or it would count 2, 1, 0, 3, 2, 1, 0.
-    else if (state === 'buffer' && !(act_by > until)) this.given = Math.min(this.shown, this.until);
-    else this.given = actBy;
-    if (this.until > now()) this.follows = 'service';
+    // But if a failure has stopped the clock, the player can use that time.
+    const wasStopped = this.isOverdue || (this.state === state && until > this.until + NOTICE_MS);
+    if (state === 'buffer' && actBy <= until + MIN_CHANGE_MS && !wasStopped) offered = Math.min(this.offered, until);
+    // "10 seconds from now" may arrive 12 seconds late. Taking its date would end the turn at once,
+    // although the player has been shown the earlier, longer countdown.
+    const limit = offered < this.offered - MIN_CHANGE_MS ? Math.max(offered + delayMs, now() + NOTICE_MS) : Infinity;
+    Object.assign(this, { state, seq: message.seq, offered, until, expected: until });
+    this.#give(Math.max(Math.min(this.given, limit), offered, this.ends - this.bankMs));
+  }
+
+  /** Keep a decision until the player's time has ended. */
+  hold(decision) {
+    this.decision = decision;
+    // If it has missed a move, it may have overtaken the announcement of the time bank.
+    this.#give(this.movesSeen < this.moves.length ? Math.max(this.given, this.ends) : this.given);
+    this.wasEarly = this.endsAt > now() + MIN_CHANGE_MS;
+  }
+
+  /** Move on from a countdown that has run out, and return when to do so next. */
+  advance(isAnswering) {
+    if (this.decision) return Infinity;
+    const time = now();
+    let dueAt = this.given;
+    if (!this.isDecidable) {
+      if (time >= dueAt) dueAt = this.given = this.endsAt;
+      this.isOverdue &&= time >= dueAt;
+    } else if (time >= dueAt) {
+      // Wait for the service's next message only if one is likely.
+      if (isAnswering) dueAt = Math.max(dueAt, this.until) + NOTICE_MS;
+      this.isOverdue ||= time >= dueAt;
+    }
+    return time < dueAt ? dueAt : Infinity;
+  }
+
+  /** Return the latest choice of a card, unless it was for another hand or other cards. */
+  findChoice() {
+    const choice = this.table.choices.get(this.event.seat);
+    return choice && fits({ ...choice, turn_id: undefined }, this.event) ? choice : undefined;
+  }
+
+  #give(time) {
+    this.given = time;
+    this.isOverdue &&= time <= now();
   }
 }
 
@@ -81,6 +201,8 @@ export class OpenTurns {
   #client;
   #querying = new Set(); // The turns that are waiting for a reply.
   #unqueried = new Set(); // The overdue turns that MAX_QUERIES has held back, oldest first.
+  #openCount = 0;
+  #lag = new LoopLag(() => this.#openCount > 0);
 
   constructor(client) {
     this.#client = client;
@@ -91,8 +213,10 @@ export class OpenTurns {
     const previous = this.#tables.get(event.table_id)?.turns.get(event.seat);
     if (previous) this.end(previous, CANCELLED);
     const table = this.#table(event.table_id);
-    const turn = new OpenTurn(event, table, this.#allowanceMs(event), start, onDeadline);
+    const turn = new OpenTurn(event, table, this.#allowanceMs(event), start, onDeadline, this.#lag);
     table.turns.set(event.seat, turn);
+    this.#openCount++;
+    this.#lag.start();
     this.#refresh(turn);
     return turn;
   }
@@ -109,8 +233,8 @@ export class OpenTurns {
   /** End a turn and report how, or return false if it has already ended. */
   end(turn, outcome) {
     if (!turn.isOpen) return false;
-    const { by, action } = outcome;
-    const [type, fields] = by === 'cancelled' ? ['turn.cancelled'] : ['turn.acted', { action, by }];
+    const { by, action, card } = outcome;
+    const [type, fields] = by === 'cancelled' ? ['turn.cancelled'] : ['turn.acted', { action, by, card }];
     if (!turn.start.isDropped) this.#client._queue(type, { ...idsOf(turn.event), ...fields }, { force: true });
     turn.result.resolve(outcome);
     this.#remove(turn);
@@ -126,15 +250,15 @@ export class OpenTurns {
   }
 
   /** Apply an event that the engine has published. */
-  observeInput(type, fields, time) {
+  observeInput(type, fields, time, confirmed) {
     for (const turn of this.#tables.get(fields.table_id)?.turns.values() ?? []) {
       if (!closes(type, fields, turn.event)) continue;
       turn.result.resolve(CANCELLED);
       this.#remove(turn);
     }
     const table = this.#table(fields.table_id);
-    if (type === 'turn.extended') this.find(fields)?.postpone(fields.seconds * 1000);
-    if (type === 'card.chosen') table.choices.set(fields.seat, fields);
+    if (type === 'turn.extended') this.find(fields)?.postpone(type, fields.seconds * 1000);
+    if (type === 'card.chosen') this.#choose(table, fields, confirmed);
     for (const [seat, { hand_id }] of table.choices) {
       if (closes(type, fields, { hand_id })) table.choices.delete(seat);
     }
@@ -142,45 +266,46 @@ export class OpenTurns {
       table.pausedAt = Math.min(table.pausedAt ?? now(), time ? toMonotonic(time) : now());
     }
     if (['table.resumed', 'table.closed'].includes(type) && table.pausedAt !== undefined) {
-      for (const turn of table.turns.values()) turn.postpone(now() - Math.max(table.pausedAt, turn.started));
+      for (const turn of table.turns.values()) turn.postpone(type, now() - Math.max(table.pausedAt, turn.started));
       table.pausedAt = undefined;
     }
     for (const turn of table.turns.values()) this.#refresh(turn);
     this.#forgetIfIdle(fields.table_id);
   }
 
-  /** Apply a message from the service. Those for turns that have ended are ignored. */
-  observeOutput({ type, data }) {
+  /** Apply a message from the service. Those for decided turns are ignored. */
+  observeOutput({ type, time, data }) {
     if (type === 'table.state') this.#learnAllowances(data);
     const turn = this.find(data);
-    if (this.#client._options.shadow || !turn || turn.event.hand_id !== data.hand_id) return;
-    if (type === 'decision.made') this.end(turn, decided(data));
+    if (this.#client._options.shadow || !turn || turn.decision || turn.event.hand_id !== data.hand_id) return;
+    if (type === 'decision.made') this.#receiveDecision(turn, data);
     if (type === 'turn.uncovered') [turn.reason, turn.isCovered] = ['uncovered', GIVEN_UP.includes(data.reason)];
     if (type === 'event.refused' && data.refused_id === turn.start.id) {
       turn.reason = 'refused';
       turn.allowanceMs = this.#allowanceMs(turn.event, { isRefused: true });
     }
-    turn.wasPaused ||= data.trigger === 'table.paused';
-    if (type === 'seat.changed') turn.announce(data.to, data);
+    if (type === 'seat.changed') turn.observeChange(data, time);
     this.#refresh(turn);
   }
 
-  /** After any change, set the turn's one timer and report its countdown. */
+  /** After any change, report the turn's countdown and set its one timer. */
   #refresh(turn) {
     clearTimeout(turn.timer);
     if (!turn.isOpen) return;
-    if (turn.fallbackAt < Infinity && !this.#client._options.shadow) {
-      // Once the player's time is over, wait for the service's next message only if one is likely.
-      const isWaiting = now() >= turn.given && turn.isDecidable && this.#client.isAnswering;
-      const overdueAt = isWaiting ? Math.max(turn.given, turn.until) + OVERDUE_MS + QUERY_MS : turn.given;
-      if (turn.follows === 'service' && now() >= overdueAt) turn.follows = 'fallback';
-      const dueAt = this.#querying.has(turn) ? Infinity : turn.dueAt;
-      const delay = Math.min(dueAt, turn.follows === 'service' ? overdueAt : Infinity) - now();
-      turn.timer = setTimeout(() => this.#onTimer(turn), Math.min(Math.max(0, delay), MAX_TIMER_MS));
+    const isTimed = !turn.isPaused && !this.#client._options.shadow;
+    const advanceAt = isTimed && turn.advance(this.#client.isAnswering);
+    this.#show(turn, turn.isPaused || turn.isOverdue ? Infinity : turn.given);
+    if (!isTimed) return;
+    const delay = Math.min(advanceAt, this.#querying.has(turn) ? Infinity : turn.dueAt) - now();
+    turn.timer = setTimeout(() => this.#onTimer(turn), Math.min(Math.max(0, delay), MAX_TIMER_MS));
+  }
+
+  #show(turn, shown) {
+    if (shown === turn.shown) return;
+    if (Math.abs(shown - turn.shown) < MIN_CHANGE_MS) {
+      turn.given = Math.max(turn.given, turn.shown);
+      return;
     }
-    const times = { service: turn.given, fallback: turn.fallbackAt, pause: Infinity };
-    const shown = turn.fallbackAt === Infinity ? Infinity : times[turn.follows];
-    if (shown === turn.shown || Math.abs(shown - turn.shown) < MIN_CHANGE_MS) return;
     const deadline = shown === Infinity ? null : new Date(Date.now() + shown - now());
     Object.assign(turn, { shown, deadline });
     // Call the backend later, because it may use a turn that `startTurn` has yet to return.
@@ -191,60 +316,97 @@ export class OpenTurns {
 
   async #onTimer(turn) {
     if (now() >= turn.dueAt && !this.#querying.has(turn)) {
-      const { isDecidable } = turn;
-      if (isDecidable) await this.#catchUp(turn);
-      // Unanswered queries stay in the service's queue, so ask less and less often.
-      if (turn.expected < now()) [turn.expected, turn.recheckMs] = [now() + turn.recheckMs, 2 * turn.recheckMs];
-      if (turn.isOpen && (!isDecidable || now() >= turn.fallbackAt + OVERDUE_MS)) this.#fallBack(turn);
+      if (turn.decision) this.#apply(turn);
+      else if (!turn.isDecidable) this.#fallBack(turn);
+      else {
+        const { lagMs } = turn;
+        await this.#catchUp(turn);
+        // Unanswered queries stay in the service's queue, so ask less and less often.
+        if (turn.expected < now()) [turn.expected, turn.recheckMs] = [now() + turn.recheckMs, 2 * turn.recheckMs];
+        const hasStalled = turn.lagMs > lagMs + STALL_MS; // Then the query's timeout proves nothing.
+        if (turn.isOpen && !turn.decision && !hasStalled && now() >= turn.endsAt + OVERDUE_MS) this.#fallBack(turn);
+      }
     }
     this.#refresh(turn);
   }
 
   /** Query the table, in case a message was lost or went to another consumer. */
   async #catchUp(turn) {
-    if (this.#querying.size >= MAX_QUERIES && now() < turn.fallbackAt) {
+    if (this.#querying.size >= MAX_QUERIES && now() < turn.endsAt) {
       this.#unqueried.add(turn);
       return;
     }
     const { table_id, seat, turn_id } = turn.event;
+    const moves = turn.moves.length; // The reply includes these, but perhaps not later ones.
     this.#querying.add(turn);
     this.#refresh(turn); // The countdown may change meanwhile.
     // Without a reply, the fallback logs the problem.
     const reply = await this.#client._query(table_id, QUERY_MS).catch(() => undefined);
     this.#querying.delete(turn);
     const state = reply?.data.seats.find((it) => it.seat === seat && it.turn_id === turn_id);
-    if (!state || !turn.isOpen) return;
+    if (!state || !turn.isOpen || turn.decision) return;
     if (state.decision) {
-      this.end(turn, decided(state.decision.data));
+      this.#receiveDecision(turn, state.decision.data);
       if (!this.#unqueried.size) return;
       const [waiting] = this.#unqueried; // One decision was missing, so others may be.
       this.#unqueried.delete(waiting);
       waiting.expected = -Infinity;
       this.#onTimer(waiting);
-    } else if (reply.data.paused && turn.fallbackAt < Infinity) {
+      return;
+    }
+    turn.movesSeen = Math.max(turn.movesSeen, moves);
+    if (reply.data.paused && !turn.isPaused) {
       this.#client._log('warn', `Table ${table_id} is paused, but not by this engine: resume it`);
       if (!turn.wasPaused) return; // Nobody would end an older pause, which `recover` missed.
-      turn.actBy = Math.max(turn.actBy, now() + turn.durationMs + turn.allowanceMs);
-      turn.follows = 'pause';
+      turn.actBy = Math.max(turn.actBy, now() + turn.event.turn_seconds * 1000 + turn.bankMs + turn.allowanceMs);
+      turn.isOverdue = true;
     } else {
-      turn.announce(state.state, state, reply.time);
+      turn.announce(state.state, state, { time: reply.time });
     }
   }
 
+  #receiveDecision(turn, decision) {
+    this.#unqueried.delete(turn);
+    turn.hold(decision);
+    if (now() >= turn.endsAt) this.#apply(turn);
+  }
+
+  #apply(turn) {
+    if (this.#lag.hasJustStalled() && !turn.hasWaitedForInput) {
+      // The player may have acted in time, on a socket that the backend has yet to read.
+      [turn.hasWaitedForInput, turn.given] = [true, now() + STALL_MS];
+      return;
+    }
+    const { decision, event, wasEarly } = turn;
+    const choice = turn.findChoice();
+    // If the service had this choice and still names another card, a gateway sent a later one.
+    const wasMissed = choice && (wasEarly || choice.confirmedAt > toMonotonic(decision.deadline));
+    const card = wasMissed ? (choice.card ?? event.cards.at(-1)) : decision.card;
+    this.end(turn, { by: 'decision', action: decision.action, card, decision });
+  }
+
   #fallBack(turn) {
-    const { kind, to_call, cards, seat, hand_id, turn_id } = turn.event;
+    const { kind, to_call, cards, turn_id } = turn.event;
     const { reason } = turn;
     const outcome = { by: 'fallback', reason };
     outcome.action = FORCED_ACTIONS[kind] ?? (Number(to_call) === 0 ? 'check' : 'fold');
     if (kind === 'discard') {
-      const choice = turn.table.choices.get(seat);
-      const chosen = choice?.hand_id === hand_id ? choice.card : turn.event.chosen;
-      Object.assign(outcome, { action: kind, card: cards.includes(chosen) ? chosen : cards.at(-1) });
+      const { card } = turn.findChoice() ?? { card: turn.event.chosen };
+      Object.assign(outcome, { action: kind, card: cards.includes(card) ? card : cards.at(-1) });
     }
     if (reason !== 'uncovered') {
       this.#client._log('warn', `Turn ${turn_id} falls back to ${outcome.action}: ${reason}`);
     }
     this.end(turn, outcome);
+  }
+
+  /** Remember a choice and when the broker confirms it, unless it does not fit the seat's open discard. */
+  #choose(table, fields, confirmed) {
+    const open = table.turns.get(fields.seat)?.event;
+    if (open?.kind === 'discard' && !fits(fields, open)) return;
+    const choice = { ...fields, confirmedAt: Infinity };
+    table.choices.set(fields.seat, choice);
+    confirmed.then(() => (choice.confirmedAt = now()), () => {}); // A dropped event has been logged.
   }
 
   /** Use the service's policies for new turns, and the first time also for open ones. */
@@ -277,6 +439,7 @@ export class OpenTurns {
 
   #remove(turn) {
     turn.isOpen = false;
+    this.#openCount--;
     this.#unqueried.delete(turn);
     turn.table.turns.delete(turn.event.seat);
     this.#refresh(turn);
@@ -287,6 +450,12 @@ export class OpenTurns {
     const { turns, choices, pausedAt } = this.#tables.get(id);
     if (!turns.size && !choices.size && pausedAt === undefined) this.#tables.delete(id);
   }
+}
+
+/** Return whether a choice is for this discard, and names one of its cards or none. */
+function fits({ hand_id, turn_id, card }, turn) {
+  const isForTurn = turn.kind === 'discard' && hand_id === turn.hand_id && (turn_id ?? turn.turn_id) === turn.turn_id;
+  return isForTurn && (!card || turn.cards.includes(card));
 }
 
 /** Return whether an engine's event closes a turn of its table. */

@@ -85,7 +85,7 @@ const CALLS = {
   query: fields(table, { timeoutMs: positive }),
   recover: fields(table),
   startTurn: fields({}, { onDeadline: callback, traceparent: z.string().regex(TRACEPARENT) }),
-  act: fields({ action: id }, { by: z.enum(['player', 'engine']), data: z.unknown() }),
+  act: fields({ action: id }, { by: z.enum(['player', 'engine']), data: z.unknown(), card }),
   watch: fields({ player_id: id }),
   join: fields(seat, { sole: flag }),
   leave: fields(table),

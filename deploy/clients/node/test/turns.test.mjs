@@ -11,13 +11,23 @@ const allowances = [
 ];
 
 function withDates(data) {
-  const times = ['time', 'until', 'act_by'].filter((key) => key in data);
+  const times = ['time', 'until', 'act_by', 'deadline'].filter((key) => key in data);
   return { ...data, ...Object.fromEntries(times.map((key) => [key, new Date(data[key] * 1000)])) };
 }
 
 function output(type, data = {}) {
   const defaults = { to: 'buffer', action: 'fold', reason: 'format', refused_id: 'start', default_policy: 'house' };
-  return { type, time: new Date(), data: { ...IDS, ...defaults, allowances, ...withDates(data) } };
+  const { time = new Date(), ...fields } = withDates(data);
+  return { type, time, data: { ...IDS, ...defaults, allowances, seq: 0, deadline: time, ...fields } };
+}
+
+/** Advance the clock in one step, so that every timer is late. */
+async function stall(mock, { seconds, passes = 1 }) {
+  for (let pass = 0; pass < passes; pass++) {
+    await new Promise(setImmediate);
+    mock.timers.setTime(Date.now() + seconds * 1000);
+    mock.timers.tick(0);
+  }
 }
 
 for (const { name, turn: fields, steps = [], ends, shows, ...options } of JSON.parse(process.env.CASES)) {
@@ -31,10 +41,10 @@ for (const { name, turn: fields, steps = [], ends, shows, ...options } of JSON.p
       _options: { shadow, allowanceSeconds: 300 },
       isAnswering: answering,
       _log() {},
-      _queue: (_, { by, action }) => reported.push([by, action]),
+      _queue: (_, { by, action, card }) => reported.push([by, action, card].filter(Boolean)),
       async _query(_, timeoutMs) {
         if (!seat) return new Promise((_, reject) => setTimeout(reject, timeoutMs));
-        const state = { ...IDS, ...withDates(seat), decision: seat.decision && output('decision.made') };
+        const state = { ...IDS, state: 'acting', seq: 0, ...withDates(seat), decision: seat.decision && output('decision.made') };
         return output('table.state', { paused: seat.paused, seats: [state] });
       },
     };
@@ -44,12 +54,17 @@ for (const { name, turn: fields, steps = [], ends, shows, ...options } of JSON.p
     const turn = turns.add({ ...IDS, turn_seconds: 20, to_call: 100, ...fields }, { id: 'start' }, onDeadline);
     turn.result.promise.then((outcome) => (ended = { ...outcome, second: Date.now() / 1000 }));
 
-    for (; Date.now() < 450_000; mock.timers.tick(STEP_MS)) {
-      for (const [, kind, type, data] of steps.filter(([second]) => Math.round(second * 1000) === Date.now())) {
-        const { time, ...published } = withDates(data);
+    for (; Date.now() < (ends[0] + 15) * 1000; mock.timers.tick(STEP_MS)) {
+      while (steps.length && Math.round(steps[0][0] * 1000) <= Date.now()) {
+        const [, kind, type, data] = steps.shift();
+        const { time, confirmed, ...published } = withDates(data);
         if (kind === 'state') seat = data;
         if (kind === 'act') assert.equal(turns.end(turn, { by: 'player', action: type, ...data }), !ended);
-        if (kind === 'publish') turns.observeInput(type, { table_id: 't1', ...published }, time);
+        if (kind === 'stall') await stall(mock, data);
+        if (kind === 'publish') {
+          const confirm = new Promise((resolve) => confirmed && setTimeout(resolve, confirmed * 1000 - Date.now()));
+          turns.observeInput(type, { table_id: 't1', ...published }, time, confirm);
+        }
         if (kind === 'receive') turns.observeOutput(output(type, data));
       }
       await new Promise(setImmediate);
@@ -57,9 +72,10 @@ for (const { name, turn: fields, steps = [], ends, shows, ...options } of JSON.p
     const [second, ...expected] = ends;
     assert.deepEqual([ended.by, ended.action, ended.card].filter(Boolean), expected);
     assert.ok(Math.abs(ended.second - second) <= 0.2, `ended at ${ended.second}`);
+    if (['decision', 'fallback'].includes(ended.by)) assert.ok(ended.second >= shown.at(-1)[1]);
     const rounded = (calls) => calls.map((call) => call.map((time) => time && Math.round(time * 2)));
     if (shows) assert.deepEqual(rounded(shown), rounded(shows));
-    assert.deepEqual(reported, ended.by === 'cancelled' ? [] : [[ended.by, ended.action]]);
+    assert.deepEqual(reported, ended.by === 'cancelled' ? [] : [expected]);
   });
 }
 

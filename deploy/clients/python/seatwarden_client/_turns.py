@@ -1,5 +1,8 @@
 """The open turns of an engine, their countdowns, and the timeout that ends them.
 
+Neither a decision nor a fallback ends a turn before its countdown does. The service's messages may
+be late, out of order, or older than the engine's own events, so a decision is held until then.
+
 Times are on the monotonic clock. A pause moves all of a turn's times when it ends.
 """
 
@@ -11,7 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from time import monotonic
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from seatwarden_client import events, outputs
 from seatwarden_client._connection import log
@@ -22,11 +25,19 @@ OVERDUE_SECONDS = 0.5
 """How late a message may be before the table is queried."""
 QUERY_SECONDS = 1
 """With `OVERDUE_SECONDS`, the longest that a turn outlasts its fallback deadline."""
+NOTICE_SECONDS = OVERDUE_SECONDS + QUERY_SECONDS
+"""The least time that remains when a countdown is shortened."""
 RECHECK_SECONDS = 2
 JITTER_SECONDS = 0.25
 """A countdown ignores smaller changes."""
 MAX_QUERIES = 8
 """If this many are unanswered, the service is busy, and only a fallback is worth another."""
+SAMPLE_SECONDS = 0.1
+MIN_LAG_SECONDS = 0.05
+"""A healthy event loop's timers can be this late."""
+MAX_LAG_SECONDS = 60
+STALL_SECONDS = 0.5
+"""After a stall of this length, a decision waits as long for the backend to read its sockets."""
 
 Reason = Literal["uncovered", "refused", "unavailable"]
 
@@ -39,7 +50,7 @@ class Outcome:
         by: `player` or `engine` after `Turn.act`, `decision` if the service decided, `fallback` if
             the client did, or `cancelled` if the turn, hand or table was closed without an action.
         action: The action to apply, or `None` if the turn was cancelled.
-        card: The card that a decision or fallback discards.
+        card: The card to discard. Apply this one, which may be newer than that of `decision`.
         data: The value passed to `Turn.act`, such as the size of a raise.
         decision: The service's message, with the rule and the time bank used.
         reason: Why the client fell back.
@@ -56,13 +67,55 @@ class Outcome:
 CANCELLED = Outcome("cancelled")
 
 
-def decided(decision: outputs.Decision) -> Outcome:
-    """Return the outcome of applying a decision."""
-    return Outcome("decision", decision.action, decision.card, decision=decision)
-
-
 def _to_monotonic(time: datetime, now: datetime | None = None) -> float:
     return monotonic() + (time - (now or datetime.now(UTC))).total_seconds()
+
+
+class LoopLag:
+    """Measures how long the event loop has failed to run, while `is_needed` returns true."""
+
+    def __init__(self, is_needed: Callable[[], bool]) -> None:
+        self._is_needed = is_needed
+        self._total = 0.0
+        self._due = math.inf
+        self._stalled_at = -math.inf
+
+    def start(self) -> None:
+        """Start measuring, unless that is under way."""
+        if self._due == math.inf:
+            self._schedule()
+
+    def measure(self) -> float:
+        """Return the total lag in seconds."""
+        # After a stall, a turn's timer may run before the sample's, and must already see the lag.
+        now = monotonic()
+        if (lag := now - self._due) > MIN_LAG_SECONDS:
+            self._total, self._due = self._total + lag, now
+            if lag > STALL_SECONDS:
+                self._stalled_at = now
+        return self._total
+
+    def has_just_stalled(self) -> bool:
+        """Return whether input that arrived during a stall may still be unread."""
+        self.measure()
+        return monotonic() < self._stalled_at + STALL_SECONDS
+
+    def _schedule(self) -> None:
+        self._due = monotonic() + SAMPLE_SECONDS
+        asyncio.get_running_loop().call_later(SAMPLE_SECONDS, self._sample)
+
+    def _sample(self) -> None:
+        self.measure()
+        self._due = math.inf
+        if self._is_needed():
+            self._schedule()
+
+
+class _Move(NamedTuple):
+    """An event of the engine that postponed a turn."""
+
+    name: str
+    seconds: float
 
 
 class OpenTurn:
@@ -73,78 +126,142 @@ class OpenTurn:
         ends: When the turn and the time bank end.
         act_by: The latest deadline that the service has announced.
         expected: When the service should send its next message.
-        given: When the time that the player currently has ends.
-        countdown: `given` as a date, or the fallback's time once the service is overdue.
+        given: When the time that the player currently has ends. The turn lasts at least until then.
+        countdown: `given` as a date, or `None` during a pause and while the service is overdue.
+        moves: The engine's resumes and extensions.
+        moves_seen: How many of them the service is known to have applied.
+        decision: The service's decision, which is held until `given`.
+        was_early: Whether it arrived while the countdown was running or paused.
         reason: Why a fallback would apply. Unless it is `unavailable`, no decision will come.
         was_paused: Whether the service has announced a pause that began during the turn.
     """
 
     def __init__(
-        self, event: events.TurnStarted, allowance: float, is_answering: Callable[[], bool] | None
+        self,
+        event: events.TurnStarted,
+        allowance: float,
+        is_answering: Callable[[], bool] | None,
+        lag: LoopLag,
     ) -> None:
         """Start the clock. Without `is_answering`, as in shadow mode, there is no fallback."""
         self.event = event
-        self.duration: float = event.turn_seconds + getattr(event, "time_bank_seconds", 0)
         self.allowance = allowance
         self.started = monotonic()
-        self.ends = self.started + self.duration
+        self._bank: float = getattr(event, "time_bank_seconds", 0)
+        self.ends = self.started + event.turn_seconds + self._bank
         self.act_by = -math.inf
-        self.expected = self.given = self._until = self.started + event.turn_seconds
+        self.expected = self.given = self._offered = self._until = self.ends - self._bank
         self.countdown: datetime | None = None
         self.paused_at: float | None = None
+        self.moves: list[_Move] = []
+        self.moves_seen = 0
+        self.decision: outputs.Decision | None = None
         self.reason: Reason = "unavailable"
         self.start_id: str | None = None
         self.is_reported = self.is_covered = True
-        self.was_paused = False
+        self.was_paused = self.was_early = self.has_waited_for_input = False
         self.changed = asyncio.Event()
         self.outcome: asyncio.Future[Outcome] = asyncio.Future()
         self._is_answering = is_answering
+        self._lag, self._earlier_lag = lag, lag.measure()
+        self._state, self._seq = "", 0
         self._is_overdue = False
         self._shown = math.inf
         self._moved = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
 
     @property
+    def lag(self) -> float:
+        """How long the event loop has failed to run during the turn, up to a limit."""
+        return min(self._lag.measure() - self._earlier_lag, MAX_LAG_SECONDS)
+
+    @property
     def deadline(self) -> float:
-        """The earliest time for a fallback, which is infinite during a pause."""
+        """When to apply the decision or else to fall back, which is infinite during a pause."""
         if self.paused_at is not None:
             return math.inf
-        return max(self.act_by, self.ends + (self.allowance if self.is_covered else 0))
+        if self.decision:
+            return self.given
+        # While the loop was not running, the decision may have been waiting unread.
+        allowed = self.ends + (self.allowance if self.is_covered else 0)
+        return max(self.given, max(self.act_by, allowed) + self.lag)
 
-    def postpone(self, seconds: float) -> None:
-        """Move every time."""
+    @property
+    def awaits_decision(self) -> bool:
+        """Whether a decision is still to come."""
+        return self.reason == "unavailable" and not self.decision
+
+    def postpone(self, name: str, seconds: float) -> None:
+        """Move every time, because the engine has published an event of this name."""
+        self.moves.append(_Move(name, seconds))
         self.ends += seconds
         self.act_by += seconds
         self.expected += seconds
-        self.given += seconds
         self._until += seconds
-        self.update()
+        self._offered += seconds
+        self._give(self.given + seconds)
+
+    def observe_change(self, change: outputs.SeatChanged) -> None:
+        """Apply a `seat.changed`, whose trigger shows which of the engine's events it includes."""
+        self.was_paused |= change.trigger == "table.paused"
+        unseen = [move.name for move in self.moves[self.moves_seen :]]
+        if change.trigger in unseen and change.seq >= self._seq:
+            self.moves_seen += unseen.index(change.trigger) + 1
+        self.announce(change.to, change, delay=monotonic() - _to_monotonic(change.time))
 
     def announce(
         self,
         state: str,
         times: outputs.SeatChanged | outputs.SeatState,
         now: datetime | None = None,
+        delay: float = 0,
     ) -> None:
-        """Record the service's deadlines. Its own reading of `now` cancels out clock skew."""
+        """Record the service's deadlines, plus the moves that it has yet to apply.
+
+        Args:
+            state: The seat's state.
+            times: The message.
+            now: The service's own reading of the time, which cancels out clock skew.
+            delay: How long the message took to arrive.
+        """
         if times.until is None:
             return
-        until = self._until = self.expected = _to_monotonic(times.until, now)
-        act_by = _to_monotonic(times.act_by or times.until, now)
+        unseen = sum(move.seconds for move in self.moves[self.moves_seen :])
+        until = _to_monotonic(times.until, now) + unseen
+        act_by = _to_monotonic(times.act_by or times.until, now) + unseen
         self.act_by = max(self.act_by, act_by)
+        if times.seq < self._seq:
+            return
         if state in ("acting", "discarding", "time_bank"):
-            self.given = until
+            offered = until
         elif state != "buffer" or act_by > until + JITTER_SECONDS:
-            self.given = act_by
+            offered = act_by
+        elif self._is_overdue or (self._state == state and until > self._until + NOTICE_SECONDS):
+            offered = until  # A failure has stopped the clock, and the player can use that time.
         else:  # The buffer only waits for messages in transit, so it is not the player's time.
-            self.given = until if self._is_overdue else min(self.given, until)
-        self._is_overdue &= until <= monotonic()
-        self.update()
+            offered = min(self._offered, until)
+        given = self.given
+        if offered < self._offered - JITTER_SECONDS:
+            # "10 seconds from now" may arrive 12 seconds late. Taking its date would end the turn
+            # at once, although the player has been shown the earlier, longer countdown.
+            given = min(given, max(offered + delay, monotonic() + NOTICE_SECONDS))
+        self._state, self._seq, self._offered = state, times.seq, offered
+        self._until = self.expected = until
+        self._give(max(given, offered, self.ends - self._bank))
 
-    def hold(self) -> None:
+    def hold(self, decision: outputs.Decision) -> None:
+        """Keep a decision until the player's time has ended."""
+        self.decision = decision
+        # It has missed a move, and may have overtaken the announcement of the time bank.
+        is_outdated = self.moves_seen < len(self.moves)
+        self._give(max(self.given, self.ends) if is_outdated else self.given)
+        self.was_early = self.deadline > monotonic() + JITTER_SECONDS
+
+    def await_resume(self) -> None:
         """Wait for another process to end its pause, which the service will announce."""
-        self.act_by = max(self.act_by, monotonic() + self.duration + self.allowance)
-        self.given, self._is_overdue = math.inf, False
+        longest = self.event.turn_seconds + self._bank + self.allowance
+        self.act_by = max(self.act_by, monotonic() + longest)
+        self._is_overdue = True
         self.update()
 
     def update(self) -> None:
@@ -155,20 +272,29 @@ class OpenTurn:
         if self.outcome.done():
             self._moved.set()
             return
-        now, shown = monotonic(), self.given if self.paused_at is None else math.inf
-        if self._is_answering and shown < math.inf:
-            due = shown
-            if now >= due and self.reason == "unavailable" and self._is_answering():
-                due = max(shown, self._until) + OVERDUE_SECONDS + QUERY_SECONDS
-            if self._is_overdue or now >= due:
-                self._is_overdue, shown = True, self.deadline
-            else:
+        date, now = datetime.now(UTC), monotonic()
+        if self._is_answering and self.paused_at is None and not self.decision:
+            due = self.given
+            if not self.awaits_decision:
+                due = self.given = self.deadline if now >= due else due
+                self._is_overdue &= now >= due
+            elif now >= due:  # Wait for the service's next message only if one is likely.
+                due = max(due, self._until) + NOTICE_SECONDS if self._is_answering() else due
+                self._is_overdue |= now >= due
+            if now < due:
                 self._timer = asyncio.get_running_loop().call_later(due - now, self.update)
-        if not math.isclose(shown, self._shown, abs_tol=JITTER_SECONDS):
-            self._shown, self.countdown = shown, None
-            if shown < math.inf:
-                self.countdown = datetime.now(UTC) + timedelta(seconds=shown - now)
+        shown = math.inf if self._is_overdue or self.paused_at is not None else self.given
+        if not math.isclose(shown, self._shown, rel_tol=0, abs_tol=JITTER_SECONDS):
+            self._shown = shown
+            self.countdown = None if shown == math.inf else date + timedelta(seconds=shown - now)
             self._moved.set()
+        elif shown < math.inf:
+            self.given = max(self.given, self._shown)
+
+    def _give(self, time: float) -> None:
+        self.given = time
+        self._is_overdue &= time <= monotonic()
+        self.update()
 
     async def follow(self, on_deadline: Callable[[datetime | None], Awaitable[object]]) -> None:
         """Pass on the countdown and its changes until the turn ends."""
@@ -182,9 +308,21 @@ class OpenTurn:
 
 
 @dataclass
+class _Choice:
+    """A seat's latest `card.chosen`, and when the broker confirmed it."""
+
+    event: events.CardChosen
+    confirmed_at: float = math.inf
+
+    def confirm(self, confirmation: asyncio.Future[str]) -> None:
+        if not confirmation.cancelled() and not confirmation.exception():
+            self.confirmed_at = monotonic()
+
+
+@dataclass
 class _Table:
     turns: dict[int, OpenTurn] = field(default_factory=dict)
-    choices: dict[int, events.CardChosen] = field(default_factory=dict)
+    choices: dict[int, _Choice] = field(default_factory=dict)
     paused_at: float | None = None
 
 
@@ -211,16 +349,19 @@ class OpenTurns:
         self._unqueried: dict[OpenTurn, None] = {}
         """The overdue turns that `MAX_QUERIES` has held back, oldest first."""
         self._timers: set[asyncio.Task[None]] = set()
+        self._lag = LoopLag(lambda: bool(self._timers))
 
     def add(self, event: events.TurnStarted) -> OpenTurn:
         """Track a turn, which replaces any other at its seat."""
         if previous := self._table(event.table_id).turns.get(event.seat):
             self.end(previous, CANCELLED)
         table = self._table(event.table_id)
-        turn = table.turns[event.seat] = OpenTurn(event, self._allowance(event), self._is_answering)
+        turn = OpenTurn(event, self._allowance(event), self._is_answering, self._lag)
+        table.turns[event.seat] = turn
         turn.paused_at = table.paused_at
         turn.update()
         if not self._shadow:
+            self._lag.start()
             timer = asyncio.create_task(self._time_out(turn))
             self._timers.add(timer)
             timer.add_done_callback(self._timers.discard)
@@ -262,7 +403,12 @@ class OpenTurns:
             turn.allowance = self._allowance(turn.event)
             turn.update()
 
-    def observe_input(self, event: events.TableEvent, time: datetime | None) -> None:
+    def observe_input(
+        self,
+        event: events.TableEvent,
+        time: datetime | None,
+        confirmation: asyncio.Future[str] | None = None,
+    ) -> None:
         """Apply an event that the engine has published."""
         for turn in list(self._table(event.table_id).turns.values()):
             if _closes(event, turn.event):
@@ -271,11 +417,15 @@ class OpenTurns:
         match event:
             case events.TurnExtended(seat=seat, turn_id=turn_id):
                 if extended := self.find(event.table_id, seat, turn_id):
-                    extended.postpone(event.seconds)
-            case events.CardChosen():
-                table.choices[event.seat] = event
+                    extended.postpone(event.name, event.seconds)
+            case events.CardChosen() if _is_valid(event, table.turns.get(event.seat)):
+                choice = table.choices[event.seat] = _Choice(event)
+                if confirmation:
+                    confirmation.add_done_callback(choice.confirm)
             case events.HandEnded(hand_id=hand_id):
-                table.choices = {k: v for k, v in table.choices.items() if v.hand_id != hand_id}
+                table.choices = {
+                    seat: it for seat, it in table.choices.items() if it.event.hand_id != hand_id
+                }
             case events.TablePaused():
                 _pause(table, min(monotonic(), _to_monotonic(time) if time else math.inf))
             case events.TableResumed():
@@ -285,20 +435,19 @@ class OpenTurns:
         self._forget_if_idle(event.table_id)
 
     def observe_output(self, event: outputs.OutputEvent) -> None:
-        """Apply a message from the service. Those for turns that have ended are ignored."""
+        """Apply a message from the service. Those for decided turns are ignored."""
         if self._shadow or not isinstance(event, outputs.TurnOutput | outputs.EventRefused):
             return
         turn = self.find(event.table_id, event.seat, event.turn_id)
-        if turn is None or event.hand_id != turn.event.hand_id:
+        if turn is None or turn.decision or event.hand_id != turn.event.hand_id:
             return
         match event:
             case outputs.Decision():
-                self.end(turn, decided(event))
+                self._receive_decision(turn, event)
             case outputs.TurnUncovered():
                 turn.reason, turn.is_covered = "uncovered", event.reason in ("failed", "expired")
             case outputs.SeatChanged():
-                turn.was_paused |= event.trigger == "table.paused"
-                turn.announce(event.to, event)
+                turn.observe_change(event)
             case outputs.EventRefused() if event.refused_id == turn.start_id:
                 turn.reason = "refused"
                 turn.allowance = self._allowance(turn.event, is_refused=True)
@@ -308,7 +457,7 @@ class OpenTurns:
         recheck_seconds = RECHECK_SECONDS
         while not turn.outcome.done():
             turn.changed.clear()
-            is_decidable = turn.reason == "unavailable" and turn.paused_at is None
+            is_decidable = turn.awaits_decision and turn.paused_at is None
             due = turn.deadline
             if is_decidable:
                 due = min(due, turn.expected) + OVERDUE_SECONDS
@@ -317,12 +466,18 @@ class OpenTurns:
                     async with asyncio.timeout(None if due == math.inf else due - monotonic()):
                         await turn.changed.wait()
                 continue
+            if turn.decision:
+                self._apply(turn, turn.decision)
+                continue
             if is_decidable:
+                lag = turn.lag
                 await self._catch_up(turn)
                 # Unanswered queries stay in the service's queue, so ask less and less often.
                 if turn.expected < monotonic():
                     turn.expected = monotonic() + recheck_seconds
                     recheck_seconds *= 2
+                if turn.lag > lag + STALL_SECONDS:  # The query timed out because of the stall.
+                    continue
             if not is_decidable or monotonic() >= turn.deadline + OVERDUE_SECONDS:
                 self._fall_back(turn)
 
@@ -332,6 +487,7 @@ class OpenTurns:
             self._unqueried[turn] = None
             return
         table_id, ids = turn.event.table_id, (turn.event.seat, turn.event.turn_id)
+        moves = len(turn.moves)  # The reply includes these, but perhaps not later ones.
         self._queries += 1
         try:
             table = await self._query(table_id, timeout_seconds=QUERY_SECONDS)
@@ -340,29 +496,64 @@ class OpenTurns:
             return
         finally:
             self._queries -= 1
-        for state in (state for state in table.seats if (state.seat, state.turn_id) == ids):
-            if state.decision:
-                if self.end(turn, decided(state.decision)) and self._unqueried:
-                    # One decision was missing, so others may be.
-                    del self._unqueried[waiting := next(iter(self._unqueried))]
-                    waiting.expected = -math.inf
-                    waiting.changed.set()
-            elif table.paused and turn.paused_at is None:
-                log.warning("table %s is paused, but not by this engine; resume it", table_id)
-                if turn.was_paused:  # Nobody would end an older pause, which `recover` missed.
-                    turn.hold()
-            else:
-                turn.announce(state.state, state, table.time)
+        state = next((state for state in table.seats if (state.seat, state.turn_id) == ids), None)
+        if state is None or turn.decision or turn.outcome.done():
+            return
+        if state.decision:
+            self._receive_decision(turn, state.decision)
+            if self._unqueried:  # One decision was missing, so others may be.
+                del self._unqueried[waiting := next(iter(self._unqueried))]
+                waiting.expected = -math.inf
+                waiting.changed.set()
+            return
+        turn.moves_seen = max(turn.moves_seen, moves)
+        if table.paused and turn.paused_at is None:
+            log.warning("table %s is paused, but not by this engine; resume it", table_id)
+            if turn.was_paused:  # Nobody would end an older pause, which `recover` missed.
+                turn.await_resume()
+        else:
+            turn.announce(state.state, state, table.time)
+
+    def _receive_decision(self, turn: OpenTurn, decision: outputs.Decision) -> None:
+        self._unqueried.pop(turn, None)
+        turn.hold(decision)
+        if turn.was_early:
+            log.info("holding the decision of turn %s until its deadline", decision.turn_id)
+        if monotonic() >= turn.deadline:
+            self._apply(turn, decision)
+
+    def _apply(self, turn: OpenTurn, decision: outputs.Decision) -> None:
+        if self._lag.has_just_stalled() and not turn.has_waited_for_input:
+            # The player may have acted in time, on a socket that the backend has yet to read.
+            turn.has_waited_for_input, turn.given = True, monotonic() + STALL_SECONDS
+            turn.update()
+            return
+        card, choice = decision.card, self._find_choice(turn.event)
+        # If the service had this choice and still names another card, a gateway sent a later one.
+        if (
+            choice
+            and isinstance(turn.event, events.DiscardTurn)
+            and (turn.was_early or choice.confirmed_at > _to_monotonic(decision.deadline))
+        ):
+            card = choice.event.card or turn.event.cards[-1]
+        self.end(turn, Outcome("decision", decision.action, card, decision=decision))
+
+    def _find_choice(self, event: events.TurnStarted) -> _Choice | None:
+        """Return the latest choice, unless it was for another hand or other cards."""
+        choice = self._table(event.table_id).choices.get(event.seat)
+        if choice and choice.event.hand_id == event.hand_id and _holds(event, choice.event.card):
+            return choice
+        return None
 
     def _fall_back(self, turn: OpenTurn) -> None:
-        if turn.outcome.done():
+        if turn.decision or turn.outcome.done():  # It happened during the last query.
             return
         event, card = turn.event, None
         if isinstance(event, events.BettingTurn):
             action = "fold" if float(event.to_call) else "check"
         elif isinstance(event, events.DiscardTurn):
-            choice = self._table(event.table_id).choices.get(event.seat)
-            chosen = choice.card if choice and choice.hand_id == event.hand_id else event.chosen
+            choice = self._find_choice(event)
+            chosen = choice.event.card if choice else event.chosen
             action, card = "discard", chosen if chosen in event.cards else event.cards[-1]
         else:
             action = "post" if isinstance(event, events.BringInTurn) else "stand_pat"
@@ -392,7 +583,7 @@ class OpenTurns:
         if outcome.by == "cancelled":
             event: events.InputEvent = events.TurnCancelled(**ids)
         else:
-            event = events.TurnActed(**ids, action=outcome.action, by=outcome.by)
+            event = events.TurnActed(**ids, action=outcome.action, by=outcome.by, card=outcome.card)
         if turn.is_reported:
             self._publisher.publish(event, force=True)
 
@@ -417,6 +608,18 @@ def _closes(event: events.TableEvent, turn: events.TurnStarted) -> bool:
     return isinstance(event, events.TableClosed)
 
 
+def _holds(turn: events.TurnStarted, card: str | None) -> bool:
+    return not card or card in getattr(turn, "cards", ())
+
+
+def _is_valid(choice: events.CardChosen, turn: OpenTurn | None) -> bool:
+    """Return whether a choice fits the seat's open discard, if there is one."""
+    if turn is None or not isinstance(event := turn.event, events.DiscardTurn):
+        return True
+    is_for_turn = choice.hand_id == event.hand_id and choice.turn_id in (None, event.turn_id)
+    return is_for_turn and _holds(event, choice.card)
+
+
 def _pause(table: _Table, time: float) -> None:
     table.paused_at = time if table.paused_at is None else min(time, table.paused_at)
     for turn in table.turns.values():
@@ -428,5 +631,6 @@ def _resume(table: _Table) -> None:
     if table.paused_at is not None:
         for turn in table.turns.values():
             turn.paused_at = None
-            turn.postpone(monotonic() - max(table.paused_at, turn.started))
+            seconds = monotonic() - max(table.paused_at, turn.started)
+            turn.postpone(events.TableResumed.name, seconds)
     table.paused_at = None

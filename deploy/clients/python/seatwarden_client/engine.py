@@ -49,15 +49,21 @@ class Turn:
 
     @property
     def deadline(self) -> datetime | None:
-        """The time to count down to, or `None` while the table is paused.
+        """The time to count down to, or `None` during a pause and while the service is overdue.
 
-        It is the end of the turn timer, and then of any time bank or grace period. If the service
-        does not decide the turn, it becomes the time of the fallback.
+        It is the end of the turn timer, and then of any time bank or grace period. In an uncovered
+        or refused turn, it then becomes the time of the fallback. No decision or fallback ends the
+        turn before it.
         """
         return self._state.countdown
 
     def act(
-        self, action: str, data: object = None, *, by: Literal["player", "engine"] = "player"
+        self,
+        action: str,
+        data: object = None,
+        *,
+        by: Literal["player", "engine"] = "player",
+        card: str | None = None,
     ) -> bool:
         """End the turn with an action that you have validated, but not yet applied.
 
@@ -65,13 +71,16 @@ class Turn:
             action: Your name for the action.
             data: Any value to pass on in the outcome. It is not sent to the service.
             by: `engine` if the action is your own timeout, as in shadow mode.
+            card: The card that the action discards, for the audit records.
 
         Returns:
             Whether the action counts. It does not if the turn has already ended.
         """
         if not action or by not in ("player", "engine"):
             raise ValueError(f"act needs an action by player or engine, not {action!r} by {by!r}")
-        return self._turns.end(self._state, Outcome(by, action, data=data))
+        if card not in (None, *getattr(self.event, "cards", ())):
+            raise ValueError("the discarded card is not one of the turn's cards")
+        return self._turns.end(self._state, Outcome(by, action, card, data))
 
     def cancel(self) -> bool:
         """End the turn without an action, and return whether it was still open."""
@@ -181,7 +190,7 @@ class Engine(Client):
         """
         confirmation = super().publish(event, time=time)
         if isinstance(event, events.TableEvent):
-            self._turns.observe_input(event, time)
+            self._turns.observe_input(event, time, confirmation)
         if isinstance(event, events.TablePaused | events.TableResumed | events.TableClosed):
             self._recovering.discard(event.table_id)
         return confirmation

@@ -271,7 +271,7 @@ class Turn:
 
     @property
     def deadline(self) -> datetime | None:
-        """The time to count down to, or `None` while the table is paused."""
+        """The time to count down to, or `None` during a pause and while the service is overdue."""
         return self._turn.deadline
 
     def wait(self) -> Outcome:
@@ -279,10 +279,15 @@ class Turn:
         return self._loop.call(self._turn.wait)
 
     def act(
-        self, action: str, data: object = None, *, by: Literal["player", "engine"] = "player"
+        self,
+        action: str,
+        data: object = None,
+        *,
+        by: Literal["player", "engine"] = "player",
+        card: str | None = None,
     ) -> bool:
         """End the turn with a valid action, and return whether it was still open."""
-        return self._loop.run(self._turn.act, action, data, by=by)
+        return self._loop.run(self._turn.act, action, data, by=by, card=card)
 
     def cancel(self) -> bool:
         """End the turn without an action, and return whether it was still open."""
