@@ -318,6 +318,10 @@
     - [38, receive, decision.made, {}]
   shows: [[0, 20], [22, 38]]
   ends: [38, decision, fold]
+- name: an engine whose clock is a minute behind holds no decision for that
+  steps: [[20, receive, seat.changed, {time: 80, until: 83, act_by: 108}], [48, receive, decision.made, {}]]
+  shows: [[0, 20], [20, 48]]
+  ends: [48, decision, fold]
 - name: a smaller allowance does not cut a refused turn's countdown
   learned: false
   steps: [[0.1, receive, event.refused, {}], [60, receive, table.state, {}]]

@@ -5,6 +5,7 @@ import random
 from collections.abc import Iterator
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from itertools import chain, count
 from typing import Any
 from unittest.mock import Mock
@@ -77,25 +78,26 @@ async def stall(seconds: float, passes: int = 1) -> None:
         loop.block(seconds)
 
 
+async def answer(seat: dict[str, Any], _: str, timeout_seconds: float) -> Any:
+    if not seat:
+        await asyncio.sleep(timeout_seconds)
+        raise UnavailableError
+    await asyncio.sleep(0.01)
+    decision = output("decision.made") if "decision" in seat else None
+    defaults = {**IDS, "state": "acting", "seq": 0, "until": None}
+    state = Mock(**defaults | with_dates(seat) | {"decision": decision})
+    return output("table.state", paused="paused" in seat, seats=[state])
+
+
 async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple[float, Outcome]:
     seat: dict[str, Any] = {}
-
-    async def query(_: str, timeout_seconds: float) -> Any:
-        if not seat:
-            await asyncio.sleep(timeout_seconds)
-            raise UnavailableError
-        await asyncio.sleep(0.01)
-        decision = output("decision.made") if "decision" in seat else None
-        defaults = {**IDS, "state": "acting", "seq": 0, "until": None}
-        state = Mock(**defaults | with_dates(seat) | {"decision": decision})
-        return output("table.state", paused="paused" in seat, seats=[state])
 
     async def show(deadline: datetime | None) -> None:
         shown.extend([now(), deadline and (deadline - START).total_seconds()])
 
     turns = _turns.OpenTurns(
         publisher,
-        query,
+        partial(answer, seat),
         lambda: case.get("answering", True),
         allowance_seconds=300,
         shadow="shadow" in case,

@@ -132,14 +132,16 @@ class OpenTurn {
     this.wasPaused ||= change.trigger === 'table.paused';
     const unseen = this.moves.slice(this.movesSeen);
     if (change.seq >= this.seq) this.movesSeen += unseen.findIndex(({ type }) => type === change.trigger) + 1;
-    this.announce(change.to, change, { delayMs: now() - toMonotonic(time) });
+    // If this host's clock is behind, the dates would hold the decision for that much longer.
+    const current = Math.max(new Date(time), Date.now());
+    this.announce(change.to, change, current, current - new Date(time));
   }
 
   /**
-   * Record the service's deadlines, plus the moves that it has yet to apply. `time` is its own reading
-   * of the time, which cancels out clock skew, and `delayMs` how long the message took to arrive.
+   * Record the service's deadlines, plus the moves that it has yet to apply. `time` is the current time
+   * on its clock, as far as that is known, and `delayMs` how long the message took to arrive.
    */
-  announce(state, message, { time, delayMs = 0 }) {
+  announce(state, message, time, delayMs = 0) {
     if (!message.until) return;
     const unseenMs = this.moves.slice(this.movesSeen).reduce((sum, move) => sum + move.milliseconds, 0);
     const until = toMonotonic(message.until, time) + unseenMs;
@@ -361,7 +363,7 @@ export class OpenTurns {
       turn.actBy = Math.max(turn.actBy, now() + turn.event.turn_seconds * 1000 + turn.bankMs + turn.allowanceMs);
       turn.isOverdue = true;
     } else {
-      turn.announce(state.state, state, { time: reply.time });
+      turn.announce(state.state, state, reply.time);
     }
   }
 

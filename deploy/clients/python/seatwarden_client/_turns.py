@@ -207,13 +207,15 @@ class OpenTurn:
         unseen = [move.name for move in self.moves[self.moves_seen :]]
         if change.trigger in unseen and change.seq >= self._seq:
             self.moves_seen += unseen.index(change.trigger) + 1
-        self.announce(change.to, change, delay=monotonic() - _to_monotonic(change.time))
+        # If this host's clock is behind, the dates would hold the decision for that much longer.
+        now = max(change.time, datetime.now(UTC))
+        self.announce(change.to, change, now, (now - change.time).total_seconds())
 
     def announce(
         self,
         state: str,
         times: outputs.SeatChanged | outputs.SeatState,
-        now: datetime | None = None,
+        now: datetime,
         delay: float = 0,
     ) -> None:
         """Record the service's deadlines, plus the moves that it has yet to apply.
@@ -221,7 +223,7 @@ class OpenTurn:
         Args:
             state: The seat's state.
             times: The message.
-            now: The service's own reading of the time, which cancels out clock skew.
+            now: The current time on the service's clock, as far as it is known.
             delay: How long the message took to arrive.
         """
         if times.until is None:
@@ -418,10 +420,8 @@ class OpenTurns:
             case events.TurnExtended(seat=seat, turn_id=turn_id):
                 if extended := self.find(event.table_id, seat, turn_id):
                     extended.postpone(event.name, event.seconds)
-            case events.CardChosen() if _is_valid(event, table.turns.get(event.seat)):
-                choice = table.choices[event.seat] = _Choice(event)
-                if confirmation:
-                    confirmation.add_done_callback(choice.confirm)
+            case events.CardChosen() if confirmation:
+                _choose(table, event, confirmation)
             case events.HandEnded(hand_id=hand_id):
                 table.choices = {
                     seat: it for seat, it in table.choices.items() if it.event.hand_id != hand_id
@@ -612,12 +612,15 @@ def _holds(turn: events.TurnStarted, card: str | None) -> bool:
     return not card or card in getattr(turn, "cards", ())
 
 
-def _is_valid(choice: events.CardChosen, turn: OpenTurn | None) -> bool:
-    """Return whether a choice fits the seat's open discard, if there is one."""
-    if turn is None or not isinstance(event := turn.event, events.DiscardTurn):
-        return True
-    is_for_turn = choice.hand_id == event.hand_id and choice.turn_id in (None, event.turn_id)
-    return is_for_turn and _holds(event, choice.card)
+def _choose(table: _Table, event: events.CardChosen, confirmation: asyncio.Future[str]) -> None:
+    """Remember a choice, unless it does not fit the seat's open discard."""
+    turn = table.turns.get(event.seat)
+    if turn and isinstance(start := turn.event, events.DiscardTurn):
+        is_for_turn = event.hand_id == start.hand_id and event.turn_id in (None, start.turn_id)
+        if not (is_for_turn and _holds(start, event.card)):
+            return
+    choice = table.choices[event.seat] = _Choice(event)
+    confirmation.add_done_callback(choice.confirm)
 
 
 def _pause(table: _Table, time: float) -> None:

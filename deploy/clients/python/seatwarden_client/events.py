@@ -181,7 +181,6 @@ class TurnActed(SeatEvent):
     action: Identifier | None = None
     by: Literal["player", "decision", "fallback", "engine"] | None = None
     card: Card | None = None
-    card: Card | None = None
 
 
 class TurnCancelled(SeatEvent):
