@@ -10,7 +10,7 @@ from typing import Any
 
 import yaml
 
-from seatwarden_client import BettingTurn
+from seatwarden_client import BettingTurn, Gateway, sync
 
 CLIENTS = Path(__file__).parents[2] / "deploy" / "clients"
 EXAMPLE_OUTPUT = "fold, by the rule nothing-in-pot\n"
@@ -24,9 +24,14 @@ async def until(condition: Callable[[], object]) -> None:
             await asyncio.sleep(0.005)
 
 
-def answer() -> bool:
-    """Ping a player who is always connected."""
-    return True
+def watch(gateway: Gateway | sync.Gateway, player_id: str) -> Any:
+    """Open the session of a player who answers every ping."""
+
+    def answer() -> None:
+        session.pong()
+
+    session = gateway.watch(player_id, answer)
+    return session
 
 
 def betting_turn(**fields: Any) -> BettingTurn:

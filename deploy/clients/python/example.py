@@ -13,7 +13,7 @@ async def main(url: str) -> None:
     """Act as both the engine and the gateway."""
     hand_id = uuid4().hex
     async with sw.Engine(url) as engine, sw.Gateway(url) as gateway:
-        session = gateway.watch(PLAYER, ping=lambda: True)  # Pass the player's WebSocket here.
+        session = gateway.watch(PLAYER, ping=lambda: None)  # Pass the player's WebSocket here.
         session.join(TABLE, SEAT)
         turn = engine.start_turn(
             sw.BettingTurn(

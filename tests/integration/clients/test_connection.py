@@ -9,7 +9,7 @@ from aio_pika.abc import AbstractChannel
 from actors.broker.topology import GATEWAY_EVENTS
 from seatwarden_client import AccessDeniedError, Engine, Gateway
 from tests.conftest import Broker
-from tests.support.clients import answer, until
+from tests.support.clients import until, watch
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.rabbitmq.stalled import stalled_broker
 
@@ -33,7 +33,7 @@ async def test_closing_leaves_nothing_behind(
 
     async def run(number: int) -> None:
         async with Gateway(url, heartbeat_seconds=0.05) as gateway:
-            gateway.watch("p1", answer).join("t1", 1)
+            watch(gateway, "p1").join("t1", 1)
             await connected.wait()
             await asyncio.sleep((number + 1) / 100)
 

@@ -9,7 +9,7 @@ import pytest
 
 from seatwarden_client import DiscardTurn, Engine, Gateway, TablePaused, events
 from seatwarden_client.testing import Seatwarden
-from tests.support.clients import answer, betting_turn
+from tests.support.clients import betting_turn, watch
 
 TURN = betting_turn()
 IDS = TURN.model_dump(include={"table_id", "seat", "player_id"})
@@ -29,9 +29,9 @@ ENGINE_MISTAKES: list[Callable[[Any], object]] = [
 GATEWAY_MISTAKES: list[Callable[[Any], object]] = [
     lambda gateway: gateway.watch("p1", socket.socket.__new__(socket.socket)),
     lambda gateway: gateway.watch("p1", None),
-    lambda gateway: gateway.watch(answer, "p1"),
-    lambda gateway: gateway.watch(7, answer),
-    lambda gateway: gateway.watch("p1", answer).join("t1", "1"),
+    lambda gateway: gateway.watch(print, "p1"),
+    lambda gateway: gateway.watch(7, print),
+    lambda gateway: watch(gateway, "p1").join("t1", "1"),
     lambda gateway: gateway.publish(TablePaused(table_id="t1")),
 ]
 

@@ -4,7 +4,7 @@ import asyncio
 import json
 import sys
 import threading
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, closing, suppress
 from datetime import datetime
 from itertools import pairwise
@@ -18,7 +18,7 @@ from websockets.sync import server as sync_server
 
 from actors.broker.topology import GATEWAY_EVENTS
 from seatwarden_client import Gateway, Session, sync
-from tests.support.clients import answer, until
+from tests.support.clients import until, watch
 
 Event = dict[str, Any]
 STALLED_BACKEND = """
@@ -64,30 +64,43 @@ def named(events: list[Event], name: str) -> list[Event]:
 
 
 @asynccontextmanager
-async def serving(kind: str, url: str, sessions: list[Any]) -> AsyncIterator[int]:
-    """Run a `websockets` server that closes before its gateway, and yield its port."""
+async def serving(
+    kind: str, url: str, sessions: list[Any]
+) -> AsyncIterator[tuple[int, Callable[[], Awaitable[None]]]]:
+    """Run a `websockets` server, and yield its port and a function that shuts it down.
+
+    Its handlers are careless: they pass on the text of the player's close frame as the reason.
+    """
 
     async def handle(socket: server.ServerConnection) -> None:
-        with gateway.watch("p1", socket.ping if kind == "method" else socket) as session:
-            session.join("t1", 1)
-            sessions.append(session)
-            await socket.wait_closed()
+        session = gateway.watch("p1", socket.ping if kind == "method" else socket)
+        session.join("t1", 1)
+        sessions.append(session)
+        await socket.wait_closed()
+        session.close(socket.close_reason)
 
     def handle_in_thread(socket: sync_server.ServerConnection) -> None:
-        with blocking.watch("p1", socket) as session, suppress(ConnectionClosed):
+        with blocking.watch("p1", socket) as session:
             session.join("t1", 1)
             sessions.append(session)
-            socket.recv()
+            try:
+                socket.recv()
+            except ConnectionClosed as error:
+                session.close(error.rcvd.reason if error.rcvd else None)
+
+    async def shut_down() -> None:
+        running.close()
+        await running.wait_closed()
 
     if kind != "threads":
         async with Gateway(url) as gateway, server.serve(handle, "127.0.0.1", 0) as running:
-            yield next(iter(running.sockets)).getsockname()[1]
+            yield next(iter(running.sockets)).getsockname()[1], shut_down
         return
     blocking = await asyncio.to_thread(sync.Gateway(url).start)
     threaded = sync_server.serve(handle_in_thread, "127.0.0.1", 0)
     threading.Thread(target=threaded.serve_forever).start()
     try:
-        yield threaded.socket.getsockname()[1]
+        yield threaded.socket.getsockname()[1], lambda: asyncio.to_thread(threaded.shutdown)
     finally:
         await asyncio.to_thread(threaded.shutdown)
         await asyncio.to_thread(blocking.close)
@@ -98,7 +111,7 @@ async def test_websocket_is_lost_comes_back_and_closes(
     url: str, events: list[Event], kind: str
 ) -> None:
     sessions: list[Session] = []
-    async with serving(kind, url, sessions) as port:
+    async with serving(kind, url, sessions) as (port, _):
         socket = await client.connect(f"ws://127.0.0.1:{port}", proxy=None)
         socket.transport.pause_reading()
         await until(lambda: named(events, "player.disconnected"))
@@ -110,18 +123,65 @@ async def test_websocket_is_lost_comes_back_and_closes(
         assert not sessions[0].is_alive
 
 
+def reasons(events: list[Event]) -> set[str | None]:
+    return {event["data"].get("reason") for event in named(events, "player.disconnected")}
+
+
 @pytest.mark.parametrize("kind", ["asyncio", "threads"])
-async def test_server_shutdown_is_not_a_disconnect(
+async def test_server_shutdown_is_reported_while_the_gateway_stays_open(
     url: str, events: list[Event], kind: str
 ) -> None:
     sessions: list[Session] = []
-    async with serving(kind, url, sessions) as port:
+    async with serving(kind, url, sessions) as (port, shut_down):
         socket = await client.connect(f"ws://127.0.0.1:{port}", proxy=None)
         await until(lambda: sessions)
-    await socket.wait_closed()
-    await until(lambda: len(named(events, "gateway.reset")) >= 2)
-    assert named(events, "player.connected")
-    assert not named(events, "player.disconnected")
+        await shut_down()
+        await socket.wait_closed()
+        await until(lambda: reasons(events))
+        sessions[0].join("t2", 1)  # The shutdown may come while the player is being seated.
+        await until(lambda: "t2/1" in str(named(events, "player.disconnected")))
+    assert reasons(events) == {"server-restart"}
+
+
+@pytest.mark.parametrize("kind", ["asyncio", "threads"])
+async def test_nothing_that_a_player_sends_is_a_server_restart(
+    url: str, events: list[Event], kind: str
+) -> None:
+    def frame(head: int, payload: bytes) -> bytes:
+        return bytes([head, 0x80 | len(payload), 0, 0, 0, 0]) + payload
+
+    closes = [frame(0x88, code.to_bytes(2) + b"server-restart") for code in (1000, 1001, 1012)]
+    # A close frame inside a fragmented message makes the server send a close frame of its own.
+    attacks = [*closes, *(frame(0x01, b"a") + close for close in closes), b""]
+    sessions: list[Session] = []
+    async with serving(kind, url, sessions) as (port, _):
+        for attack in attacks:
+            sessions.clear()
+            socket = await client.connect(f"ws://127.0.0.1:{port}", proxy=None)
+            await until(lambda: sessions)
+            socket.transport.write(attack)
+            socket.transport.write_eof()
+            await socket.wait_closed()
+            await until(lambda: not sessions[0].is_alive)
+        await until(lambda: len(named(events, "player.disconnected")) >= len(attacks))
+    assert "server-restart" not in reasons(events)
+
+
+async def test_backend_can_report_its_own_restart(url: str, events: list[Event]) -> None:
+    async with Gateway(url) as gateway:
+        with watch(gateway, "p1") as session:
+            session.join("t1", 1)
+            session.close("server-restart")
+        await until(lambda: reasons(events))
+    assert reasons(events) == {"server-restart"}
+
+
+async def test_return_value_of_a_ping_is_not_a_pong(url: str, events: list[Event]) -> None:
+    """A server's `send` may return True for a socket whose player has gone."""
+    async with Gateway(url, heartbeat_seconds=0.2) as gateway:
+        gateway.watch("p1", lambda: True).join("t1", 1)
+        await until(lambda: reasons(events))
+    assert reasons(events) == {"ping-timeout"}
 
 
 async def test_blocked_write_loses_only_its_own_session(url: str, events: list[Event]) -> None:
@@ -134,7 +194,7 @@ async def test_blocked_write_loses_only_its_own_session(url: str, events: list[E
 
     try:
         blocked, ponged = gateway.watch("p1", unblock.wait), gateway.watch("p2", pong_and_block)
-        healthy = gateway.watch("p3", answer)
+        healthy = watch(gateway, "p3")
         await until(lambda: not blocked.is_alive and not ponged.is_alive)
         events.clear()
         await until(lambda: len(named(events, "gateway.heartbeat")) >= 2)
@@ -168,12 +228,14 @@ async def test_stalled_gevent_backend_withholds_heartbeats_and_blames_no_player(
 
 
 @pytest.mark.usefixtures("events")
-@pytest.mark.parametrize(("other", "warnings"), [(lambda: None, 1), (answer, 0)])
+@pytest.mark.parametrize("has_pongs", [False, True])
 async def test_gateway_without_any_pong_logs_the_cause_once(
-    url: str, caplog: pytest.LogCaptureFixture, other: Callable[[], object], warnings: int
+    url: str, caplog: pytest.LogCaptureFixture, has_pongs: bool
 ) -> None:
     async with Gateway(url, heartbeat_seconds=0.2) as gateway:
-        gateway.watch("p1", other)
+        other = gateway.watch("p1", lambda: None)
+        if has_pongs:
+            other.pong()
         silent = gateway.watch("p2", lambda: None)
         await until(lambda: not silent.is_alive)
-    assert caplog.text.count("Session.pong") == warnings
+    assert caplog.text.count("Session.pong") == (not has_pongs)

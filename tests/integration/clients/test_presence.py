@@ -7,7 +7,7 @@ import pytest
 
 from seatwarden_client import Engine, Gateway
 from seatwarden_client.testing import Seatwarden
-from tests.support.clients import answer, betting_turn, until
+from tests.support.clients import betting_turn, until, watch
 from tests.support.rabbitmq.proxy import Proxy
 
 
@@ -23,7 +23,7 @@ async def test_only_the_player_of_a_dead_gateway_gets_grace(seatwarden: Seatward
         Gateway(url.replace(f":{port}", f":{proxy.port}"), drain_seconds=0) as dead,
     ):
         for table_id, gateway in (("live", live), ("dead", dead)):
-            gateway.watch("p1", answer).join(table_id, 1)
+            watch(gateway, "p1").join(table_id, 1)
             await gateway.flush()
         await proxy.refuse()
         _, turn = (
@@ -47,6 +47,10 @@ async def test_missed_pong_loses_the_session_until_the_next_one(
         if is_reachable.is_set():
             session.pong()
 
+    async def send_and_wait() -> None:
+        await is_reachable.wait()
+        session.pong()
+
     async def wait_for_presence(*, connected: bool) -> None:
         async with asyncio.timeout(30):
             for table_id in ("t1", "t2"):
@@ -55,7 +59,7 @@ async def test_missed_pong_loses_the_session_until_the_next_one(
 
     url = seatwarden.amqp_url
     async with Engine(url) as engine, Gateway(url) as gateway:
-        session = gateway.watch("p1", is_reachable.wait if waits_for_pong else send)
+        session = gateway.watch("p1", send_and_wait if waits_for_pong else send)
         for table_id in ("t1", "t2"):
             session.join(table_id, 1)
             engine.start_turn(betting_turn(table_id=table_id, turn_seconds=600))

@@ -26,7 +26,7 @@ from seatwarden_client import (
 )
 from statecharts.messages import batches
 from tests.conftest import Broker
-from tests.support.clients import answer, betting_turn, until
+from tests.support.clients import betting_turn, until, watch
 from tests.support.rabbitmq.nodes import Node
 from tests.support.rabbitmq.proxy import Proxy
 
@@ -106,7 +106,7 @@ async def test_gateway_restates_its_sessions(
         return [event for event in events if "heartbeat" not in event["type"]]
 
     async with Gateway(url, heartbeat_seconds=0.2) as gateway:
-        sessions = {name: gateway.watch(name, answer) for name in ("alive", "closed", "left")}
+        sessions = {name: watch(gateway, name) for name in ("alive", "closed", "left")}
         sessions["lost"] = gateway.watch("lost", lambda: None)
         for seat, session in enumerate(sessions.values()):
             session.join("t1", seat, sole=True)
@@ -138,7 +138,7 @@ async def test_gateway_restates_its_sessions(
 
 async def test_gateway_lifecycle(url: str, queue: AbstractQueue) -> None:
     async with Gateway(url, heartbeat_seconds=100, max_pending=2) as gateway:
-        sessions = [gateway.watch("p1", answer) for _ in range(3)]
+        sessions = [watch(gateway, "p1") for _ in range(3)]
         for session in sessions:
             session.join("t1", 1)  # The third is dropped, so it needs no disconnect.
         sessions[2].close()
@@ -165,7 +165,7 @@ async def test_heartbeats_wait_for_a_stuck_disconnect(url: str, channel: Abstrac
     queue = await bound_queue(channel, "all")
     await queue.bind(GATEWAY_EVENTS, "heartbeat")
     async with Gateway(url, heartbeat_seconds=0.01) as gateway:
-        with gateway.watch("p1", answer) as session:
+        with watch(gateway, "p1") as session:
             session.join("t1", 1)
         await asyncio.sleep(0.2)
         assert set(names(await drain(queue))) <= {"reset", "heartbeat"}
@@ -216,7 +216,7 @@ async def test_client_that_starts_without_a_broker_keeps_trying(
 ) -> None:
     await proxy.refuse()
     async with Gateway(url) as gateway:
-        gateway.watch("p1", answer).join("t1", 1)
+        watch(gateway, "p1").join("t1", 1)
         await proxy.restore()
         await until(lambda: gateway.last_error is None)
         await gateway.flush()

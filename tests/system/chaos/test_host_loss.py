@@ -26,7 +26,7 @@ from actors.broker.transport import ConnectError, Connection, Delivery
 from statecharts.messages.batches import load_all
 from tests.support.archiver import archiver_process
 from tests.support.cli import invoke
-from tests.support.clients import answer, betting_turn
+from tests.support.clients import betting_turn, watch
 from tests.support.service import Service
 from tests.support.tools import require_program
 from tests.system.chaos.hosts import Network, can_create_namespaces, deploy_cluster
@@ -110,7 +110,7 @@ class Game:
         session = None
         while not self._is_ending:
             if session is None:
-                session = self._gateway.watch(table, answer)
+                session = watch(self._gateway, table)
                 session.join(table, 1)
             turn_id = f"turn-{len(self.turns)}"
             turn = self.turns[turn_id] = Turn(table, next(behaviours))

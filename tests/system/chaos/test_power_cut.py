@@ -20,7 +20,7 @@ from actors.broker.transport import Binding, Message, Queue, Topology
 from seatwarden_client import Engine, Gateway
 from statecharts.messages.batches import load_all
 from tests.support.archiver import archiver_process, new_archive
-from tests.support.clients import answer, betting_turn
+from tests.support.clients import betting_turn, watch
 from tests.support.rabbitmq.nodes import Node
 from tests.support.service import Service
 from tests.system.chaos.disks import Disk, DiskUnavailableError, temporary_disk
@@ -65,7 +65,7 @@ async def play(engine: Engine, gateway: Gateway, table: int, turns: list[Turn]) 
     for number in itertools.count():
         is_absent = (number + table) % 2 == 0
         table_id = f"t{table}-{number}"  # At the same seat, a new turn would close a restored one.
-        session = gateway.watch("p1", answer)
+        session = watch(gateway, "p1")
         session.join(table_id, 1)
         started = monotonic()
         turn = engine.start_turn(betting_turn(table_id=table_id, turn_seconds=TURN_SECONDS))

@@ -12,7 +12,7 @@ import time
 from itertools import count
 
 from seatwarden_client import BettingTurn, Engine, Gateway, Outcome, Turn, sync
-from tests.support.clients import answer, betting_turn
+from tests.support.clients import betting_turn, watch
 
 
 def next_turn(name: str, table: int, number: int) -> BettingTurn:
@@ -35,7 +35,7 @@ def record(turn: Turn | sync.Turn, started: float, outcome: Outcome) -> None:
 
 async def play_with_asyncio(urls: list[str], name: str, tables: int) -> None:
     async def play(table: int) -> None:
-        gateway.watch("p1", answer).join(f"{name}-{table}", 1)
+        watch(gateway, "p1").join(f"{name}-{table}", 1)
         for number in count():
             started, turn = time.time(), engine.start_turn(next_turn(name, table, number))
             if (number + table) % 3 == 0:
@@ -51,7 +51,7 @@ def play_with_threads(urls: list[str], name: str, tables: int) -> None:
     """Return at once. The tables continue although the main thread has ended."""
 
     def play(table: int) -> None:
-        gateway.watch("p1", answer).join(f"{name}-{table}", 1)
+        watch(gateway, "p1").join(f"{name}-{table}", 1)
         for number in count():
             started, turn = time.time(), engine.start_turn(next_turn(name, table, number))
             if (number + table) % 3 == 0:

@@ -19,7 +19,7 @@ from seatwarden_client import (
     TablePaused,
     TableResumed,
 )
-from tests.support.clients import answer, betting_turn
+from tests.support.clients import betting_turn, watch
 from tests.support.service import Service
 from tests.support.workers import encode_event
 from tests.system.deployment.broker import DeployedBroker
@@ -49,7 +49,7 @@ async def test_countdown_after_a_reconnect(deployed: DeployedBroker) -> None:
         await engine.flush()
         while (waiting := (await gateway.query("t1")).seats[0]).state == "acting":  # noqa: ASYNC110
             await asyncio.sleep(0.05)
-        gateway.watch("p1", answer).join("t1", 1)
+        watch(gateway, "p1").join("t1", 1)
         (seat,) = (await gateway.query("t1")).seats
         assert (seat.state, seat.connected) == ("returned", True)
         assert seat.until == seat.act_by == waiting.act_by

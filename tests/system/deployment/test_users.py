@@ -14,7 +14,7 @@ from actors.broker.slots import routing_key
 from seatwarden_client import AccessDeniedError, BettingTurn, Engine, Gateway
 from statecharts.messages.batches import load_all
 from tests.support.cli import invoke
-from tests.support.clients import answer
+from tests.support.clients import watch
 from tests.support.service import Service
 from tests.system.deployment.broker import VHOST, DeployedBroker
 
@@ -95,7 +95,7 @@ async def test_full_turn_with_restricted_users(deployed: DeployedBroker) -> None
         Engine(deployed.url("engine")) as engine,
         Gateway(deployed.url("gateway")) as gateway,
     ):
-        with gateway.watch("p1", answer) as session:
+        with watch(gateway, "p1") as session:
             session.join("t1", 1)
         decision = (await engine.start_turn(BettingTurn(table_id="t1", seat=1, **TURN))).decision
         assert decision is not None
@@ -104,7 +104,7 @@ async def test_full_turn_with_restricted_users(deployed: DeployedBroker) -> None
             assert not await other.recover("t1")
         assert (await gateway.query("t1")).seats[0].state == "idle"
         for seat_number in range(3):  # The last two form a batch.
-            gateway.watch(f"p{seat_number}", answer).join("t5", seat_number)
+            watch(gateway, f"p{seat_number}").join("t5", seat_number)
         assert len((await gateway.query("t5")).seats) == 3
         assert decision.rule == "nothing-in-pot"
         await receive(deployed, "decision.made", action="fold")

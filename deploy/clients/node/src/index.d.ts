@@ -133,6 +133,7 @@ export class Gateway extends Client<SharedEvents> {
    *
    * @param socket A `ws` or socket.io socket, whose pongs and closing are handled for you. For any
    *   other transport, pass a function that sends a ping, and call the session's `pong` and `close`.
+   *   Its return value is ignored.
    */
   watch(playerId: string, socket: WsSocket | IoSocket | (() => unknown)): Session;
 }
@@ -147,7 +148,14 @@ export interface Session {
   leave(tableId: string): void;
   /** Record the answer to a ping, and report the player as back if they were lost. */
   pong(): void;
-  /** End the session at all its tables, as of the last pong. Policies know the reasons `background` and `kicked`. */
+  /**
+   * End the session at all its tables, as of the last pong.
+   *
+   * @param reason The cause, of which the first 256 characters are sent. Policies know `background` and `kicked`.
+   *   Pass `server-restart` before your server closes the socket for its own shutdown: the player is then not
+   *   charged, and gets time to return. Never derive it from a close code or text, which the player can choose.
+   *   After socket.io's `io.close()`, the client sends it by itself.
+   */
   close(reason?: string): void;
 }
 

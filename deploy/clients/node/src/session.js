@@ -5,15 +5,16 @@ import { checkCall, refuse } from './validation.js';
 // In ping intervals. The second wait lets a process that stalled during the first read its pongs.
 const PONG_TIMEOUTS = [1.4, 0.1];
 const [WS_OPEN, ENGINE_IO_PROTOCOL] = [1, 4];
-const SHUTDOWNS = [1001, 1012, 'server shutting down', 'forced close']; // Of ws, socket.io and Engine.IO.
+const SERVER_RESTART = 'server-restart';
 
 /** Return how to `ping` a connection, the events to listen to, and whether it `isClosed` already. */
-function adapt(target, { pong, close }) {
+function adapt(target, { pong, close, closeSoon }) {
   if (typeof target === 'function') return { ping: target, listeners: [] };
   if (typeof target?.ping === 'function' && target.on && typeof target.readyState === 'number') {
     return {
       ping: () => target.readyState === WS_OPEN && target.ping(),
-      listeners: [[target, 'pong', pong], [target, 'close', close]],
+      // ws does not record who began to close, and a player can send 1001 or 1012 too.
+      listeners: [[target, 'pong', pong], [target, 'close', (code, text) => closeSoon(String(text))]],
       isClosed: target.readyState > WS_OPEN,
     };
   }
@@ -22,9 +23,11 @@ function adapt(target, { pong, close }) {
   const { conn } = target ?? {};
   if (conn?.protocol === ENGINE_IO_PROTOCOL && typeof conn.sendPacket === 'function') {
     const ifConnected = (action) => () => target.connected && action();
+    // Only `io.close()` gives this cause. A player can provoke `forced close` with an invalid packet.
+    const end = (cause) => (cause === 'server shutting down' ? close(SERVER_RESTART) : closeSoon());
     return {
       ping: ifConnected(() => conn.sendPacket('ping')),
-      listeners: [[conn, 'heartbeat', ifConnected(pong)], [target, 'disconnect', close], [conn, 'close', close]],
+      listeners: [[conn, 'heartbeat', ifConnected(pong)], [target, 'disconnect', end], [conn, 'close', end]],
       isClosed: conn.readyState !== 'open',
     };
   }
@@ -41,16 +44,21 @@ export class Session {
   #intervalMs;
   #pings;
   #timeout;
+  #reason; // Why the session was last lost or closed.
+  #closeText; // From the player's close frame.
   isAlive = true;
 
   constructor(playerId, pingOrSocket, gateway, intervalMs) {
     this.#playerId = playerId;
     this.#gateway = gateway;
     this.#intervalMs = intervalMs;
-    // A server may close its sockets just before the gateway, which is not the players' disconnect.
-    const close = (cause) => (SHUTDOWNS.includes(cause) ? setTimeout(() => this.close(), intervalMs) : this.close());
-    this.#transport = adapt(pingOrSocket, { pong: this.pong, close });
-    for (const [emitter, event, listener] of this.#transport.listeners) emitter.on(event, listener);
+    // The backend's own listeners run first, or the reason that they pass to `close` would be lost.
+    const closeSoon = (text) => {
+      this.#closeText = text;
+      queueMicrotask(() => this.close());
+    };
+    this.#transport = adapt(pingOrSocket, { pong: this.pong, close: (reason) => this.close(reason), closeSoon });
+    for (const [emitter, event, listener] of this.#transport.listeners) emitter.prependListener(event, listener);
     this.#pings = setInterval(() => this.#ping(), intervalMs);
     if (this.#transport.isClosed) this.close();
   }
@@ -60,7 +68,7 @@ export class Session {
     this.leave(table_id);
     this.#connect(table_id, seat, { sole: sole && this.isAlive });
     // The socket may have died while the player was being seated.
-    if (!this.isAlive) this.#disconnect(table_id, new Date());
+    if (!this.isAlive) this.#disconnect(table_id, new Date(), this.#reason);
   }
 
   leave(table_id) {
@@ -81,7 +89,9 @@ export class Session {
   };
 
   close(reason) {
-    this.#lose(checkCall('close', { reason }).reason);
+    const checked = checkCall('close', { reason }).reason;
+    // A backend may pass on the player's text. They would get free time and protection in every turn.
+    this.#lose(checked === SERVER_RESTART && checked === this.#closeText ? undefined : checked);
     for (const [emitter, event, listener] of this.#transport?.listeners ?? []) emitter.off(event, listener);
     clearInterval(this.#pings);
     clearTimeout(this.#timeout);
@@ -123,7 +133,8 @@ export class Session {
   }
 
   #lose(reason) {
-    this.isAlive = false;
+    if (!this.isAlive) return;
+    [this.isAlive, this.#reason] = [false, reason];
     for (const tableId of this.#seats.keys()) this.#disconnect(tableId, this.#lastPong, reason);
   }
 

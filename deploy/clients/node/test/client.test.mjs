@@ -410,6 +410,7 @@ const TRANSPORTS = {
     return { socket, player, shutDown, ping: () => once(player, 'ping'), pong: () => once(socket, 'pong') };
   },
   'socket.io': () => connectSocketIo({}),
+  'socket.io websocket': () => connectSocketIo({ transports: ['websocket'] }),
   'socket.io polling': () => connectSocketIo({ transports: ['polling'] }),
 };
 
@@ -425,7 +426,7 @@ async function connectSocketIo(options) {
   const player = { pause: proxy.pause, resume: proxy.resume, close: () => client.close() };
   const ping = () => new Promise((resolve) => client.io.once('ping', resolve));
   const shutDown = () => (server.close(), once(socket.conn, 'close'));
-  return { socket, player, shutDown, ping, pong: () => once(socket.conn, 'heartbeat') };
+  return { socket, client, player, shutDown, ping, pong: () => once(socket.conn, 'heartbeat') };
 }
 
 for (const [name, connect] of Object.entries(TRANSPORTS)) {
@@ -481,23 +482,69 @@ test('a ping that never returns or fails does not stop heartbeats, and the lack 
   assert.ok(logged.some((line) => line.includes('no socket')));
 });
 
-for (const name of ['ws', 'socket.io']) {
-  test(`a shutdown is reported as a reset, even if the sockets close just before: ${name}`, async () => {
-    const gateway = await startGateway({ timeScale: 0.2 });
-    const { socket, shutDown } = await TRANSPORTS[name]();
-    const sessions = [gateway.watch('p0', socket), watch(gateway, 'p1')];
-    sessions.forEach((session, seat) => session.join(table_id, seat));
-    await until(() => sent('player.connected').length >= 2);
-    published = [];
-    await shutDown();
-    const closing = gateway.close();
-    sessions[1].leave(table_id);
-    await closing;
-    await (await startEngine()).publish('table.closed', { table_id });
-    await until(() => sent('table.closed').length);
-    assert.deepEqual([sent('gateway.reset').length, sent('player.disconnected')], [1, []]);
-  });
+test('closing the gateway is reported as a reset, without disconnects', async () => {
+  const gateway = await startGateway({ timeScale: 0.2 });
+  const { socket, shutDown } = await TRANSPORTS.ws();
+  const sessions = [gateway.watch('p0', socket), watch(gateway, 'p1')];
+  sessions.forEach((session, seat) => session.join(table_id, seat));
+  await until(() => sent('player.connected').length >= 2);
+  published = [];
+  const closing = gateway.close();
+  sessions[1].leave(table_id);
+  await Promise.all([shutDown(), closing]);
+  await (await startEngine()).publish('table.closed', { table_id });
+  await until(() => sent('table.closed').length);
+  assert.deepEqual([sent('gateway.reset').length, sent('player.disconnected')], [1, []]);
+});
+
+/** Seat a player, let `end` close their connection, and return the reason that the gateway reports. */
+async function reasonAfter(gateway, transport, end) {
+  const connection = await TRANSPORTS[transport]();
+  const player_id = randomUUID();
+  const session = gateway.watch(player_id, connection.socket);
+  session.join(table_id, 0);
+  await end({ ...connection, session });
+  const find = () => sent('player.disconnected').find(({ data }) => data.player_id === player_id);
+  await until(find);
+  return find().data.reason;
 }
+
+test("a server's shutdown is reported as server-restart, while the gateway stays open", async () => {
+  const gateway = await startGateway({ timeScale: 0.2 });
+  for (const [transport, end] of [
+    ['socket.io', ({ shutDown }) => shutDown()],
+    ['socket.io polling', ({ shutDown }) => shutDown()],
+    ['ws', ({ session, shutDown }) => (session.close('server-restart'), shutDown())],
+    ['ws', ({ session, socket, shutDown }) => (socket.on('close', () => session.close('server-restart')), shutDown())],
+  ]) {
+    assert.equal(await reasonAfter(gateway, transport, end), 'server-restart', `${transport}: ${end}`);
+  }
+});
+
+test('nothing that a player sends is reported as server-restart', async () => {
+  const gateway = await startGateway({ timeScale: 0.2 });
+  for (const code of [1000, 1001, 1012]) {
+    for (const text of ['server-restart', 'server shutting down']) {
+      assert.equal(await reasonAfter(gateway, 'ws', ({ player }) => player.close(code, text)), undefined);
+    }
+    const passOn = ({ player, socket, session }) => {
+      socket.on('close', (_, text) => session.close(String(text)));
+      player.close(code, 'server-restart');
+    };
+    assert.equal(await reasonAfter(gateway, 'ws', passOn), undefined);
+    const closeFrame = ({ client }) => client.io.engine.transport.ws.close(code, 'server shutting down');
+    assert.equal(await reasonAfter(gateway, 'socket.io websocket', closeFrame), undefined);
+  }
+  for (const transport of ['socket.io websocket', 'socket.io polling']) {
+    const provoke = async ({ client, socket }) => {
+      await until(() => client.connected);
+      const closed = once(socket.conn, 'close');
+      client.io.engine.write('0'); // A second CONNECT packet.
+      assert.equal((await closed)[0], 'forced close');
+    };
+    assert.equal(await reasonAfter(gateway, transport, provoke), undefined);
+  }
+});
 
 test('mistakes fail at the call, and publish nothing', async () => {
   const [engine, gateway] = [await startEngine(), await startGateway()];

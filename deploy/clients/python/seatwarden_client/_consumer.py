@@ -21,7 +21,6 @@ PREFETCH = 256
 MAX_TOKEN_BYTES = 96
 REMEMBERED_IDS = 100_000
 MAX_BACKLOG = 1000
-STOP_SECONDS = 1
 
 Handler = Callable[[OutputEvent], Awaitable[object]]
 
@@ -82,11 +81,11 @@ class Consumer:
         """Start calling the handler."""
         self._started.set()
 
-    async def stop(self) -> None:
-        """Let running handlers finish briefly, then cancel them."""
+    async def stop(self, seconds: float) -> None:
+        """Let running handlers finish within `seconds`, then cancel them."""
         self._started.clear()
         self._handler = None
-        await self._handlers.cancel(after_seconds=STOP_SECONDS)
+        await self._handlers.cancel(after_seconds=seconds)
 
     def _receive(self, body: bytes) -> None:
         try:

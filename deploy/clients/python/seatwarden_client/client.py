@@ -21,6 +21,8 @@ from seatwarden_client.outputs import EventRefused, OutputEvent, TableState
 
 PROBE = events.TableQuery(table_id="probe")
 FIRST_REPLY_SECONDS = 2
+HANDLER_SECONDS = 1
+"""How long closing waits for running `on_event` handlers."""
 MAX_SECONDS = 600
 
 
@@ -45,12 +47,7 @@ class Options(TypedDict, total=False):
 
 
 class Client:
-    """Base class of `Engine` and `Gateway`: an async context manager that can be entered once.
-
-    Entering waits for the first attempt to connect. If the broker or the service is down, the block
-    runs anyway. Entering raises `AccessDeniedError` if every node refuses the credentials. The
-    client retries every other failure, and every later one, until it is closed.
-    """
+    """Base class of `Engine` and `Gateway`. Use `async with`, or call `start` and `close`."""
 
     _role: ClassVar[Role]
 
@@ -94,10 +91,27 @@ class Client:
         self._answered_at = -math.inf
         self._loop: asyncio.AbstractEventLoop | None = None
         self._open = False
+        self._closing: asyncio.Task[None] | None = None
 
     async def __aenter__(self) -> Self:
+        return await self.start()
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def start(self) -> Self:
+        """Wait for the first attempt to connect, and return the client.
+
+        It returns even if the broker or the service is down. The client retries that failure, and
+        every later one, until it is closed.
+
+        Raises:
+            AccessDeniedError: If every node refuses the credentials.
+            ClientClosedError: If the client is closed before it has started.
+            RuntimeError: If it has been started before.
+        """
         if self._loop:
-            raise RuntimeError("a client can be opened only once; create a new one")
+            raise RuntimeError("a client can be started only once; create a new one")
         self._backend.check("on_event", self._on_event)
         self._loop = asyncio.get_running_loop()
         # Only now, because several processes may have been forked from the one that created it.
@@ -106,6 +120,8 @@ class Client:
         self._background.start(self._start_role())
         try:
             await self._connector.settled.wait()
+            if self._closing:
+                raise ClientClosedError("the client is closed; create a new one")  # noqa: TRY301
             if self._connector.denial:
                 raise self._connector.denial  # noqa: TRY301 - it needs the same cleanup
         except BaseException:
@@ -115,15 +131,32 @@ class Client:
         self._consumer.start()  # Handlers may use the variable that `async with` assigns.
         return self
 
-    async def __aexit__(self, *_: object) -> None:
+    async def close(self) -> None:
+        """End the open turns or sessions, wait up to `drain_seconds` for confirms, and disconnect.
+
+        It may be called more than once, and before `start`.
+        """
+        # Closing cancels the callbacks. Unshielded, one that calls this would cancel the closing.
+        await asyncio.shield(self._start_closing())
+
+    def _start_closing(self) -> asyncio.Task[None]:
+        self._closing = self._closing or asyncio.create_task(self._close())
+        return self._closing
+
+    async def _close(self) -> None:
+        if not self._open:
+            self._connector.settled.set()  # A `start` that is waiting fails, and cleans up.
+            return
+        deadline = asyncio.get_running_loop().time() + self._drain_seconds
         try:
             try:
-                await self._consumer.stop()
+                # A stuck handler must leave time to send the cancellations or the reset.
+                await self._consumer.stop(min(HANDLER_SECONDS, self._drain_seconds / 2))
             finally:
                 self._open = False
                 self._stop_role()
             await self._background.cancel()
-            async with asyncio.timeout(self._drain_seconds):
+            async with asyncio.timeout_at(deadline):
                 await self._publisher.flush()
         except TimeoutError:
             log.error("%s: closing with %d unconfirmed events", self.source, self.pending)
@@ -132,7 +165,7 @@ class Client:
 
     @property
     def source(self) -> str:
-        """The CloudEvent `source`, such as `/engines/NAME@1f0c3a9b77d2`, chosen on opening."""
+        """The CloudEvent `source`, such as `/engines/NAME@1f0c3a9b77d2`, which `start` chooses."""
         return self._connector.source
 
     @property
@@ -245,7 +278,7 @@ class Client:
         self._open = False
         await self._background.cancel()
         await self._connection.cancel()
-        await self._consumer.stop()
+        await self._consumer.stop(0)
         self._publisher.fail_pending(ClientClosedError("the event was not confirmed"))
 
     def _check_open(self) -> None:

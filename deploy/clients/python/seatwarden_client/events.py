@@ -12,6 +12,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, model_validat
 
 MAX_STRING_LENGTH = 256
 MAX_AMOUNT_DIGITS = 38
+_IDENTIFIER = re.compile(rf"[^\ud800-\udfff]{{1,{MAX_STRING_LENGTH}}}")
 _DECIMAL = re.compile(r"(\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)|-0(\.0*)?)([eE][+-]?[0-9]{1,4})?")
 
 
@@ -23,6 +24,11 @@ def _check_amount(amount: int | str) -> int | str:
     if len(digits) > MAX_AMOUNT_DIGITS or Fraction(amount) >= 10**MAX_AMOUNT_DIGITS:
         raise ValueError(f"must have at most {MAX_AMOUNT_DIGITS} digits")
     return amount
+
+
+def is_identifier(value: object) -> bool:
+    """Return whether a value is a string that the service accepts as an id."""
+    return isinstance(value, str) and bool(_IDENTIFIER.fullmatch(value))
 
 
 Amount = Annotated[int | str, AfterValidator(_check_amount)]

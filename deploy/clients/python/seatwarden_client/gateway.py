@@ -7,7 +7,6 @@ import math
 import sys
 from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
-from functools import partial
 from inspect import iscoroutinefunction
 from time import monotonic
 from typing import Any, Protocol, Self, Unpack
@@ -25,9 +24,14 @@ READ_TIMEOUT = 0.1
 LATE_SECONDS = 1.5
 """A heartbeat that is confirmed this much later than it was due leaves a gap."""
 ROLLBACK_SECONDS = 60
-"""Twice the time for which a broker's disk can hold back the service's journal."""
+"""How long a closed session is kept, so that its disconnect can be repeated.
+
+A broker that loses power can lose the last 30 seconds of the service's journal. This is twice that.
+"""
 SHUTDOWN_CODES = (1001, 1012)
 """The WebSocket close codes "going away" and "service restart"."""
+SERVER_RESTART = "server-restart"
+"""The reason for a disconnect that the operator caused."""
 
 
 class WebSocket(Protocol):
@@ -42,7 +46,11 @@ Ping = Callable[[], object]
 
 
 class Session:
-    """One connection of one player, at any number of tables. A `with` block closes it."""
+    """One connection of one player, at any number of tables. A `with` block closes it.
+
+    A session is alive, lost or closed. An overdue pong makes it lost, and the next pong makes it
+    alive again. Each change is reported to the service once for each of its seats.
+    """
 
     def __init__(
         self, gateway: "Gateway", player_id: str, ping: Ping, socket: WebSocket | None
@@ -50,14 +58,17 @@ class Session:
         self._gateway = gateway
         self._player_id = player_id
         self._socket = socket
+        # By table: the seat, the connect that is in force, and the last disconnect with its time.
         self._seats: dict[str, int] = {}
-        # Each report has a new session id, so no disconnect can be confused with an earlier one.
         self._reported: dict[str, events.PlayerConnected] = {}
         self._ended: dict[str, tuple[events.PlayerDisconnected, datetime]] = {}
         self._is_alive = True
+        self._reason: str | None = None
+        """Why the session was last lost or closed."""
         self._closed_at = math.inf
         self._ponged_at = monotonic()
         self._waiting_since = math.inf
+        """When the oldest unanswered ping was sent."""
         self._tasks = [*map(asyncio.create_task, (self._send_pings(ping), self._enforce_timeout()))]
 
     def __enter__(self) -> Self:
@@ -75,16 +86,24 @@ class Session:
         """Report the player at a seat, which replaces this session's other seat at the table.
 
         With `sole`, it also replaces the player's other sessions at the seat.
+
+        Raises:
+            ValueError: If an argument is invalid. Nothing is changed.
         """
-        events.SeatEvent(table_id=table_id, seat=seat)  # An invalid seat must change nothing.
+        events.PlayerConnected(
+            table_id=table_id, seat=seat, player_id=self._player_id, session_id="-", sole=sole
+        )
         self.leave(table_id)
         self._seats[table_id] = seat
         self._connect(table_id, sole=sole and self._is_alive)
-        if not self._is_alive:  # The socket may have died while the player was being seated.
-            self._disconnect(table_id)
+        if not self._is_alive:
+            # The socket died while the player was being seated. If nothing were reported, the
+            # service would assume that they are connected, and give them no grace period.
+            self._disconnect(table_id, self._reason)
 
     def leave(self, table_id: str) -> None:
         """End the session at one table."""
+        events.TableEvent(table_id=table_id)  # An id of the wrong type would match no table.
         self._seats.pop(table_id, None)
         self._disconnect(table_id)
         self._ended.pop(table_id, None)
@@ -94,38 +113,50 @@ class Session:
         self._gateway._doubts_pings = False
         if self._closed_at == math.inf:
             self._is_alive, self._ponged_at = True, monotonic()
-            # The next ping replaces this, unless the current one blocks for ever.
+            # Expect the next ping on time. If the current call never returns, because a write is
+            # blocked, no ping would start a timeout and the session would stay alive for ever.
             self._waiting_since = self._ponged_at + self._gateway._interval
             for table_id in self._seats.keys() - self._reported.keys():
                 self._connect(table_id)
 
     def close(self, reason: str | None = None) -> None:
-        """End the session at all its tables, as of the last pong."""
-        if self._closed_at < math.inf:
-            return
-        self._closed_at = monotonic()
+        """End the session at all its tables, as of the last pong.
+
+        Args:
+            reason: The cause, of which the first 256 characters are sent. Policies know
+                `background` and `kicked`. Pass `server-restart` if your server is closing the
+                socket for its own shutdown: the player is then not charged, and gets time to
+                return. Never derive it from a close code or text, which the player can choose. A
+                `websockets` connection that the server closes with 1001 or 1012 needs no reason.
+
+        Raises:
+            TypeError: If `reason` is not a string. Nothing is changed.
+        """
+        if isinstance(reason, str):
+            reason = reason[: events.MAX_STRING_LENGTH] or None
+        if reason is not None and not events.is_identifier(reason):
+            raise TypeError(f"reason must be a str of Unicode text, not {reason!r}")
+        self._closed_at = min(self._closed_at, monotonic())
         for task in self._tasks:
             task.cancel()
-        lose = partial(self._lose, reason[: events.MAX_STRING_LENGTH] if reason else None)
-        if self._socket and _is_shutting_down(self._socket):
-            # A server closes its sockets before the gateway. That is not the players' disconnect.
-            asyncio.get_running_loop().call_later(self._gateway._interval, lose)
-        else:
-            lose()
+        self._lose(reason)
 
     def _connect(self, table_id: str, *, sole: bool = False) -> None:
         event = events.PlayerConnected(
             table_id=table_id,
             seat=self._seats[table_id],
             player_id=self._player_id,
+            # With a reused id, a repeated disconnect would end the session that came after it.
             session_id=uuid4().hex,
             sole=sole,
         )
-        if self._gateway._report(event):  # Otherwise the next pong tries again.
+        if self._gateway._report(event):  # If the buffer is full, the next pong tries again.
             self._reported[table_id] = event
 
     def _disconnect(self, table_id: str, reason: str | None = None) -> None:
         if connected := self._reported.pop(table_id, None):
+            # A socket that died just before the deadline is noticed after it. Dated now, the
+            # disconnect would show a player who was connected when their time ran out.
             silence = 0 if self._is_alive else monotonic() - self._ponged_at
             time = self._gateway._publisher.now() - timedelta(seconds=silence)
             ids = connected.model_dump(exclude={"sole"})
@@ -133,22 +164,32 @@ class Session:
             self._gateway._report(*self._ended[table_id])
 
     def _lose(self, reason: str | None) -> None:
-        self._is_alive = False
+        if not self._is_alive:
+            return
+        if self._socket:
+            reason = _websocket_reason(self._socket, reason)
+        self._is_alive, self._reason = False, reason
         for table_id in list(self._reported):
             self._disconnect(table_id, reason)
 
     def _restate(self) -> None:
-        self._reported.clear()  # The reset has ended them, and a disconnect would blame the player.
+        """Report the session again, after the gateway's reset."""
+        # The reset has ended these as the operator's failure. Disconnects for them would look like
+        # the player's own, and could be charged to their budget.
+        self._reported.clear()
         if self._is_alive:
             for table_id in self._seats:
                 self._connect(table_id)
-        else:  # A service that knows of no session assumes that the player is connected.
+        else:
+            # If the service has lost the disconnect, it may know of no session at all. It would
+            # then assume that the player is connected, and fold them without a grace period.
             for event, time in self._ended.values():
                 self._gateway._report(event, time)
 
     async def _send_pings(self, ping: Ping) -> None:
         def enter() -> object:
-            # The timeout starts only here, because a stalled backend is not the player's fault.
+            # A stalled backend may run this seconds after it was due. Timed from then, the pong
+            # would be overdue before the ping was sent, and every player would be disconnected.
             self._waiting_since = min(self._waiting_since, monotonic())
             return ping()
 
@@ -159,7 +200,10 @@ class Session:
                 self._waiting_since = math.inf
             sent_at = monotonic()
             try:
-                if await self._gateway._backend.call(enter) is True:
+                result = await self._gateway._backend.call(enter)
+                # Only our own function waits for the pong. A backend's may return True for a
+                # successful write, which would keep a dead socket alive and deny its player grace.
+                if self._socket and result:
                     self.pong()
             except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - not our code
                 raise_if_cancelled()
@@ -176,7 +220,8 @@ class Session:
             if left > 0 or not self._is_alive:
                 await asyncio.sleep(left if 0 < left < timeout else timeout)
                 continue
-            # A backend that was stalled meanwhile must get to read the pongs that are waiting.
+            # If the backend stalled after the ping, the pong may be waiting unread in the socket.
+            # Let it run and read first, or its stall would be reported as the player's disconnect.
             await backend.wait_until_running()
             await asyncio.sleep(READ_TIMEOUT * interval)
             await backend.wait_until_running()
@@ -189,7 +234,7 @@ class Gateway(Client):
     """Reports players' sessions, and receives the countdowns of their tables.
 
     It sends heartbeats while it is open. Closing it ends all its sessions as the operator's
-    shutdown, which costs the players nothing, so close it before their sockets.
+    shutdown, which costs the players nothing. If their sockets close first, see `Session.close`.
 
     Args:
         url: The broker's `amqp://` or `amqps://` URL, or one for each node of a cluster.
@@ -218,17 +263,19 @@ class Gateway(Client):
         Args:
             player_id: The player.
             ping: A connection of the `websockets` package, or a function that sends a ping. That
-                may be `async`, and is called every second. Either call `Session.pong` for each
-                pong, or wait for the pong in the function and return `True`.
+                may be `async`, and is called every second. Its return value is ignored: call
+                `Session.pong` for each pong.
 
         Raises:
             TypeError: If an argument is of another kind.
             ClientClosedError: If the client is not open.
         """
         self._check_open()
-        if type(player_id) is not str or not 0 < len(player_id) <= events.MAX_STRING_LENGTH:
+        if not events.is_identifier(player_id):
             raise TypeError(f"player_id must be a str of 1 to 256 characters, not {player_id!r}")
-        socket: Any = getattr(ping, "__self__", ping)  # Its `ping` method does not return True.
+        # Given `websocket.ping`, watch the connection. The backend never sees its pongs, so it
+        # could not call `pong`, and the player would always count as disconnected.
+        socket: Any = getattr(ping, "__self__", ping)
         module = self._backend.websockets_module
         if issubclass(type(socket), getattr(sys.modules.get(module), "Connection", ())):
             session = Session(self, player_id, _websocket_ping(socket), socket)
@@ -248,6 +295,7 @@ class Gateway(Client):
 
     def _report(self, event: events.SeatEvent, ended: datetime | None = None) -> bool:
         """Publish a session's event, unless the gateway has closed or a connect does not fit."""
+        # A disconnect ignores the buffer's limit. Dropping it would leave the player connected.
         is_end = ended is not None
         return self._open and not self._publisher.publish(event, time=ended, force=is_end).done()
 
@@ -256,11 +304,12 @@ class Gateway(Client):
             self._doubts_pings = False
             log.warning(
                 "%s: a ping timed out, and no session has had a pong yet. If your code does not"
-                " call Session.pong or return True from ping, every player counts as disconnected",
+                " call Session.pong for each answer, every player counts as disconnected",
                 self.source,
             )
 
     async def _run_role(self, ready: asyncio.Event) -> None:
+        """Send heartbeats, and report every session again after a gap or on a new link."""
         stated_on, confirmed_at, key = None, -math.inf, HEARTBEAT_KEY
         backoff = Backoff(max_seconds=self._interval)
 
@@ -268,25 +317,29 @@ class Gateway(Client):
             return monotonic() - confirmed_at > self._interval + LATE_SECONDS
 
         while True:
-            # A heartbeat vouches for every session, so it needs pings to be running, and must not
-            # overtake a stuck disconnect.
+            # A heartbeat confirms every session that has not been reported as lost. A stalled
+            # backend sends no pings, so it would confirm players whose sockets have died.
             await self._backend.wait_until_running()
+            # Likewise, if it overtook a stuck disconnect, that player would be folded as connected.
             await self._publisher.flush()
             link = await self._publisher.wait_for_link()
             if link is not stated_on or has_gap():
-                # A broker that lost power has lost the service's record of the latest events.
+                # During a gap the service may have ended the sessions, and a broker that lost
+                # power may have lost their latest events. Nothing else would correct either.
                 self._reset()
                 for session in self._sessions:
                     session._restate()
                 await self._publisher.flush()
-                # This heartbeat waits in every shard's queue, even if no worker is running.
+                # With the key `all`, the heartbeat waits in every shard's queue. A worker that
+                # starts later might otherwise read the sessions but no heartbeat, and would
+                # never notice that this gateway has crashed.
                 stated_on, confirmed_at, key = link, monotonic(), "all"
             sent_at = monotonic()
             if not await self._publisher.send_once(self._heartbeat, key=key):
                 await backoff.sleep()
                 continue
             ready.set()  # The service cannot detect a crash until it has received a heartbeat.
-            if not has_gap():
+            if not has_gap():  # Otherwise the late confirm would hide the gap from the next pass.
                 confirmed_at, key = monotonic(), HEARTBEAT_KEY
                 saved = confirmed_at - ROLLBACK_SECONDS
                 self._sessions = {each for each in self._sessions if each._closed_at > saved}
@@ -294,7 +347,9 @@ class Gateway(Client):
 
     def _stop_role(self) -> None:
         for session in self._sessions:
-            session.close()  # This reports nothing, because the gateway has closed.
+            # This reports nothing, because the gateway has closed. Disconnects would be charged
+            # to the players, and the reset is not.
+            session.close()
         self._reset()
 
     def _reset(self) -> None:
@@ -308,10 +363,19 @@ def _websocket_ping(socket: WebSocket) -> Ping:
         await (await socket.ping())
         return True
 
-    # In a thread, nothing ends the wait if the connection closes.
+    # Closing the connection may not end a thread's wait, which would leak the thread.
     return ping if iscoroutinefunction(socket.ping) else lambda: socket.ping().wait(5)
 
 
-def _is_shutting_down(socket: WebSocket) -> bool:
-    sent = socket.protocol.close_sent
-    return bool(sent and sent.code in SHUTDOWN_CODES and not socket.protocol.close_rcvd_then_sent)
+def _websocket_reason(socket: WebSocket, reason: str | None) -> str | None:
+    """Return the reason for a disconnect, corrected by who began to close the connection.
+
+    A player who could cause `server-restart` would get free time and protection in every turn.
+    """
+    sent, received = socket.protocol.close_sent, socket.protocol.close_rcvd
+    # The server echoes a player's close code, so the code counts only if the server's came first.
+    is_first = not received or socket.protocol.close_rcvd_then_sent is False
+    if sent and sent.code in SHUTDOWN_CODES and is_first:
+        return SERVER_RESTART
+    # A backend may pass on the text of the player's close frame.
+    return None if received and received.reason == reason == SERVER_RESTART else reason

@@ -3,10 +3,14 @@
 Each client runs the asynchronous one in a thread of its own, and may be used from any thread or
 greenlet. Callbacks run in other threads, or in greenlets under gevent, so they may block and may
 call the client. Start a client after forking. The asynchronous classes document the methods.
+
+A client that is still open at a normal interpreter exit is closed then. A signal that kills the
+process and `os._exit` skip that, so they need a call of `close`.
 """
 
 import _thread
 import asyncio
+import atexit
 import os
 import sys
 import threading
@@ -23,7 +27,7 @@ from seatwarden_client import client, engine, events, gateway
 from seatwarden_client._backend import Backend
 from seatwarden_client._connection import log
 from seatwarden_client._turns import Outcome
-from seatwarden_client.errors import ClientClosedError, UnavailableError
+from seatwarden_client.errors import ClientClosedError, ClientError, UnavailableError
 from seatwarden_client.outputs import TableState
 
 _T = TypeVar("_T")
@@ -35,6 +39,13 @@ def _gevent() -> Any:  # noqa: ANN401 - an optional module
     """Return gevent if it has replaced threads with greenlets."""
     monkey = sys.modules.get("gevent.monkey")
     return import_module("gevent") if monkey and monkey.is_module_patched("threading") else None
+
+
+def _refuse_eventlet() -> None:
+    """Raise if eventlet is in use. The client's thread would be a greenlet that never wakes."""
+    patcher = sys.modules.get("eventlet.patcher")
+    if patcher and any(map(patcher.is_monkey_patched, ("thread", "socket", "select"))):
+        raise ClientError("eventlet's monkey patches are not supported; use gevent or threads")
 
 
 def _caller() -> Callable[[Callable[[], object]], object]:
@@ -208,24 +219,28 @@ class _BlockingClient(Generic[_Client]):
 
         Raises:
             AccessDeniedError: If every node refuses the credentials.
+            ClientError: If eventlet has patched the standard library.
         """
+        _refuse_eventlet()
         if self._running:
             raise RuntimeError("a client can be started only once; create a new one")
         self._running = _Loop()
         self._client._backend = self._running.threads  # noqa: SLF001 - same package
         try:
-            self._running.call(self._client.__aenter__)
+            self._running.call(self._client.start)
         except BaseException:
             self._running.stop()
             raise
+        _open_clients.add(self)
         return self
 
     def close(self) -> None:
-        """Wait briefly for unconfirmed events, and disconnect."""
+        """End the open turns or sessions, wait up to `drain_seconds` for confirms, and stop."""
         with suppress(ClientClosedError):
             try:
-                self._loop.call(self._client.__aexit__)
+                self._loop.call(self._client.close)
             finally:
+                _open_clients.discard(self)
                 self._loop.stop()
 
     @property
@@ -255,6 +270,24 @@ class _BlockingClient(Generic[_Client]):
         if self._running is None:
             raise ClientClosedError("call start() first")
         return self._running
+
+
+_open_clients: set[_BlockingClient[Any]] = set()
+
+
+@atexit.register
+def _close_at_exit() -> None:
+    """Close the open clients, all at once so that their waits do not add up.
+
+    Their threads end with the interpreter. A call that is still buffered would be lost, and the
+    service would fold a player who had acted.
+    """
+    clients = list(_open_clients)
+    for each in clients:
+        with suppress(ClientClosedError):  # It is closing, or belongs to the parent of a fork.
+            each._loop.run(each._client._start_closing)  # noqa: SLF001 - same package
+    for each in clients:
+        each.close()
 
 
 class Turn:
@@ -378,7 +411,11 @@ class Session:
 
 
 class Gateway(_BlockingClient[gateway.Gateway]):
-    """A blocking `seatwarden_client.Gateway`, with the same arguments."""
+    """A blocking `seatwarden_client.Gateway`, with the same arguments.
+
+    Without gevent, each ping that is running or waiting for its pong takes a thread. For more than
+    a few hundred sessions, use the asynchronous gateway.
+    """
 
     def __init__(
         self,

@@ -1,0 +1,101 @@
+"""Starting and closing a client without a `with` block, and at interpreter exit."""
+
+import asyncio
+import sys
+from asyncio.subprocess import PIPE
+from urllib.parse import urlsplit
+
+import pytest
+
+from seatwarden_client import ClientClosedError, Engine, Gateway
+from seatwarden_client.testing import Seatwarden
+from tests.support.clients import CLIENTS, betting_turn, run, watch
+from tests.support.rabbitmq.proxy import Proxy
+
+UNREACHABLE = "amqp://127.0.0.1:1"
+GEVENT = "from gevent import monkey; monkey.patch_all()"
+FORGETFUL_BACKEND = f"""
+import sys
+from seatwarden_client import BettingTurn, sync
+
+engine = sync.Engine(sys.argv[1], drain_seconds=float(sys.argv[2])).start()
+gateway = sync.Gateway(sys.argv[1], drain_seconds=float(sys.argv[2])).start()
+turn = engine.start_turn({betting_turn(turn_seconds=600)!r})
+engine.flush()
+print(flush=True)
+input()
+engine.start_turn(turn.event.validated(seat=2, turn_id="u2")).act("call")
+turn.act("call")
+"""
+
+
+async def test_start_and_close(seatwarden: Seatwarden) -> None:
+    gateway = await Gateway(seatwarden.amqp_url).start()
+    engine = await Engine(seatwarden.amqp_url).start()
+    session, turn = watch(gateway, "p1"), engine.start_turn(betting_turn(turn_seconds=600))
+    await asyncio.gather(engine.close(), engine.close())
+    assert {seat.state for seat in (await gateway.query("t1")).seats} == {"idle"}
+    with pytest.raises(ClientClosedError):
+        await turn
+    for _ in range(2):
+        await gateway.close()
+    assert not session.is_alive
+
+
+async def test_callback_can_close_its_client(seatwarden: Seatwarden) -> None:
+    async with Gateway(seatwarden.amqp_url) as gateway:
+        engine = await Engine(seatwarden.amqp_url).start()
+        event = betting_turn(turn_seconds=600)
+        with pytest.raises(ClientClosedError):
+            await engine.start_turn(event, on_deadline=lambda _: engine.close())
+        await engine.close()
+        assert {seat.state for seat in (await gateway.query("t1")).seats} == {"idle"}
+
+
+async def test_client_that_is_closed_before_or_while_it_starts_does_not_start() -> None:
+    before, during = Gateway(UNREACHABLE), Gateway(UNREACHABLE)
+    await before.close()
+    results = await asyncio.gather(
+        before.start(), during.start(), during.close(), return_exceptions=True
+    )
+    assert [type(result) for result in results[:2]] == [ClientClosedError] * 2
+
+
+@pytest.mark.parametrize(
+    ("patch", "is_stalled"),
+    [("", False), (GEVENT, False), ("", True)],
+    ids=["threads", "gevent", "stalled"],
+)
+async def test_blocking_clients_close_at_exit(
+    seatwarden: Seatwarden, patch: str, is_stalled: bool
+) -> None:
+    port = urlsplit(seatwarden.amqp_url).port or 0
+    async with asyncio.timeout(120), Proxy(port) as proxy:
+        url = seatwarden.amqp_url.replace(f":{port}", f":{proxy.port}")
+        arguments = "-c", patch + FORGETFUL_BACKEND, url, "1" if is_stalled else "60"
+        process = await asyncio.create_subprocess_exec(
+            sys.executable, *arguments, stdin=PIPE, stdout=PIPE, stderr=PIPE
+        )
+        assert process.stdout
+        await process.stdout.readline()
+        if is_stalled:
+            proxy.blackhole()
+        else:
+            proxy.delay(0.2)  # The actions wait behind an unconfirmed event.
+        _, errors = await process.communicate(b"\n")
+    assert (process.returncode, b"Traceback" in errors) == (0, False), errors
+    assert errors.count(b"unconfirmed") == 2 * is_stalled
+    async with Engine(seatwarden.amqp_url) as engine:
+        assert ((await engine.query("t1")).seats[0].state == "idle") != is_stalled
+
+
+def test_eventlet_is_refused() -> None:
+    script = f"""
+import eventlet; eventlet.monkey_patch()
+from seatwarden_client import ClientError, sync
+try:
+    sync.Engine({UNREACHABLE!r}).start()
+except ClientError as error:
+    print(error)
+"""
+    assert "eventlet" in run(sys.executable, "-c", script, cwd=CLIENTS)
