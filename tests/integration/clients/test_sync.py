@@ -36,7 +36,7 @@ def test_turns_from_many_threads(seatwarden: Seatwarden) -> None:
             betting_turn(turn_id="u2", format="tournament", turn_seconds=1)
         )
         assert (uncovered.wait().by, uncovered.wait().reason) == ("fallback", "uncovered")
-        refused = engine.start_turn(betting_turn(turn_id="u3", stack=0, turn_seconds=1))
+        refused = engine.start_turn(betting_turn(turn_id="u3", policy="misspelt", turn_seconds=1))
         assert (refused.wait().by, refused.wait().reason) == ("fallback", "refused")
 
         engine.publish(TablePaused(table_id="t1"))

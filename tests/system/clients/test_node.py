@@ -15,6 +15,7 @@ import pytest
 
 from actors.broker.node import Installation, free_ports
 from actors.contract import examples
+from tests.support.arguments import cases
 from tests.support.clients import CLIENTS, FALLBACK_CASES, run
 from tests.support.invalid_events import INVALID_EVENTS
 from tests.support.rabbitmq.certificates import CertificateAuthority
@@ -157,6 +158,11 @@ async def test_events_that_the_service_refuses_fail_at_the_call(package: Path) -
     assert len(invalid) > 100
     events = json.dumps({"valid": valid, "invalid": invalid})
     await run_node("test/events.test.mjs", cwd=package, EVENTS=events)
+
+
+async def test_arguments_that_both_clients_accept_or_refuse(package: Path, tmp_path: Path) -> None:
+    (file := tmp_path / "cases.json").write_text(json.dumps(list(cases())))
+    await run_node("test/arguments.test.mjs", cwd=package, CASES_FILE=str(file))
 
 
 async def test_certificates_are_always_verified(package: Path, tmp_path: Path) -> None:

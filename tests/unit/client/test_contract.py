@@ -13,8 +13,8 @@ from actors.broker.slots import GROUPS, slot_of
 from seatwarden_client import Decision, HandEnded, InputEvent, OutputEvent, events, outputs
 from seatwarden_client._consumer import token
 from seatwarden_client._publisher import encode, group_key, routing_key
-from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import decode
+from tests.support.arguments import BOUNDARY_VALUES, is_valid_payload, variants
 from tests.support.clients import CLIENTS
 
 SCHEMAS = {
@@ -29,24 +29,6 @@ MODELS = {
     for model in vars(events).values()
     if isinstance(model, type) and issubclass(model, InputEvent) and not model.__subclasses__()
 }
-BOUNDARY_VALUES: list[object] = [
-    *(None, True, -1, 0, 1, 1.5, 600, 601, 10**6 + 1, 10**9 + 1, 10**38 - 1, 10**38),
-    *(
-        "",
-        "0",
-        "0.50",
-        "1e3",
-        "1\n",
-        "0E-8",
-        "1E+38",
-        "0." + "9" * 39,
-        "x" * 9,
-        "x" * 256,
-        "x" * 257,
-    ),
-    *("cash", "tournament", "player", "decision", "fallback", "engine"),
-    *([], [1], [1000], [1000.0], ["1000"], ["As", "As"], ["As", "Kd"], list("abcdef")),
-]
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
 
 
@@ -64,14 +46,6 @@ def client_accepts(name: str, event: dict[str, Any]) -> bool:
     try:
         to_model(name, event)
     except ValidationError:
-        return False
-    return True
-
-
-def service_accepts(event: dict[str, Any]) -> bool:
-    try:
-        decode(json.dumps(event).encode())
-    except EventRefusedError:
         return False
     return True
 
@@ -96,16 +70,9 @@ def test_encoded_events_match_the_schema(name: str) -> None:
 @pytest.mark.parametrize("name", INPUTS)
 def test_client_and_service_accept_the_same_values(name: str) -> None:
     for example in SCHEMAS[name]["examples"]:
-        data = example.get("data", {})
-        for field in decode(json.dumps(example).encode()).data.model_dump().keys() - {"kind"}:
-            variants = [{**data, field: value} for value in BOUNDARY_VALUES]
-            variants.append({key: value for key, value in data.items() if key != field})
-            for variant in variants:
-                event = {**example, "data": variant}
-                # The client takes a time bank of over an hour for one in milliseconds.
-                is_too_long = variant.get("time_bank_seconds") == 10**6 + 1
-                expected = service_accepts(event) and not is_too_long
-                assert client_accepts(name, event) == expected, variant
+        for data in variants(example, [*BOUNDARY_VALUES, 10**38 - 1, 10**38, [1000.0]]):
+            event = {**example, "data": data}
+            assert client_accepts(name, event) == is_valid_payload(event), data
 
 
 @pytest.mark.parametrize(
@@ -113,7 +80,7 @@ def test_client_and_service_accept_the_same_values(name: str) -> None:
 )
 def test_client_and_service_accept_the_same_subjects(subject: str) -> None:
     event = {**SCHEMAS["turn.acted"]["examples"][0], "subject": subject}
-    assert client_accepts("turn.acted", event) == service_accepts(event)
+    assert client_accepts("turn.acted", event) == is_valid_payload(event)
 
 
 @pytest.mark.parametrize(

@@ -20,11 +20,15 @@ const DENIALS = [
 /** Return the broker's URLs, with a default heartbeat. The error omits them, to hide the password. */
 export function parseUrls(role, url) {
   const texts = [url].flat();
-  if (!texts.length || !texts.every((text) => /^amqps?:\/\//.test(text) && URL.canParse(text))) {
+  const isValid = (text) => /^amqps?:\/\/[^/?#]/.test(text) && URL.canParse(text) && new URL(text).port !== '0';
+  if (!texts.length || !texts.every(isValid)) {
     refuse(role, 'the first argument must be amqp[s]://user:password@host/vhost, or an array of such URLs');
   }
   return texts.map((text) => {
     const parsed = new URL(text);
+    if (parsed.searchParams.has('no_verify_ssl')) {
+      refuse(role, 'certificates are always verified: to trust a private CA, set socketOptions.ca');
+    }
     if (!parsed.searchParams.has('heartbeat')) parsed.searchParams.set('heartbeat', '5');
     return parsed;
   });

@@ -3,34 +3,38 @@
 import * as z from 'zod';
 import { ClientError } from './errors.js';
 
-const DECIMAL = /^(?=.{1,38}$)(\d+)(?:\.(\d+))?(?:e([+-]?\d\d?))?$/i;
+const DECIMAL = /^(?:\+?(?=\.?\d)(\d*)\.?(\d*)|-0(?:\.0*)?)(?:e([+-]?\d{1,4}))?$/i;
+const [MAX_LENGTH, MAX_DIGITS, MAX_PLACES] = [256, 38, 256];
 const AMOUNT = 'must be an integer from 0 to 2**53 - 1, or a decimal string such as "0.50"';
 const TRACEPARENT = /^00-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}$/;
 
-/** An object with only these fields, so that a misspelt one is not ignored. A null option is absent. */
-function fields(required, optional = {}) {
-  const orAbsent = ([key, schema]) => [key, schema.nullish().transform((value) => value ?? undefined)];
+/** An object with only these fields, so that a misspelt one is not ignored. A blank option is absent. */
+function fields(required, optional = {}, blanks = [null]) {
+  const dropBlank = (value) => (blanks.includes(value) ? undefined : value);
+  const orAbsent = ([key, schema]) => [key, z.preprocess(dropBlank, schema.optional()).optional()];
   return z.strictObject({ ...required, ...Object.fromEntries(Object.entries(optional).map(orAbsent)) });
 }
 
+/** In an event, the service takes an empty string for absent too. */
+const payload = (required, optional) => fields(required, optional, [null, '']);
+
 const text = (max) => z.string().regex(RegExp(`^\\P{Cs}{1,${max}}$`, 'u'), `must have 1 to ${max} characters`);
-const [id, card, flag] = [text(256), text(8), z.boolean()];
+const [id, card, flag] = [text(MAX_LENGTH), text(8), z.boolean()];
 const callback = z.custom((value) => typeof value === 'function', 'must be a function');
 const positive = z.number().positive().lt(2 ** 31);
 const seconds = z.number().positive().max(600, 'must be in seconds, and at most 600');
 const time_bank_seconds = z.number().min(0).max(3600, 'must be in seconds, and at most 3600');
 // The service could not detect an integer that JavaScript has already rounded.
-const amount = z.custom(
-  (it) => (typeof it === 'string' ? DECIMAL.test(it) && it < 1e38 : Number.isSafeInteger(it) && it >= 0),
-  AMOUNT,
-);
+const amount = z.custom((it) => (typeof it === 'string' || Number.isSafeInteger(it)) && toExact(it) !== undefined, AMOUNT);
 
 const table = { table_id: text(64).regex(/^[^/\p{Cc}]*$/u, 'must not contain "/" or control characters') };
 const seat = { ...table, seat: z.int().min(0).max(10) };
+const own = z.never('the engine sets it: use the option shadow of new Engine');
+const setByEngine = { shadow: own, batch_decision: own };
 const turn = (kind, required, optional) =>
-  fields(
+  payload(
     { ...seat, hand_id: id, turn_id: id, player_id: id, turn_seconds: seconds, ...required },
-    { variant: id, street: id, policy: id, connected: flag, stack: amount, ...optional },
+    { variant: id, street: id, policy: id, connected: flag, stack: amount, ...setByEngine, ...optional },
   ).extend({ kind, format: z.enum(['cash', 'tournament']) });
 const isDistinct = (cards) => new Set(cards).size === cards.length;
 
@@ -42,7 +46,7 @@ export const TURN = z.discriminatedUnion('kind', [
   )
     .refine(hasOneUnit, 'the amounts must be all integers or all decimal strings')
     .refine(coversContribution, 'contributed is above the sum of pots: include every bet in pots')
-    .refine(({ stack }) => Number(stack) !== 0, 'a player with a stack of 0 has no decision to make'),
+    .refine(({ stack }) => toExact(stack) !== 0n, 'a player with a stack of 0 has no decision to make'),
   turn(
     z.literal('discard'),
     { cards: z.array(card).min(2).max(5).refine(isDistinct, 'must be distinct') },
@@ -51,19 +55,19 @@ export const TURN = z.discriminatedUnion('kind', [
   turn(z.enum(['bring_in', 'draw']), {}, { time_bank_seconds }),
 ]);
 
-const choice = fields({ ...seat, hand_id: id, card: card.nullable() }, { turn_id: id });
+const choice = payload({ ...seat, hand_id: id, card: z.preprocess((it) => (it === '' ? null : it), card.nullable()) }, { turn_id: id });
 /** The events that each role may pass to `publish`. Turns and sessions have their own methods. */
 export const EVENTS = {
   gateway: { 'card.chosen': choice },
   engine: {
     'card.chosen': choice,
-    'turn.extended': fields({ ...seat, turn_id: id, seconds }, { hand_id: id }),
+    'turn.extended': payload({ ...seat, turn_id: id, seconds }, { hand_id: id }),
     'seat.vacated': fields({ ...seat, player_id: id }),
-    'hand.ended': fields({ ...table, hand_id: id }, { players: z.array(id) }),
+    'hand.ended': payload({ ...table, hand_id: id }, { players: z.array(id) }),
     'table.paused': fields(table),
     'table.resumed': fields(table),
     'table.closed': fields(table),
-    'protection.reset': fields(table, { player_id: id }),
+    'protection.reset': payload(table, { player_id: id }),
   },
 };
 
@@ -71,7 +75,7 @@ const client = {
   name: z.string().regex(/^[\w.-]{1,64}$/),
   onEvent: callback,
   timeoutMs: positive,
-  maxPending: positive,
+  maxPending: z.int().min(1),
   userId: id,
   socketOptions: z.looseObject({}),
   logger: z.custom((logger) => logger.warn && logger.error, 'must have the methods warn and error'),
@@ -89,7 +93,8 @@ const CALLS = {
   watch: fields({ player_id: id }),
   join: fields(seat, { sole: flag }),
   leave: fields(table),
-  close: fields({}, { reason: id }),
+  // A long reason is shortened, because a refusal would leave the session open.
+  close: payload({}, { reason: z.string().transform((it) => [...it].slice(0, MAX_LENGTH).join('')).pipe(id) }),
   startSeatwarden: fields({}, { ...service, command: z.string(), environment: z.looseObject({}) }),
   newService: fields({}, service),
 };
@@ -115,10 +120,20 @@ function hasOneUnit({ to_call, contributed, pots, big_blind, stack, contributed_
   return new Set(amounts.filter(Boolean).map((value) => typeof value)).size < 2;
 }
 
+/** Return an amount as a multiple of the smallest unit, or undefined if the service would refuse it. */
+function toExact(value) {
+  const match = String(value).length <= MAX_LENGTH && DECIMAL.exec(value);
+  if (!match) return undefined;
+  const [, whole = '', fraction = '', exponent = 0] = match;
+  const digits = (whole + fraction).replace(/^0+/, '');
+  const significant = digits.replace(/0+$/, '');
+  if (!significant) return 0n;
+  const shift = Number(exponent) - fraction.length + digits.length - significant.length;
+  if (significant.length + Math.max(0, shift) > MAX_DIGITS || shift < -MAX_PLACES) return undefined;
+  return BigInt(significant) * 10n ** BigInt(MAX_PLACES + shift);
+}
+
 function coversContribution({ contributed, pots }) {
-  const [own, ...all] = [contributed, ...pots].map((value) => {
-    const [, whole, fraction = '', exponent = 0] = DECIMAL.exec(value);
-    return BigInt(whole + fraction) * 10n ** BigInt(200 + Number(exponent) - fraction.length); // Exact.
-  });
+  const [own, ...all] = [contributed, ...pots].map(toExact);
   return own <= all.reduce((sum, pot) => sum + pot, 0n);
 }

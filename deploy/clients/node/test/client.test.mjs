@@ -405,7 +405,7 @@ const TRANSPORTS = {
     await once(server, 'listening');
     const player = new WebSocket(`ws://127.0.0.1:${server.address().port}`);
     cleanups.push(() => server.close(), () => player.terminate());
-    const [socket] = await once(server, 'connection');
+    const [[socket]] = await Promise.all([once(server, 'connection'), once(player, 'open')]);
     const shutDown = () => (socket.close(1001), once(socket, 'close'));
     return { socket, player, shutDown, ping: () => once(player, 'ping'), pong: () => once(socket, 'pong') };
   },

@@ -68,12 +68,15 @@ class Client:
             raise ValueError(f"name must have 1 to 64 letters, digits, _, . or -, not {name!r}")
         if not (0 < confirm_seconds <= MAX_SECONDS and 0 <= drain_seconds <= MAX_SECONDS):
             raise ValueError(f"confirm_seconds and drain_seconds must be from 0 to {MAX_SECONDS}")
-        if max_pending < 1:
-            raise ValueError("max_pending must be at least 1")
+        if type(max_pending) is not int or max_pending < 1:
+            raise ValueError("max_pending must be an integer of at least 1")
+        if user_id is not None and not events.is_identifier(user_id):
+            raise ValueError(f"user_id must be the name of a broker user, not {user_id!r}")
         self._name = name
         self._on_event = on_event
         self._drain_seconds = drain_seconds
         self._backend = Backend()
+        self._backend.check("on_event", on_event)
         self._connector = Connector(url)
         self._consumer = Consumer(
             self._observe, (lambda event: self._backend.call(on_event, event)) if on_event else None
@@ -112,7 +115,7 @@ class Client:
         """
         if self._loop:
             raise RuntimeError("a client can be started only once; create a new one")
-        self._backend.check("on_event", self._on_event)
+        self._backend.check("on_event", self._on_event)  # A blocking client has its own rules.
         self._loop = asyncio.get_running_loop()
         # Only now, because several processes may have been forked from the one that created it.
         self._connector.source = f"/{self._role}s/{self._name}@{uuid4().hex[:12]}"

@@ -76,7 +76,7 @@ class Turn:
         Returns:
             Whether the action counts. It does not if the turn has already ended.
         """
-        if not action or by not in ("player", "engine"):
+        if not events.is_identifier(action) or by not in ("player", "engine"):
             raise ValueError(f"act needs an action by player or engine, not {action!r} by {by!r}")
         if card not in (None, *getattr(self.event, "cards", ())):
             raise ValueError("the discarded card is not one of the turn's cards")
@@ -92,7 +92,7 @@ class Turn:
 
     def choose(self, card: str | None) -> None:
         """Select the card to discard if time runs out, or clear the selection."""
-        if card not in (None, *getattr(self.event, "cards", (card,))):
+        if card not in (None, "", *getattr(self.event, "cards", (card,))):
             raise ValueError("the chosen card is not one of the turn's cards")
         self._engine.publish(events.CardChosen(**self._ids, card=card))
 
@@ -120,8 +120,13 @@ class Engine(Client):
         **options: Unpack[Options],
     ) -> None:
         super().__init__(url, **options)
-        if not 0 <= allowance_seconds <= MAX_ALLOWANCE_SECONDS:
+        if (
+            isinstance(allowance_seconds, bool)
+            or not 0 <= allowance_seconds <= MAX_ALLOWANCE_SECONDS
+        ):
             raise ValueError(f"allowance_seconds must be from 0 to {MAX_ALLOWANCE_SECONDS}")
+        if not isinstance(shadow, bool | None):  # The string "false" would turn off every timeout.
+            raise TypeError(f"shadow must be True or False, not {shadow!r}")
         self._shadow = shadow
         self._turns = OpenTurns(
             self._publisher,
@@ -162,6 +167,8 @@ class Engine(Client):
         self._backend.check("on_deadline", on_deadline)
         if not issubclass(type(event), events.TurnStarted):
             raise TypeError(f"start_turn needs an event such as BettingTurn, not {event!r}")
+        if (event.shadow, event.batch_decision) != (None, None):
+            raise ValueError("the engine sets shadow and batch_decision; use Engine(shadow=True)")
         if traceparent is not None and not TRACEPARENT.fullmatch(traceparent):
             raise ValueError(
                 f"traceparent must have the form 00-TRACE-SPAN-01, not {traceparent!r}"

@@ -23,6 +23,8 @@ def _check_amount(amount: int | str) -> int | str:
     digits = match[1].replace(".", "").strip("+-0")
     if len(digits) > MAX_AMOUNT_DIGITS or Fraction(amount) >= 10**MAX_AMOUNT_DIGITS:
         raise ValueError(f"must have at most {MAX_AMOUNT_DIGITS} digits")
+    if (Fraction(amount) * 10**MAX_STRING_LENGTH).denominator != 1:
+        raise ValueError(f"must have at most {MAX_STRING_LENGTH} decimal places")
     return amount
 
 
@@ -143,6 +145,8 @@ class BettingTurn(TurnStarted):
             raise ValueError("amounts must be all integers or all decimal strings")
         if Fraction(self.contributed) > sum(map(Fraction, self.pots)):
             raise ValueError("contributed must not exceed the sum of pots")
+        if self.stack is not None and not Fraction(self.stack):
+            raise ValueError("a player with a stack of 0 has no decision to make")
         return self
 
 
