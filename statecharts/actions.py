@@ -21,13 +21,14 @@ from statecharts.messages.payloads import (
     TurnStarted,
 )
 from statecharts.model import entitlements, impairment
-from statecharts.model.accounts import MAX_PROTECTION_USES, Account
+from statecharts.model.accounts import Account
 from statecharts.model.clock import START, TurnClock
 from statecharts.model.presence import Presence
 from statecharts.model.seat import Seat
 from statecharts.model.step import Step, TimerFired
 from statecharts.model.table import MAX_SOURCES
 from statecharts.model.turn import Grace, Stakes, Turn
+from statecharts.policies.fields import MAX_PROTECTION_USES
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import Action
 
@@ -78,7 +79,7 @@ def open_turn(step: Step) -> None:
     if outages or step.date < earliest:
         turn.reconnects = _count_returns(step)
         impairment.record_clock_fault(step, Impairment.OUTAGE if outages else Impairment.LATE_START)
-    impairment.update(step, tuple(item for item in seat.sessions if item.opened <= step.date))
+    impairment.record_start(step)
 
 
 def _count_returns(step: Step) -> int:
@@ -105,9 +106,12 @@ def close_turn(step: Step) -> None:
     """Forget the turn, except for its id. A decision that was not applied costs nothing."""
     turn, event = step.turn, step.event
     by = event.data.by if isinstance(event.data, TurnActed) else None
-    if by == "fallback":  # The service did not answer, so even the grace time is free.
+    if by == "fallback" or event.name is Trigger.TURN_CANCELLED:
+        # Even the time that ran is free. After an engine's crash, nobody could have acted in it.
         _refund(step)
-    elif turn.decision and (by in ("player", "engine") or event.name is Trigger.TURN_CANCELLED):
+        turn.bank_used = 0
+        _waive_elapsed_time(step)
+    elif turn.decision and by in ("player", "engine"):
         _refund(step)
         charge_turn(step)  # The action may be dated before the deadline.
         if turn.grace:
@@ -157,12 +161,10 @@ def _stakes(start: BettingTurn, policy: Policy) -> Stakes:
 
 
 def extend_turn(step: Step) -> None:
-    """Extend the turn timer, or the time bank if it ran at the event's date. The end moves."""
-    turn, duration = step.turn, from_seconds(step.payload(TurnExtended).seconds)
-    if turn.in_bank and step.used > turn.timer_end:
-        turn.bank += duration
-    else:
-        turn.extension += duration
+    """Move the end of the turn. A time bank that has started stands still for that long."""
+    turn = step.turn
+    turn.bank_before_extension = _bank_used(step)
+    turn.extension += from_seconds(step.payload(TurnExtended).seconds)
     turn.presence_at_end, turn.buffer = Presence.CONNECTED, 0
 
 
@@ -174,11 +176,25 @@ def start_bank(step: Step) -> None:
 
 def charge_turn(step: Step) -> None:
     """Record how much of the time bank the player has used, unless the turn is impaired."""
+    if step.turn.impairment:
+        _waive_elapsed_time(step)
+    else:
+        step.turn.bank_used = _bank_used(step)
+
+
+def _bank_used(step: Step) -> int:
     turn = step.turn
-    if turn.in_bank and not turn.impairment:
-        turn.bank_used = min(turn.bank, max(0, step.used - turn.timer_end))
-    if turn.impairment and turn.policy.budget:
-        # Otherwise the next turn's grace period would count this time from the same disconnect.
+    elapsed = max(turn.bank_before_extension, step.used - turn.timer_end)
+    return min(turn.bank, elapsed) if turn.in_bank else 0
+
+
+def _waive_elapsed_time(step: Step) -> None:
+    """Keep the time until now from being charged to a later turn.
+
+    A grace period can count from the disconnect. A player who is still away in their next turn
+    would then pay there for the turn that was meant to be free.
+    """
+    if step.turn.policy.budget:
         step.store(replace(step.account, charged_until=step.at))
 
 

@@ -32,7 +32,14 @@ from statecharts.messages.errors import STALE_AFTER, EventRefusedError, RefusalC
 from statecharts.messages.events import Event
 from statecharts.model import accounts, impairment, presence
 from statecharts.model.entitlements import turn_end_date
-from statecharts.model.presence import Presence, Session, SessionEnd, SessionReset, Sessions
+from statecharts.model.presence import (
+    SERVER_RESTART,
+    Presence,
+    Session,
+    SessionEnd,
+    SessionReset,
+    Sessions,
+)
 from statecharts.model.seat import (
     FINGERPRINT_MASK,
     MAX_CHOICES,
@@ -355,9 +362,10 @@ def _admit_presence(step: Step) -> Admission:
     """Apply a report to the seat's sessions, and to the impairment of an open turn."""
     seat, before = step.seat, step.seat.sessions
     admission = _change_presence(step)
-    if seat.state in OPEN_STATES and not step.turn.impairment:
-        impairment.update(step, before)
-        if admission.is_ignored and step.turn.impairment:
+    if seat.state in OPEN_STATES:
+        cause = step.turn.impairment
+        impairment.record_presence(step, before)
+        if admission.is_ignored and step.turn.impairment is not cause:
             return Admission.GATEWAY_FAILED
     return admission
 
@@ -454,7 +462,7 @@ def _update_session(step: Step, data: payloads.SessionPayload) -> Sessions:
     known = next((item for item in seat.sessions if (item.id, item.player) == (id_, player)), None)
     session = known or Session(id_, player, step.source)
     if isinstance(data, payloads.PlayerDisconnected):
-        reason = data.reason if data.reason in DISCONNECT_REASONS else None
+        reason = data.reason if data.reason in (*DISCONNECT_REASONS, SERVER_RESTART) else None
         end = SessionEnd(step.date, step.at, reason)
         session = presence.disconnect(session, end)
     else:

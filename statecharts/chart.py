@@ -2,7 +2,8 @@
 
 Before an event reaches the chart, `admission` reduces it to a signal. When the time has ended,
 `decision_table` chooses the action. Timers run on the turn's clock, which pauses and outages stop.
-A turn that a failure of the operator has impaired gets all the time there is (`model.impairment`).
+A turn that a failure of the operator has impaired gets all the time there is, and its clock also
+stops for a player whom that failure cut off (`model.impairment`).
 
 Of a signal's branches, the first whose guards hold is taken. If none does, the enclosing state
 handles the signal. `policies/adda52.md` lists the clauses and assumptions that are cited.

@@ -41,7 +41,7 @@ DECISION_TABLE = (
     # The player is connected (assumption 9), or may be and would then keep their hand
     _row([when.present, when.can_check], Action.CHECK, Rule.TURN_TIMEOUT),
     _row([when.present], Action.FOLD, Rule.TURN_TIMEOUT),
-    _row([when.check_forbidden, when.unknown], Action.CHECK, Rule.TURN_TIMEOUT),
+    _row([when.check_forbidden, when.gateway_failed], Action.CHECK, Rule.TURN_TIMEOUT),
     # The player is disconnected and has nothing to call (clause I.i)
     _row([when.check_forbidden], Action.FOLD, Rule.NO_FREE_CHECK, "free_check"),
     _row([when.free_check, when.check_waited], Action.CHECK, Rule.CHECK_AFTER_GRACE, "free_check"),

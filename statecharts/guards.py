@@ -101,10 +101,10 @@ def present(step: Step) -> bool:
     return presence is not Presence.DISCONNECTED or presence_at_end(step) is Presence.CONNECTED
 
 
-@guard("gateway silent")
-def unknown(step: Step) -> bool:
-    """Return whether a silent gateway hides the player's presence, or did when the turn ended."""
-    return _is_hidden(step) or presence_at_end(step) is Presence.UNKNOWN
+@guard("gateway failed")
+def gateway_failed(step: Step) -> bool:
+    """Return whether the player was cut off, or a silent gateway hides or hid their presence."""
+    return step.turn.is_cut_off or _is_hidden(step) or presence_at_end(step) is Presence.UNKNOWN
 
 
 @guard("may have just reconnected", possible=lambda policy: policy.min_after_reconnect)
@@ -197,7 +197,11 @@ def protected(step: Step) -> bool:
     turn, protection = step.turn, step.turn.policy.all_in_protection
     if protection is None or not entitlements.has_protection(step):
         return False
+    # The stop moves the end of the turn. A player who is back just before the new end, too late to
+    # act, must not be folded where they would have been protected at the old one.
+    if turn.is_cut_off:
+        return True
     if (step.seat.presence() if turn.grace else presence_at_end(step)) is Presence.CONNECTED:
         return False
     reason = entitlements.disconnect_reason(step)
-    return reason not in protection.not_for_reasons or bool(unknown.test(step))
+    return reason not in protection.not_for_reasons or bool(gateway_failed.test(step))

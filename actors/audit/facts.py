@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from actors.audit.ending import REPLACED, Ending, How, find_ending, find_opening
 from statecharts.base.formatting import process_name
-from statecharts.base.states import GRACE_STATES, OPEN_STATES
+from statecharts.base.states import GRACE_STATES, OPEN_STATES, Trigger
 from statecharts.base.time import MILLISECOND, from_rfc3339
 from statecharts.model.presence import Presence
 from statecharts.policies.rules import Action
@@ -46,8 +46,8 @@ def find_earlier_disconnect(data: Event, ending: Ending) -> str | None:
 
 def count_extra_ms(data: Event, ending: Ending) -> int:
     """Return the extra time for which the report holds the player responsible."""
-    is_excused = ending.is_shadow or ending.how is How.FALLBACK or not data.get("facts")
-    if is_excused:
+    is_excused = ending.is_shadow or ending.by in ("fallback", Trigger.TURN_CANCELLED)
+    if is_excused or not data.get("facts"):
         return 0
     extra_ms = int(data["facts"]["extra_time_ms"])
     if ending.decision and ending.is_before_decision:  # The facts run up to the decision.

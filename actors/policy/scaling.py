@@ -23,4 +23,4 @@ def scale_policies(policies: Policies, factor: float) -> Policies:
     if factor == 1:
         return policies
     scaled = {name: scale_policy(policy) for name, policy in policies.by_name.items()}
-    return Policies(scaled, policies.default.name)
+    return Policies(scaled, policies.default.name, round(policies.cut_off_stop / factor))

@@ -13,13 +13,14 @@ def describe_allowances(policies: Policies) -> tuple[Allowance, ...]:
     """Return a linear upper bound of each policy's allowance.
 
     The allowance is a convex function of the turn time, so it stays below the line between its
-    values for the shortest and the longest turn.
+    values for the shortest and the longest turn. It includes the stop for a player who is cut off,
+    because the same failure can keep the later deadline from reaching the engine.
     """
     longest = MAX_TURN_SECONDS * SECOND
     return tuple(
         Allowance(
             policy=name,
-            seconds=policy.allowance(0) / SECOND,
+            seconds=(policy.allowance(0) + policies.cut_off_stop) / SECOND,
             turn_time_factor=(policy.allowance(longest) - policy.allowance(0)) / longest,
         )
         for name, policy in policies.by_name.items()

@@ -5,7 +5,8 @@ date, but not before the last tick (or `stored_after`, if that is earlier), so a
 on the gateway hardly affects it.
 
 A gateway whose heartbeat has expired is *silent*. After `FORGET_AFTER` of silence its sessions end
-and it is forgotten. One that stops cleanly takes the same path, but its expiry is expected.
+and it is forgotten. One that expires after a reset has *stopped*. It takes the same path, but that
+is expected, and concerns only the players whose sessions it ended.
 """
 
 import math
@@ -41,6 +42,10 @@ class GatewayStatus(IntEnum):
     RESET = 2  # it has stopped, or will send a heartbeat within its TTL
     SILENT = 3
     ACTIVE = 4  # it was reset or silent, and has since opened a session without a heartbeat
+    STOPPED = 5  # it expired after a reset
+
+
+_EXPIRED = (GatewayStatus.SILENT, GatewayStatus.STOPPED)
 
 
 class Gateway(Stored, frozen=True):
@@ -53,7 +58,7 @@ class Gateway(Stored, frozen=True):
     """The heartbeat's date, but at most one TTL before its TTL started."""
     ttl: int
     expires_at: int
-    """When the gateway falls silent or, if it is silent, when it is forgotten."""
+    """When the heartbeat expires or, once it has, when the gateway is forgotten."""
     previous_seen_at: int | None = None
     """`seen_at` of the preceding heartbeat, for a reset that this one has overtaken."""
     status: GatewayStatus = GatewayStatus.LIVE
@@ -86,8 +91,10 @@ class GatewayMonitor:
         self._gateways = {gateway.source: gateway for gateway in gateways}
         self.resets = dict(resets or {})
         """The recent resets by gateway, which also end sessions that are reported later."""
-        self.silent = find_silent(self.snapshot())
+        self.silent = find_sources(self.snapshot(), GatewayStatus.SILENT)
         """The sources of the silent gateways."""
+        self.stopped = find_sources(self.snapshot(), GatewayStatus.STOPPED)
+        """The sources of the stopped gateways."""
         self._no_expiry_before: float = 0
         """A lower bound, so that the gateways are searched about once per TTL."""
 
@@ -132,7 +139,7 @@ class GatewayMonitor:
     def record_connect(self, source: str, arrival: int, outages: tuple[Interval, ...]) -> None:
         """Give a gateway that was reset or silent one TTL, because it has opened a session."""
         gateway = self._gateways.get(source)
-        if gateway and gateway.status in (GatewayStatus.RESET, GatewayStatus.SILENT):
+        if gateway and gateway.status in (GatewayStatus.RESET, *_EXPIRED):
             expires_at = _add_running_time(arrival, gateway.ttl, outages)
             self._store(replace(gateway, status=GatewayStatus.ACTIVE, expires_at=expires_at))
 
@@ -186,40 +193,45 @@ class GatewayMonitor:
         return earliest if self._no_expiry_before < before else None
 
     def expire(self, source: str, outages: tuple[Interval, ...]) -> Expiry:
-        """Mark a gateway as silent or, if it already is, forget it."""
+        """Mark a gateway as silent or stopped or, if it already is, forget it."""
         gateway = self._gateways[source]
-        if gateway.status is GatewayStatus.SILENT:
+        is_unexpected = gateway.status in (GatewayStatus.LIVE, GatewayStatus.ACTIVE)
+        if gateway.status in _EXPIRED:
             name = Trigger.GATEWAY_FORGOTTEN
             self._forget(source)
         else:
             name = Trigger.GATEWAY_EXPIRED
             expires_at = _add_running_time(gateway.expires_at, FORGET_AFTER, outages)
-            self._store(replace(gateway, status=GatewayStatus.SILENT, expires_at=expires_at))
+            status = GatewayStatus.SILENT if is_unexpected else GatewayStatus.STOPPED
+            self._store(replace(gateway, status=status, expires_at=expires_at))
         data = GatewayHeartbeat.model_construct(ttl_seconds=gateway.ttl / SECOND)
         event = Event(gateway.event_id, source, name, gateway.seen_at, "", None, data)
-        return Expiry(event, gateway.status in (GatewayStatus.LIVE, GatewayStatus.ACTIVE))
+        return Expiry(event, is_unexpected)
 
     def _store(self, gateway: Gateway) -> None:
         self._gateways[gateway.source] = gateway
         self._no_expiry_before = min(self._no_expiry_before, gateway.expires_at)
         if (gateway.status is GatewayStatus.SILENT) != (gateway.source in self.silent):
             self.silent ^= {gateway.source}
+        if (gateway.status is GatewayStatus.STOPPED) != (gateway.source in self.stopped):
+            self.stopped ^= {gateway.source}
 
     def _forget(self, source: str) -> None:
         del self._gateways[source]
         self.resets.pop(source, None)
         self.silent -= {source}
+        self.stopped -= {source}
 
     def _make_room(self, event: Event) -> None:
-        """Forget the gateway that has been silent the longest, if there are too many."""
+        """Forget the gateway that expired first, if there are too many."""
         if len(self._gateways) < MAX_GATEWAYS:
             return
-        if not self.silent:
+        if not (expired := self.silent | self.stopped):
             detail = f"source: {MAX_GATEWAYS} gateways are already live; use one source per gateway"
             raise EventRefusedError(RefusalCode.INVALID, detail, event.identity)
-        self._forget(min((self._gateways[source].seen_at, source) for source in self.silent)[1])
+        self._forget(min((self._gateways[source].seen_at, source) for source in expired)[1])
 
 
-def find_silent(gateways: Iterable[Gateway]) -> frozenset[str]:
-    """Return the sources of the silent gateways."""
-    return frozenset(item.source for item in gateways if item.status is GatewayStatus.SILENT)
+def find_sources(gateways: Iterable[Gateway], status: GatewayStatus) -> frozenset[str]:
+    """Return the sources of the gateways that have a status."""
+    return frozenset(item.source for item in gateways if item.status is status)

@@ -369,6 +369,8 @@ class Shard:
             self.max_clock_lag,
             self._latest_date,
             self.gateways.silent,
+            self.gateways.stopped,
+            self.policies.cut_off_stop,
         )
 
     # -- Snapshots

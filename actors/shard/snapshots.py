@@ -10,7 +10,7 @@ from typing import Any, Generic, TypeVar
 
 from msgspec import Struct, convert
 
-from actors.shard.gateways import Gateway, find_silent
+from actors.shard.gateways import Gateway, GatewayStatus, find_sources
 from statecharts.model import seat as seats
 from statecharts.model.clock import Interval
 from statecharts.model.context import ShardContext
@@ -149,5 +149,6 @@ def build_context(snapshot: ShardSnapshot, table: Table) -> ShardContext:
         snapshot.outages,
         snapshot.last_tick,
         latest_date=snapshot.latest_date,
-        silent_gateways=find_silent(snapshot.gateways),
+        silent_gateways=find_sources(snapshot.gateways, GatewayStatus.SILENT),
+        stopped_gateways=find_sources(snapshot.gateways, GatewayStatus.STOPPED),
     )

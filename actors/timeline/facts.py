@@ -4,7 +4,6 @@ from actors.timeline.timeline import Facts
 from statecharts.base.time import MILLISECOND, Reading, to_rfc3339
 from statecharts.machine import Outcome
 from statecharts.model.presence import (
-    GATEWAY_FAILED,
     Presence,
     Session,
     SessionStatus,
@@ -56,5 +55,5 @@ def _find_loss(seat: Seat) -> Session | None:
 
 
 def _has_failed(session: Session) -> bool:
-    has_ended = session.end is not None and session.end.reason == GATEWAY_FAILED
+    has_ended = session.end is not None and session.end.is_by_operator
     return has_ended or session.status is SessionStatus.SUSPENDED

@@ -32,6 +32,7 @@ _NOTATION = (
     "An arrow from a frame applies to every state in it. A state's timer, in blue, sends timeout.",
     "The engine sends close when the player acts, a decision is applied or the turn is cancelled.",
     "After a failure of the operator, a turn is impaired: its time runs in full for any player.",
+    "If a gateway's failure cuts the player off, the turn's timers also stop for 15 s, once.",
 )
 _DIFF_KEY = ", ".join(change.value + change.name.lower() for change in _CHANGE_COLORS)
 

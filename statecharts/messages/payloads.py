@@ -430,8 +430,12 @@ class PlayerDisconnected(SessionPayload):
     """
 
     reason: Id | None = None
-    """The cause: `closed`, `ping-timeout`, `background` (the app moved to the background) or
-    `kicked`. Any other value is treated as an ordinary disconnect."""
+    """The cause: `closed`, `ping-timeout`, `background` (the app moved to the background),
+    `kicked` or `server-restart`. Any other value is treated as an ordinary disconnect.
+
+    `server-restart` counts like a `gateway.reset` of this one session, and earns the player free
+    time. Send it only if the server began the shutdown, never because of what a player sent.
+    """
 
 
 @event_type(

@@ -11,8 +11,6 @@ from statecharts.model.stored import Stored
 from statecharts.policies.fields import Budget
 
 MAX_ACCOUNTS = 64
-MAX_PROTECTION_USES = 64
-"""How many of a player's most recent uses of all-in protection are stored."""
 _EPOCH = Instant(0)
 
 

@@ -10,6 +10,7 @@ from statecharts.base.time import SECOND, Instant
 from statecharts.model.clock import Interval
 from statecharts.model.presence import SessionResets
 from statecharts.model.table import Table
+from statecharts.policies.policy import CUT_OFF_STOP
 
 MAX_CLOCK_LAG = 2 * SECOND
 """By default, a turn starts at most this long before the shard's time."""
@@ -30,7 +31,11 @@ class ShardContext(Struct, frozen=True):
     latest_date: int = 0
     """The latest date of any event so far."""
     silent_gateways: frozenset[str] = frozenset()
-    """The sources of the gateways whose heartbeats have expired."""
+    """The sources of the gateways whose heartbeats have expired without notice."""
+    stopped_gateways: frozenset[str] = frozenset()
+    """The sources of the gateways whose heartbeats have expired after a reset: a clean stop."""
+    cut_off_stop: int = CUT_OFF_STOP
+    """For how long a turn's clock stops when the operator cuts its player off."""
 
     def shard_time(self, arrival: Instant) -> Instant:
         """Return an event's arrival time, less any wait in a backlog: it precedes the next tick."""

@@ -1,44 +1,90 @@
 """Whether a turn is *impaired*: affected by a failure on the operator's side.
 
-A turn is impaired once either of these happens between its start and its decision:
+A turn is impaired once one of these happens between its start and its decision:
 
 - A gateway on which the player depends is silent or is reset (see `presence.current_sessions`).
 - The service stops or moves the turn's clock, and the player is not connected throughout the turn.
   One who is gets back just the stopped time.
+- The player is *cut off*: a gateway's silence, reset or `server-restart` takes away a live session.
 
 Nobody can know what the player would have done without the failure. An impaired turn therefore gets
 the most time that its policy could give (`entitlements`), and costs the player nothing (`actions`).
-Only this module sets `Turn.impairment`, and nothing clears it.
+Under a policy without a grace period that is no time at all, so being cut off also stops the turn's
+clock, once, while the player comes back. Only this module sets `Turn.impairment` and
+`Turn.is_cut_off`, and nothing clears them.
 """
 
+from collections.abc import Iterable
+
 from statecharts.base.states import Impairment
-from statecharts.model.presence import Session, Sessions, SessionStatus, current_sessions
+from statecharts.model.presence import (
+    Presence,
+    Session,
+    Sessions,
+    SessionStatus,
+    current_sessions,
+    find_presence,
+)
 from statecharts.model.step import Step
+
+
+def record_start(step: Step) -> None:
+    """Apply to a new turn the failures that came before its `turn.started` did."""
+    seat, started = step.seat, step.turn.clock.started
+    _update(step, tuple(item for item in seat.sessions if item.opened <= step.date))
+    lost = [item for item in seat.sessions if started <= (item.cut_off_at or 0) <= step.at]
+    earlier = tuple(item for item in seat.sessions if item.opened <= started)
+    if find_presence(earlier, seat.player, None) is not Presence.CONNECTED:
+        lost += current_sessions(earlier, seat.player)
+    _stop_clock(step, lost)
+
+
+def record_presence(step: Step, before: Sessions) -> None:
+    """Apply a presence event to the open turn, given the seat's sessions before it."""
+    _update(step, before)
+    known = {(item.id, item.cut_off_at) for item in before}
+    _stop_clock(step, (it for it in step.seat.sessions if (it.id, it.cut_off_at) not in known))
 
 
 def record_clock_fault(step: Step, cause: Impairment) -> None:
     """Record that the service has stopped or moved the turn's clock."""
     step.turn.clock_fault = step.turn.clock_fault or cause
-    update(step)
+    _update(step, ())
 
 
-def update(step: Step, before: Sessions = ()) -> None:
-    """Impair the open turn if a failure has affected it.
+def is_silent(step: Step, session: Session) -> bool:
+    """Return whether a session's gateway has fallen silent, and so hides the player's presence."""
+    if session.is_open:
+        return session.status is SessionStatus.SUSPENDED
+    if session.source in step.context.stopped_gateways:
+        # It hides nobody's return. Otherwise every deployment would give the players who had
+        # already left five minutes of free turns, while their tables wait.
+        return bool(session.cut_off_at and session.end and session.end.is_by_operator)
+    return session.source in step.context.silent_gateways
 
-    Args:
-        step: A step whose input has been applied to the seat's sessions.
-        before: The sessions before a presence event, or those opened before the turn's start.
-    """
+
+def _update(step: Step, before: Sessions) -> None:
     turn = step.turn
     # A new session counts as an interruption: the old one's disconnect may be reported much later.
     clock_fault = turn.clock_fault if turn.disconnects or turn.reconnects else None
     turn.impairment = turn.impairment or _find_gateway_failure(step, before) or clock_fault
 
 
-def is_silent(step: Step, session: Session) -> bool:
-    """Return whether a session's gateway has fallen silent, and so hides the player's presence."""
-    is_suspended = session.status is SessionStatus.SUSPENDED
-    return is_suspended or (not session.is_live and session.source in step.context.silent_gateways)
+def _stop_clock(step: Step, sessions: Iterable[Session]) -> None:
+    """Stop the turn's clock if the player was cut off from one of these sessions recently."""
+    seat, turn = step.seat, step.turn
+    for session in sessions:
+        if turn.is_cut_off or session.player != seat.player or session.cut_off_at is None:
+            continue
+        # A reset from 17 s may wait in the queue until 25 s, ahead of the tick for a deadline at
+        # 20 s. A stop from 25 s would not move that deadline, and the tick would fold the player.
+        start = min(session.cut_off_at, seat.deadline or step.at)
+        end = start + step.context.cut_off_stop
+        if end > turn.clock.started:
+            is_suspended = session.status is SessionStatus.SUSPENDED
+            cause = Impairment.GATEWAY_SILENT if is_suspended else Impairment.GATEWAY_RESET
+            turn.clock = turn.clock.stop([(start, end)])
+            turn.is_cut_off, turn.impairment = True, turn.impairment or cause
 
 
 def _find_gateway_failure(step: Step, before: Sessions) -> Impairment | None:

@@ -25,6 +25,8 @@ MAX_SESSIONS = 16
 MAX_DISCONNECTS = 8
 GATEWAY_FAILED = "gateway-failed"
 """The `reason` of a session that ended because its gateway was reset or forgotten."""
+SERVER_RESTART = "server-restart"
+"""The `reason` with which a gateway reports that it has closed a session for its own restart."""
 _NEVER = -(2**63)
 
 
@@ -62,6 +64,11 @@ class SessionEnd(Stored, frozen=True):
         """
         return Instant(max(self.date, self.arrival - max_delay))
 
+    @property
+    def is_by_operator(self) -> bool:
+        """Whether the gateway ended the session, and not the player or their network."""
+        return self.reason in (GATEWAY_FAILED, SERVER_RESTART)
+
 
 class SessionReset(Stored, frozen=True):
     """A `gateway.reset` event, which ends the sessions that `source` opened before `date`."""
@@ -95,6 +102,8 @@ class Session(Stored, frozen=True):
     end: SessionEnd | None = None
     disconnects: tuple[SessionEnd, ...] = ()
     """The most recent disconnects, kept so that a duplicate cannot end a reopened session."""
+    cut_off_at: int | None = None
+    """When the service learned that its gateway had taken it away while it was live, if it has."""
 
     @property
     def since(self) -> int:
@@ -208,7 +217,7 @@ def connect(session: Session, source: str, date: int) -> Session:
     for end in session.disconnects:
         if end.date >= date:  # it overtook this connect
             session = _end(session, end)
-    return session
+    return replace(session, cut_off_at=None) if session.is_live else session
 
 
 def disconnect(session: Session, end: SessionEnd) -> Session:
@@ -216,10 +225,10 @@ def disconnect(session: Session, end: SessionEnd) -> Session:
     if any(seen.date == end.date for seen in session.disconnects):
         return session
     if session.status is SessionStatus.GONE:  # the player may have taken the seat again
-        session = replace(session, status=SessionStatus.LIVE, connected_at=None)
+        session = replace(session, status=SessionStatus.LIVE, connected_at=None, cut_off_at=None)
     disconnects = sorted((*session.disconnects, end), key=lambda seen: seen.date)
     return replace(
-        _end(session, end),
+        _cut_off(session, end) if end.is_by_operator else _end(session, end),
         latest=max(session.latest, end.date),
         disconnects=tuple(disconnects[-MAX_DISCONNECTS:]),
     )
@@ -232,7 +241,7 @@ def reset(session: Session, event: SessionReset) -> Session:
         return session
     if session.status is SessionStatus.SUSPENDED:  # it was lost when the heartbeats stopped
         return _end(session, replace(event.end, date=min(event.end.date, session.since)))
-    return session if session.connected_at is None else _end(session, event.end)
+    return session if session.connected_at is None else _cut_off(session, event.end)
 
 
 def supersede(session: Session, sole: Session, arrival: int) -> Session:
@@ -249,14 +258,14 @@ def suspend(session: Session, source: str, end: SessionEnd) -> Session:
     """Suspend a session if it is live on a gateway whose heartbeat has expired."""
     if session.source != source or session.status is not SessionStatus.LIVE:
         return session
-    return replace(_end(session, end), status=SessionStatus.SUSPENDED)
+    return replace(_cut_off(session, end), status=SessionStatus.SUSPENDED)
 
 
 def resume(session: Session, source: str) -> Session:
     """Make a session live again if it is suspended on a gateway whose heartbeats have resumed."""
     if session.source != source or session.status is not SessionStatus.SUSPENDED:
         return session
-    return replace(session, status=SessionStatus.LIVE, end=None)
+    return replace(session, status=SessionStatus.LIVE, end=None, cut_off_at=None)
 
 
 def forget(session: Session, source: str) -> Session:
@@ -273,6 +282,12 @@ def add_session(others: Iterable[Session], session: Session, acting_player: int)
     if len(kept) >= MAX_SESSIONS:
         kept.remove(max(kept, key=lambda other: (other.player != acting_player, other.status)))
     return (*kept, session)
+
+
+def _cut_off(session: Session, end: SessionEnd) -> Session:
+    """End a session on the operator's side. A player who had already left it is not cut off."""
+    ended = _end(session, end)
+    return replace(ended, cut_off_at=end.arrival) if session.is_live else ended
 
 
 def _end(session: Session, end: SessionEnd) -> Session:

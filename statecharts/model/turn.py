@@ -94,9 +94,9 @@ class Turn(Struct, array_like=True, gc=False):
     deadline: Reading | None = None
     """When the current state times out, or None once the turn is decided."""
     extension: int = 0
-    """The time that the engine has added to the turn timer."""
+    """The time that the engine has added. It is used first, and meanwhile the bank stands still."""
     bank: int = 0
-    """The time bank, including what the engine has added to it."""
+    """The length of the time bank."""
     in_bank: bool = False
     """Whether the time bank has started."""
     buffer: int = 0
@@ -134,10 +134,14 @@ class Turn(Struct, array_like=True, gc=False):
     """Whether the engine has announced that it will not apply the decision."""
     batch_decision: bool = False
     """Whether the engine has asked for the decision in a batch."""
+    is_cut_off: bool = False
+    """Whether the clock has stopped because the operator cut the player off. It does so once."""
+    bank_before_extension: int = 0
+    """How much of the time bank had run when the engine last extended the turn."""
 
     @property
     def timer_end(self) -> Reading:
-        """The reading at which the turn timer expires."""
+        """The reading at which the turn timer and its extensions expire."""
         return START + self.turn_time + self.extension
 
     @property

@@ -130,6 +130,9 @@ Seconds = Annotated[float, Duration(allow_zero=True)]
 PositiveSeconds = Annotated[float, Duration()]
 BigBlinds = Annotated[float, Field(gt=0, le=1_000_000, allow_inf_nan=False, strict=True)]
 Factor = Annotated[float, Field(gt=0, le=100, allow_inf_nan=False, strict=True)]
+MAX_PROTECTION_USES = 64
+"""An account stores this many uses of all-in protection, so a higher limit could not be reached."""
+
 Count = Annotated[int, Field(ge=1, le=10_000, strict=True)]
 DisconnectReason = Literal["closed", "ping-timeout", "background", "kicked"]
 
@@ -287,13 +290,13 @@ class AllInProtection(Section):
     The player must face a bet and have money in the pot.
     """
 
-    uses: Count
+    uses: Annotated[int, Field(ge=1, le=MAX_PROTECTION_USES, strict=True)]
     """Uses per player and table, restored by `protection.reset`. The `protection_left` field of
     `turn.started` overrides this count."""
 
     not_for_reasons: Unique[DisconnectReason] = ()
     """Values of `reason` in `player.disconnected` that do not qualify. A missing or unknown reason
-    always qualifies."""
+    always qualifies, and so does `server-restart`."""
 
 
 class Advice(Section):

@@ -14,7 +14,7 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import Field, model_validator
 
 from statecharts.base.digests import digest128
-from statecharts.base.time import Reading, from_seconds
+from statecharts.base.time import SECOND, Reading, from_seconds
 from statecharts.policies.fields import (
     JOURNAL_CONTEXT,
     UNIQUE_ITEMS,
@@ -34,6 +34,9 @@ from statecharts.policies.fields import (
     find_tier_problems,
     normalize_variant,
 )
+
+CUT_OFF_STOP = 15 * SECOND
+"""Under every policy, a turn's clock stops for this long when the operator cuts its player off."""
 
 NO_GRACE_DEFAULTS: Mapping[str, object] = {
     "buffer_seconds": 0,
@@ -306,8 +309,17 @@ class Policy(Section):
 class Policies:
     """The available policies, by name and by digest, and the default."""
 
-    def __init__(self, policies: Mapping[str, Policy], default: str) -> None:
-        """Index the policies. `default` must be one of their names."""
+    def __init__(
+        self, policies: Mapping[str, Policy], default: str, cut_off_stop: int = CUT_OFF_STOP
+    ) -> None:
+        """Index the policies.
+
+        Args:
+            policies: The policies by name.
+            default: One of their names.
+            cut_off_stop: Replaces `CUT_OFF_STOP` if the policies' durations have been scaled.
+        """
+        self.cut_off_stop = cut_off_stop
         self.by_name = dict(policies)
         self.by_digest = {policy.digest: policy for policy in policies.values()}
         self.default = self.by_name[default]

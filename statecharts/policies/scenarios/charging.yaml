@@ -1,4 +1,4 @@
-# Only a decision that the engine applied is charged. Grace time that the player used always is.
+# Only a decision that the engine applied is charged. So is grace time, unless the turn is cancelled.
 # Rows start with a time in seconds. See statecharts/policies/README.md for the format.
 x-values:
   - &bet {to_call: 100, contributed: 50, pots: [450]}

@@ -61,12 +61,29 @@ scenarios:
       - [32, turn.acted]
     states: [[0, acting, 20], [20, time_bank, 80], [21, time_bank, 90], [32, idle]]
     time_bank_used: [[32, 2]]
-  - name: extension during the time bank counts as time bank use
+  - name: extension during the time bank is not time bank use
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450], time_bank_seconds: 10}]
       - [22, turn.extended, {seconds: 5}]
     states: [[0, acting, 20], [20, time_bank, 30], [22, time_bank, 35], [35, buffer, 38], [38, auto_action]]
-    time_bank_used: [[38, 15]]
+    time_bank_used: [[38, 10]]
+  - name: an extension during the time bank is not taken from the bank
+    events:
+      - [-5, player.connected]
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], time_bank_seconds: 10}]
+      - [25, turn.extended, {seconds: 30}]
+      - [55, turn.acted, {by: player}]
+    time_bank_used: [[55, 5]]
+  - name: the time bank stands still for each extension, and then runs again
+    events:
+      - [0, turn.started, {time_bank_seconds: 10}]
+      - [25, turn.extended, {seconds: 30}]
+      - [30, turn.extended, {seconds: 10}]
+      - [67, turn.acted, {by: player}]
+      - [100, turn.started, {time_bank_seconds: 10, hand_id: h2}]
+      - [123, turn.extended, {seconds: 30, turn_id: h2-1}]
+      - [124, turn.acted, {by: player, hand_id: h2}]
+    time_bank_used: [[67, 7], [124, 3]]
   - name: discard can be extended
     events:
       - [0, turn.started, {kind: discard, cards: [As, Kd, 7c]}]

@@ -35,14 +35,14 @@ scenarios:
       - [1, turn.started, {to_call: 100, contributed: 50, pots: [150]}]
       - [22, gateway.reset, {gateway: /gateways/a}]
       - [20, player.disconnected, {session_id: c1, source: /gateways/a, arrives: 22.5}]
-    states: [[1, acting, 21], [21, buffer, 24], [24, disconnection_grace, 39], [39, auto_action]]
-    decisions: [[39, fold, {rule: grace-expired}]]
+    states: [[1, acting, 21], [21, buffer, 24], [22, buffer, 39], [39, disconnection_grace, 54], [54, auto_action]]
+    decisions: [[54, fold, {rule: grace-expired}]]
   - name: late connect dated before a gateway reset does not open a session
     events:
       - [5, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
       - [9, gateway.reset, {gateway: /gateways/a}]
       - [8, player.connected, {session_id: c1, source: /gateways/a, arrives: 10}]
-    decisions: [[28, check, {rule: check-available}]]
+    decisions: [[43, check, {rule: check-available}]]
   - name: duplicate connect marked sole does not close newer sessions
     events:
       - [0, player.connected, {session_id: c1, sole: true}]

@@ -1,4 +1,4 @@
-# Gateways that stop sending heartbeats. The turn ends at 20 s.
+# Gateways that stop sending heartbeats. The turn ends at 20 s, or 15 s later if the player is cut off.
 policy: adda52
 x-values:
   - &connect [0, player.connected]
@@ -7,8 +7,8 @@ x-values:
   - &ttl {ttl_seconds: 2.5}
   - &lasting {ttl_seconds: 60}
   - &connected [[23, fold, {rule: turn-timeout}]]
-  - &recovered [[38, fold, {rule: turn-timeout}]]
-  - &grace [[38, fold, {rule: grace-expired}]]
+  - &recovered [[53, fold, {rule: turn-timeout}]]
+  - &grace [[53, fold, {rule: grace-expired}]]
 scenarios:
   - name: an expiry after the turn ends counts from the last heartbeat
     events: [*connect, *bet, [19.5, gateway.heartbeat, *ttl]]
@@ -74,10 +74,10 @@ scenarios:
     decisions: *grace
   - name: unknown presence earns the buffer, and no rule claims that the player was disconnected
     events: [*connect, *free, [5, gateway.heartbeat, *ttl]]
-    decisions: [[23, check, {rule: turn-timeout}]]
+    decisions: [[38, check, {rule: turn-timeout}]]
   - name: a recovery before the turn ends keeps the grace period
     events: [*connect, *bet, [5, gateway.heartbeat, *ttl], [19, gateway.heartbeat, *lasting]]
     decisions: *recovered
   - name: a recovery in the buffer keeps the grace period
-    events: [*connect, *bet, [5, gateway.heartbeat, *ttl], [21, gateway.heartbeat, *lasting]]
-    states: [[0, acting, 20], [20, buffer, 23], [23, returned, 38], [38, auto_action]]
+    events: [*connect, *bet, [5, gateway.heartbeat, *ttl], [36, gateway.heartbeat, *lasting]]
+    states: [[0, acting, 20], [7.5, acting, 35], [35, buffer, 38], [38, returned, 53], [53, auto_action]]

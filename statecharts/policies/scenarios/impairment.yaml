@@ -35,10 +35,17 @@ scenarios:
       - [0.5, gateway.reset, *reset]
       - [1, player.connected, {session_id: s2}]
       - [0, turn.started, {<<: *adda52, arrives: 1.5}]
-    decisions: [[38, fold]]
+    decisions: [[53, fold]]
+  - name: a reset that is dated before the turn counts if it arrives during it
+    events:
+      - [-9, player.connected]
+      - [-5, player.disconnected]
+      - [0, turn.started, {policy: adda52}]
+      - [-1, gateway.reset, {<<: *reset, arrives: 2}]
+    decisions: [[23, check]]
   - name: the gateway of either of two sessions counts
     events: [*connect, [-1, player.connected, *elsewhere], [0, turn.started, *adda52], [5, gateway.heartbeat, *ttl]]
-    decisions: [[38, fold, {rule: turn-timeout}]]
+    decisions: [[53, fold, {rule: turn-timeout}]]
   - name: a crash counts although the player replaced the session before it was detected
     events:
       - *connect
@@ -63,15 +70,15 @@ scenarios:
       - [-8, gateway.heartbeat, {ttl_seconds: 60}]
       - [0, turn.started, {policy: adda52}]
     decisions: [[20, check]]
-  - name: a gateway that has stopped impairs the turns of its absent players for five minutes
+  - name: a gateway that has stopped impairs the turns of the players it cut off for five minutes
     events:
       - *connect
       - [0, gateway.heartbeat, *ttl]
       - [0.5, gateway.reset, *reset]
-      - [10, turn.started, *party]
+      - [20, turn.started, *party]
       - [400, turn.started, {<<: *party, hand_id: h2}]
       - [500, turn.started, {<<: *party, hand_id: h3}]
-    decisions: [[33, all_in], [420, all_in], [520, fold]]
+    decisions: [[43, all_in], [420, all_in], [520, fold]]
 
   # The time that it gets
   - name: a failure in the buffer restores the time bank
@@ -97,7 +104,7 @@ scenarios:
     time_bank_used: [[28, 0]]
   - name: the buffer runs although the policy would give this player none
     events: [*connect, [0, turn.started], [5, gateway.reset, *reset]]
-    decisions: [[23, check]]
+    decisions: [[38, check]]
   - name: neither an earlier disconnect nor a limit denies the grace period
     events:
       - *connect
@@ -114,18 +121,18 @@ scenarios:
       - *connect
       - [0, turn.started, *ggpoker]
       - [5, gateway.reset, *reset]
-      - [150, turn.started, {<<: *ggpoker, hand_id: h2}]
+      - [160, turn.started, {<<: *ggpoker, hand_id: h2}]
       - [200, player.connected, {session_id: s2}]
       - [200, turn.started, {<<: *ggpoker, hand_id: h3}]
       - [205, player.disconnected, {session_id: s2}]
-    decisions: [[140, fold], [170, fold], [325, fold]]
+    decisions: [[155, fold], [180, fold], [325, fold]]
   - name: a reconnect does not shorten the grace period
     events:
       - *connect
       - [0, turn.started, {<<: *bet, policy: pokermagnet}]
       - [5, gateway.reset, *reset]
-      - [25, player.connected, {session_id: s2}]
-    decisions: [[60, fold]]
+      - [40, player.connected, {session_id: s2}]
+    decisions: [[75, fold]]
   - name: nor does an earlier one, and a late one still earns the minimum time
     events:
       - *connect
@@ -136,7 +143,7 @@ scenarios:
       - [99, gateway.heartbeat, *ttl]
       - [100, turn.started, {<<: *bet, policy: pokermagnet, hand_id: h2}]
       - [158, player.connected, *elsewhere]
-    decisions: [[60, fold], [168, fold]]
+    decisions: [[75, fold], [168, fold]]
   - name: so does one that a silent gateway may be hiding, once
     events:
       - *connect
@@ -187,4 +194,4 @@ scenarios:
       - [400, turn.started, {policy: adda52}]
       - [450, player.connected, {session_id: s2}]
       - [450, turn.started, {<<: *adda52, hand_id: h2}]
-    decisions: [[420, check, {rule: check-available}], [488, fold, {rule: grace-expired}]]
+    decisions: [[420, check, {rule: check-available}], [503, fold, {rule: grace-expired}]]

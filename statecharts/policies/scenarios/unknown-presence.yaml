@@ -9,12 +9,12 @@ scenarios:
       - *connect
       - [0, turn.started, {policy: relax, to_call: 100, contributed: 50, pots: [450], time_bank_seconds: 60}]
       - *silent
-    decisions: [[100, fold]]
-    time_bank_used: [[100, 0]]
+    decisions: [[115, fold]]
+    time_bank_used: [[115, 0]]
     advice: []
   - name: the player checks although the policy folds disconnected players
     events: [*connect, [0, turn.started, {policy: ninestacks}], *silent]
-    decisions: [[95, check, {rule: turn-timeout}]]
+    decisions: [[110, check, {rule: turn-timeout}]]
     advice: []
   - name: all-in protection applies and is not used up
     events:
@@ -24,14 +24,14 @@ scenarios:
       - [30, player.disconnected]
       - [31, gateway.heartbeat, {ttl_seconds: 60}]
       - [40, turn.started, {policy: partypoker-classic, hand_id: h2, to_call: 100, contributed: 50, pots: [450]}]
-    decisions: [[23, all_in], [60, all_in]]
+    decisions: [[38, all_in], [60, all_in]]
   - name: a recovery does not start the shorter time that follows a reconnect
     events:
       - *connect
       - [0, turn.started, {policy: pokermagnet, to_call: 100, contributed: 50, pots: [450]}]
       - *silent
-      - [25, gateway.heartbeat, {ttl_seconds: 60}]
-    decisions: [[60, fold, {rule: turn-timeout}]]
+      - [40, gateway.heartbeat, {ttl_seconds: 60}]
+    decisions: [[75, fold, {rule: turn-timeout}]]
   - name: the grace budget is not charged
     events:
       - *connect

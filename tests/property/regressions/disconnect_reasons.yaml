@@ -50,4 +50,4 @@ scenarios:
       - [1, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [12, gateway.reset, {gateway: /gateway}]
       - [5, player.disconnected, {reason: background, source: /gateway, arrives: 13}]
-    decisions: [[24, fold, {rule: no-grace}]]
+    decisions: [[39, all_in]]  # The reset found the session live, and nothing takes that back.

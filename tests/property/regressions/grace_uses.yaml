@@ -31,4 +31,4 @@ scenarios:
       - [15, gateway.heartbeat, {ttl_seconds: 2.5, source: /gw}]
       - [25, gateway.heartbeat, {ttl_seconds: 60, source: /gw}]
       - [18, player.disconnected, {session_id: s1, source: /gw, arrives: 25.1}]
-    decisions: [[53, fold, {rule: grace-expired}]]
+    decisions: [[68, fold, {rule: grace-expired}]]

@@ -25,14 +25,14 @@ scenarios:
       - [1, player.connected, {session_id: a1, source: /gateway-a}]
       - [21, gateway.reset, {gateway: /gateway-a, source: /gateway-a}]
       - [19, gateway.reset, {gateway: /gateway-a, source: /gateway-a, arrives: 22}]
-    decisions: [[38, fold, {rule: grace-expired}]]
+    decisions: [[53, fold, {rule: grace-expired}]]
   - name: session older than two gateway resets ended at the first
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [150], source: /engine}]
       - [10, gateway.reset, {gateway: /gateway-a, source: /gateway-a}]
       - [21, gateway.reset, {gateway: /gateway-a, source: /gateway-a}]
       - [9, player.connected, {session_id: a1, source: /gateway-a, arrives: 22}]
-    decisions: [[38, fold, {rule: grace-expired}]]
+    decisions: [[53, fold, {rule: grace-expired}]]
   # Session order. The rule is `check-available` only for a disconnected player.
   - name: disconnect that overtakes a connect with the same time ends the session
     events:

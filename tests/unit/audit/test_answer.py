@@ -224,10 +224,10 @@ def test_expired_heartbeat() -> None:
 def test_recovery_after_the_deadline_is_not_a_reconnect() -> None:
     first, second = (
         TimedEvent("gateway.heartbeat", at, {"ttl_seconds": ttl}, source=FOLDED[0].source)
-        for at, ttl in [(5, 2), (50, 60)]
+        for at, ttl in [(5, 2), (65, 60)]
     )
-    text = answer(*FOLDED[:2], first, second, CLOSED)
-    assert "recovery was reported at 20:15:50.000" in text
+    text = answer(*FOLDED[:2], first, second, TimedEvent("turn.acted", 70, DECISION_APPLIED))
+    assert "recovery was reported at 20:16:05.000" in text
     assert "reconnect" not in text
 
 

@@ -2,6 +2,10 @@
 
 from actors import policy as policies
 from actors.policy.scaling import scale_policies
+from actors.policy.scenarios import START, encode_event
+from actors.shard.shard import Shard
+from statecharts.base.time import SECOND
+from statecharts.messages.events import decode
 from statecharts.policies.fields import MIN_SECONDS
 from statecharts.policies.policy import Policy
 
@@ -22,6 +26,13 @@ def test_only_durations_are_scaled() -> None:
     scaled = scale_policies(policies.with_default(slow), 10)
     assert scaled.default.model_dump() == fast.model_dump()
     assert scaled.by_name["adda52"].disconnect_report_seconds == 0.3
+
+
+def test_stop_for_a_player_who_is_cut_off_is_scaled() -> None:
+    shard = Shard(scale_policies(policies.load_bundled(), 15))
+    for name, data in ("turn.started", {}), ("player.disconnected", {"reason": "server-restart"}):
+        shard.apply(decode(encode_event(name, START, name, data)), START)
+    assert shard.deadlines.next() == (START + 21 * SECOND, ("t1", 1))
 
 
 def test_durations_are_recognisable_by_name() -> None:

@@ -92,7 +92,11 @@ INVALID_FILES = [
     ),
     (
         "name: x\ngrace: [{seconds: 15}]\nall_in_protection: {uses: 1.5}\n",
-        (3, "all_in_protection.uses", "must be a whole number from 1 to 10000"),
+        (3, "all_in_protection.uses", "must be a whole number from 1 to 64"),
+    ),
+    (
+        "name: x\ngrace: [{seconds: 15}]\nall_in_protection: {uses: 65}\n",
+        (3, "all_in_protection.uses", "must be a whole number from 1 to 64"),
     ),
     (
         "name: x\ngrace: [{seconds: 15}]\nadvice:\n  - {advise: sit_out}\n",

@@ -141,3 +141,11 @@ def test_disconnect_after_the_turn_earns_nothing_by_overtaking_the_tick() -> Non
     run.send("turn.started", 0, 0)
     run.send("player.disconnected", 21, 100, tick=False)
     assert run.decisions() == [23]
+
+
+def test_reset_that_waits_in_a_backlog_still_stops_the_clock() -> None:
+    run = Run()
+    run.send("player.connected", 0, 0)
+    run.send("turn.started", 0, 0, policy="gridpoker", format="tournament")
+    run.send("gateway.reset", 17, 25, tick=False)
+    assert run.decisions() == [35]

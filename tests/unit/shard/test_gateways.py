@@ -70,7 +70,7 @@ def test_backlog_does_not_delay_an_expiry(shard: Shard) -> None:
     assert shard.gateways.next_expiry() == (START + 7 * SECOND, "/scenario")
 
 
-@pytest.mark.parametrize(("last_heartbeat", "decided"), [(19, 47), (29, 32)])
+@pytest.mark.parametrize(("last_heartbeat", "decided"), [(19, 62), (29, 32)])
 def test_outage_does_not_hide_a_crash_from_an_ended_turn(last_heartbeat: int, decided: int) -> None:
     shard = Shard(load_bundled())
     apply(shard, 0, "player.connected")
@@ -102,7 +102,8 @@ def test_gateway_is_forgotten_and_only_a_crash_is_reported(shard: Shard, restart
         apply(shard, 2, "player.connected", session_id="s2")
     steps = shard.fire(START + 300 * SECOND).steps
     assert sum(isinstance(step, GatewayExpiry) for step in steps) == restarts
-    assert shard.gateways.silent == {"/scenario"}
+    assert (shard.gateways.silent if restarts else shard.gateways.stopped) == {"/scenario"}
+    assert not shard.gateways.silent & shard.gateways.stopped
 
     steps = shard.fire(START + 305 * SECOND).steps
     assert not any(isinstance(step, GatewayExpiry) for step in steps)

@@ -91,7 +91,9 @@ def test_every_admission_and_decision_row_is_reached() -> None:
     ],
 )
 def test_basis_comes_from_the_policy_in_use(policy: str, rule: str, basis: Basis) -> None:
-    found = {item.basis for item in decisions() if (item.policy.name, item.rule) == (policy, rule)}
+    turns = (step.seat.turn for step in outcomes())
+    made = (turn.decision for turn in turns if turn and turn.decision and not turn.impairment)
+    found = {item.basis for item in made if (item.policy.name, item.rule) == (policy, rule)}
     assert found == {basis}
 
 

@@ -26,7 +26,7 @@ GATEWAY = {"source": "/gateway/1"}
 TTL = {"ttl_seconds": 2.5}
 SESSION = {"player_id": "p1", "session_id": "s1"}
 CONNECTED_TIMEOUT = [("u1", "fold", "turn-timeout", 23)]
-GRACE_EXPIRED = [("u1", "fold", "grace-expired", 38)]
+GRACE_EXPIRED = [("u1", "fold", "grace-expired", 53)]
 
 
 async def start_gateway_and_turn(harness: WorkerHarness) -> None:
@@ -60,12 +60,12 @@ async def test_one_heartbeat_serves_every_shard(
         await send_heartbeats(harness, seconds, ahead)
         assert harness.worker.counts["gateway_expiries"] == 0
         assert harness.worker.counts["redeliveries"] == 0
-        await harness.advance(20)
+        await harness.advance(35)
         assert harness.worker.counts["gateway_expiries"] == 4
         assert harness.decisions() == expected
 
 
-@pytest.mark.parametrize(("silence", "deadline"), [(0, 23), (10, 38)])
+@pytest.mark.parametrize(("silence", "deadline"), [(0, 23), (10, 53)])
 async def test_backlog_neither_hides_nor_invents_a_silent_gateway(
     silence: int, deadline: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -85,19 +85,19 @@ async def test_backlog_neither_hides_nor_invents_a_silent_gateway(
         await send_heartbeats(harness, 12 - silence)
         assert harness.outputs == []
         caught_up.set()
-        await send_heartbeats(harness, 12)
+        await send_heartbeats(harness, 27)
         assert harness.decisions() == [("u1", "fold", "turn-timeout", deadline)]
 
 
 async def test_heartbeat_does_not_overtake_a_disconnect() -> None:
     async with running_worker(Options(commit_interval_seconds=0.5)) as harness:
         await start_gateway_and_turn(harness)
-        await harness.advance(25.1)
+        await harness.advance(40.1)
         await harness.publish("player.disconnected", SESSION, attributes=GATEWAY)
         await harness.publish("gateway.heartbeat", TTL, key=HEARTBEAT_KEY, attributes=GATEWAY)
         await send_heartbeats(harness, 15)
         states = [change["to"] for change in harness.payloads("seat.changed")]
-        assert states == ["buffer", "disconnection_grace", "auto_action"]
+        assert states == ["acting", "buffer", "disconnection_grace", "auto_action"]
 
 
 async def test_gateway_that_lives_and_dies_without_a_worker_expires() -> None:
@@ -170,7 +170,7 @@ async def test_short_stall_of_the_stream_costs_no_grace_period(
         await send_heartbeats(harness, 1, ahead)  # It then crashes, just before the turn ends.
         await harness.advance(1.3)
         stream.resume()
-        await harness.advance(20)
+        await harness.advance(35)
         assert harness.decisions() == GRACE_EXPIRED
 
 

@@ -130,7 +130,7 @@ async def test_stalled_gateway_link_does_not_fold_a_player_with_a_time_bank(stal
         await harness.publish("player.connected", SESSION)
         await harness.start_turn(time_bank_seconds=60, contributed=0)
         delayed = []
-        for second in range(30):
+        for second in range(45):
             delayed.append(second)
             while delayed and not stalls_at <= second < stalls_at + 3:
                 data = {"ttl_seconds": 2.5}

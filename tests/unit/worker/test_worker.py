@@ -106,7 +106,7 @@ async def test_gateway_reset_disconnects_its_sessions() -> None:
         await harness.start_turn(to_call=0)
         await harness.advance(1)
         await harness.publish("gateway.reset", {"gateway": "/engine"}, subject="-", key="all")
-        await harness.advance(23)  # The turn is impaired, so the buffer runs.
+        await harness.advance(38)  # The clock stops for 15 s, and the buffer runs.
         assert [rule for _, _, rule, _ in harness.decisions()] == ["check-available"]
 
 
@@ -132,7 +132,7 @@ async def test_gateway_survives_an_outage_and_expires_when_it_dies(
         assert harness.worker.counts["gateway_expiries"] == 0
         await harness.kill()
         harness.start()
-        await harness.advance(30)
+        await harness.advance(45)
         assert harness.worker.counts["gateway_expiries"] == 1
         assert [payload["connected"] for payload in harness.payloads("decision.made")] == [False]
 
