@@ -169,7 +169,7 @@ for component; do
     tools)
         require dot graphviz
         require npm npm
-        require systemd-analyze systemd
+        [ "$(uname)" != Linux ] || require systemd-analyze systemd
         has promtool || apt_install_server prometheus ||
             missing promtool "install the package prometheus"
         ;;

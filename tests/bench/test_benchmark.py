@@ -14,6 +14,7 @@ from tests.bench.parts import PARTS
 from tests.bench.peers import task_queues
 from tests.bench.report import BenchmarkError, Figure, Result
 from tests.support.rabbitmq.nodes import Node
+from tests.support.tools import require_linux
 
 
 def test_wrong_decisions_are_detected() -> None:
@@ -45,6 +46,7 @@ async def test_unexpected_decision_fails_the_measurement(shared_node: Node) -> N
 @pytest.mark.slow
 @pytest.mark.usefixtures("installation", "postgres")
 def test_quick_run_reports_every_part_and_figure(tmp_path: Path) -> None:
+    require_linux("the CPU times in /proc")
     output = tmp_path / "bench.json"
     command = [sys.executable, "-m", "tests.bench", "--quick", "--json", str(output)]
     printed = subprocess.check_output(command, cwd=Path(__file__).parents[2], text=True)

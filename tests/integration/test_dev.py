@@ -13,8 +13,8 @@ import pytest
 from actors.audit.database import Archive
 from actors.broker.node import Installation, wait_until
 from tests.conftest import Broker
-from tests.support.rabbitmq.nodes import is_in_use
 from tests.support.service import Service
+from tests.support.tools import is_in_use
 
 SCALED = ("--time-scale", "20")
 

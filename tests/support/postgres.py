@@ -15,6 +15,7 @@ from typing import Self
 import psycopg
 
 from actors.broker.node import LOCALHOST, ProcessGroup, free_ports
+from tests.support.tools import require_linux
 
 TIMEOUT_SECONDS = 60
 
@@ -90,6 +91,7 @@ class Postgres:
     @contextmanager
     def frozen(self) -> Iterator[None]:
         """Suspend the server's processes. Its connections stay open, and nothing is answered."""
+        require_linux("the list of child processes in /proc")
         assert self._process is not None
         os.kill(leader := self._process.leader.pid, signal.SIGSTOP)
         # Each child has a process group of its own.

@@ -1,8 +1,10 @@
 """External programs that some tests need."""
 
 import os
+import platform
 import shutil
 import subprocess
+from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
@@ -16,6 +18,12 @@ def skip_or_fail(reason: str) -> NoReturn:
     if os.environ.get("CI") == "true":
         pytest.fail(reason)
     pytest.skip(reason)
+
+
+def require_linux(feature: str) -> None:
+    """Skip a test on other systems, even in CI, because nothing can be installed to run it."""
+    if platform.system() != "Linux":
+        pytest.skip(f"needs Linux for {feature}")
 
 
 def require_program(program: str, component: str) -> None:
@@ -49,3 +57,13 @@ def run_tool(program: str | Path, *arguments: str | Path, cwd: Path | None = Non
     )
     assert result.returncode == 0, result.stdout
     return result.stdout
+
+
+def is_in_use(directory: str) -> bool:
+    """Return whether any process has the directory in its environment."""
+    require_linux("the processes' environments in /proc")
+    for environment in Path("/proc").glob("[0-9]*/environ"):
+        with suppress(OSError):  # the process has exited, or belongs to another user
+            if directory.encode() in environment.read_bytes():
+                return True
+    return False

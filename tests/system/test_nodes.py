@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from actors.broker.node import Installation, NodeError, find_installation, installations, wait_until
-from tests.support.rabbitmq.nodes import BrokerMissingError, Node, find, is_in_use
+from tests.support.rabbitmq.nodes import BrokerMissingError, Node, find
 from tests.support.service import ROOT
+from tests.support.tools import is_in_use
 
 DIE_WITH_A_FROZEN_NODE = """
 import os, signal

@@ -11,7 +11,8 @@ import pytest
 
 from actors.broker.node import LOCALHOST, Installation, free_ports, home, wait_until
 from tests.support.clients import CLIENTS, install_client
-from tests.support.rabbitmq.nodes import Node, is_in_use
+from tests.support.rabbitmq.nodes import Node
+from tests.support.tools import is_in_use
 
 Pytest = Callable[..., subprocess.CompletedProcess[str]]
 

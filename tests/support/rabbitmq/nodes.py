@@ -4,8 +4,7 @@ import os
 import signal
 import socket
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from pathlib import Path
+from contextlib import contextmanager
 from typing import Literal
 
 import pamqp.commands
@@ -153,12 +152,3 @@ def _server_version(port: int) -> str:
     if not isinstance(frame, pamqp.commands.Connection.Start):
         raise ConnectionResetError
     return str(frame.server_properties["version"])
-
-
-def is_in_use(directory: str) -> bool:
-    """Return whether any process has the directory in its environment."""
-    for environment in Path("/proc").glob("[0-9]*/environ"):
-        with suppress(OSError):  # the process has exited, or belongs to another user
-            if directory.encode() in environment.read_bytes():
-                return True
-    return False

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from actors.broker.node import wait_until
+from tests.support.tools import require_linux
 
 _IMAGE_BYTES = 2 << 30
 _EXT4_IOC_SHUTDOWN = 0x8004587D
@@ -62,6 +63,7 @@ def temporary_disk(directory: Path) -> Iterator[Disk]:
     Raises:
         DiskUnavailableError: Without root, mkfs.ext4 or a loop device.
     """
+    require_linux("loop devices")
     if os.geteuid() != 0 or not shutil.which("mkfs.ext4"):
         raise DiskUnavailableError("mounting a disk image needs root and mkfs.ext4")
     directory.mkdir()

@@ -28,7 +28,7 @@ from tests.support.archiver import archiver_process
 from tests.support.cli import invoke
 from tests.support.clients import betting_turn, watch
 from tests.support.service import Service
-from tests.support.tools import require_program
+from tests.support.tools import require_linux, require_program
 from tests.system.chaos.hosts import Network, can_create_namespaces, deploy_cluster
 from tests.system.chaos.plans import POLICY
 
@@ -240,6 +240,7 @@ SMOKE = "everyone-on-isolated-node"
 
 @pytest.fixture
 def network(installation: Installation, case: Case, tmp_path: Path) -> Iterator[Network]:
+    require_linux("network namespaces")
     if not can_create_namespaces():
         pytest.skip("creating network namespaces needs root")
     for program in ("ip", "nft"):

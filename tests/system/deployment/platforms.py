@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from actors.broker.node import LOCALHOST, free_ports
+from tests.support.tools import require_linux
 from tests.system.deployment.files import (
     DEPLOY,
     Document,
@@ -299,6 +300,7 @@ def _unit(machine: Machine, name: str) -> Program:
 
 def on_systemd(site: Site) -> Platform:
     """Install every unit on one machine, by running the `install` commands in their comments."""
+    require_linux("GNU install, which the units' instructions use")
     machine = site.machine("host", LOCALHOST, f"{LOCALHOST}:5672")
     files = sorted(site.checkout.glob("deploy/systemd/*"))
     for file in files:

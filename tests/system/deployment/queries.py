@@ -11,6 +11,7 @@ from prometheus_client import generate_latest
 from actors.audit.archiver import Archiver
 from actors.audit.database import Archive
 from tests.support.telemetry import samples, scrape
+from tests.support.tools import require_linux
 from tests.support.workers import running_worker
 
 SERIES = re.compile(r"\b((?:seatwarden|process)_\w+)(?:\{([^}]*)\})?")
@@ -65,6 +66,7 @@ def query_errors(expressions: Iterable[str], exported: ExportedMetrics) -> Itera
 
 async def exported_metrics() -> ExportedMetrics:
     """Scrape an archiver, and a worker that has processed two turns."""
+    require_linux("the process metrics")
     async with running_worker() as harness:
         await harness.start_turn("u1", to_call=0, turn_seconds=1)
         await harness.start_turn("u2", subject="t2/1", format="tournament")

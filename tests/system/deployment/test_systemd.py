@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.tools import run_tool
+from tests.support.tools import require_linux, run_tool
 from tests.system.deployment.files import DEPLOY, unit
 
 UNITS = sorted((DEPLOY / "systemd").glob("*.service"))
@@ -17,6 +17,7 @@ MAX_EXPOSURE = 1.5
 
 @pytest.mark.parametrize("file", UNITS)
 def test_unit_is_valid(file: Path, tmp_path: Path) -> None:
+    require_linux("systemd-analyze")
     copy = tmp_path / file.name
     copy.write_text(file.read_text().replace("/opt/seatwarden/bin/seatwarden", "/bin/true"))
     assert run_tool("systemd-analyze", "verify", "--man=no", copy) == ""
@@ -24,6 +25,7 @@ def test_unit_is_valid(file: Path, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("file", UNITS)
 def test_unit_is_sandboxed(file: Path) -> None:
+    require_linux("systemd-analyze")
     report = run_tool("systemd-analyze", "security", "--offline=true", "--no-pager", file)
     (exposure,) = re.findall(r"Overall exposure level for \S+: ([\d.]+)", report)
     assert float(exposure) <= MAX_EXPOSURE

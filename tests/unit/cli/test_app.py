@@ -22,6 +22,7 @@ from actors.cli.app import HELP_SECTIONS
 from actors.contract import files
 from tests.support.cli import app, invoke
 from tests.support.service import ROOT
+from tests.support.tools import require_linux
 
 INTERRUPT_SCRIPT = """
 import os, signal, sys
@@ -117,6 +118,7 @@ def run(arguments: list[str], out: int | IO[bytes], tmp_path: Path) -> tuple[int
 
 @pytest.mark.parametrize("arguments", COMMANDS, ids=" ".join)
 def test_full_disk_is_reported(arguments: list[str], tmp_path: Path) -> None:
+    require_linux("/dev/full")
     with Path("/dev/full").open("wb") as full:
         status, err = run(arguments, full, tmp_path)
     assert status == 2

@@ -22,6 +22,7 @@ from actors.worker.telemetry.metrics import MAX_GATEWAY_LABELS, OTHER_GATEWAYS, 
 from statecharts.base.states import State
 from statecharts.messages.events import decode
 from tests.support.telemetry import counts, observed, samples, scrape
+from tests.support.tools import require_linux
 from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, running_worker, settle
 from tests.support.workload import MixedWorkload
 
@@ -326,6 +327,7 @@ async def test_labels_contain_no_ids() -> None:
 
 
 async def test_every_metric_is_documented_with_its_labels() -> None:
+    require_linux("the process metrics")
     guide = (Path(__file__).parents[4] / "deploy" / "monitoring.md").read_text()
     rows = re.findall(r"^\| (`(?:seatwarden|process)_[^|]+)\|([^|]*)\|", guide, re.MULTILINE)
     documented = {
