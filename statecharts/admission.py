@@ -348,6 +348,8 @@ def _admit_outage(step: Step, outage: Outage) -> Admission:
     if outage.end < outage.start:
         turn.clock = turn.clock.shift(outage.end - outage.start)
         turn.skew += outage.start - outage.end
+        if turn.cut_off_at is not None:
+            turn.cut_off_at += outage.end - outage.start
     elif outage.end > turn.clock.started:
         turn.clock = turn.clock.stop([(outage.start, outage.end)])
     # Even if nothing was stopped: a new owner's slow clock can hide the length of a handover.

@@ -11,12 +11,14 @@ Nobody can know what the player would have done without the failure. An impaired
 the most time that its policy could give (`entitlements`), and costs the player nothing (`actions`).
 Under a policy without a grace period that is no time at all, so being cut off also stops the turn's
 clock, once, while the player comes back. Only this module sets `Turn.impairment` and
-`Turn.is_cut_off`, and nothing clears them.
+`Turn.cut_off_at`, and nothing clears them.
 """
 
 from collections.abc import Iterable
 
 from statecharts.base.states import Impairment
+from statecharts.base.time import Instant, Reading
+from statecharts.model.clock import TurnClock
 from statecharts.model.presence import (
     Presence,
     Session,
@@ -33,23 +35,24 @@ def record_start(step: Step) -> None:
     seat, started = step.seat, step.turn.clock.started
     _update(step, tuple(item for item in seat.sessions if item.opened <= step.date))
     lost = [item for item in seat.sessions if started <= (item.cut_off_at or 0) <= step.at]
-    earlier = tuple(item for item in seat.sessions if item.opened <= started)
+    earlier = tuple(item for item in seat.sessions if item.opened <= max(started, step.date))
     if find_presence(earlier, seat.player, None) is not Presence.CONNECTED:
         lost += current_sessions(earlier, seat.player)
-    _stop_clock(step, lost)
+    _record_cut_off(step, lost)
 
 
 def record_presence(step: Step, before: Sessions) -> None:
     """Apply a presence event to the open turn, given the seat's sessions before it."""
     _update(step, before)
     known = {(item.id, item.cut_off_at) for item in before}
-    _stop_clock(step, (it for it in step.seat.sessions if (it.id, it.cut_off_at) not in known))
+    _record_cut_off(step, (it for it in step.seat.sessions if (it.id, it.cut_off_at) not in known))
 
 
 def record_clock_fault(step: Step, cause: Impairment) -> None:
     """Record that the service has stopped or moved the turn's clock."""
     step.turn.clock_fault = step.turn.clock_fault or cause
     _update(step, ())
+    _stop_clock(step)
 
 
 def is_silent(step: Step, session: Session) -> bool:
@@ -70,7 +73,7 @@ def _update(step: Step, before: Sessions) -> None:
     turn.impairment = turn.impairment or _find_gateway_failure(step, before) or clock_fault
 
 
-def _stop_clock(step: Step, sessions: Iterable[Session]) -> None:
+def _record_cut_off(step: Step, sessions: Iterable[Session]) -> None:
     """Stop the turn's clock if the player was cut off from one of these sessions recently."""
     seat, turn = step.seat, step.turn
     for session in sessions:
@@ -78,13 +81,23 @@ def _stop_clock(step: Step, sessions: Iterable[Session]) -> None:
             continue
         # A reset from 17 s may wait in the queue until 25 s, ahead of the tick for a deadline at
         # 20 s. A stop from 25 s would not move that deadline, and the tick would fold the player.
-        start = min(session.cut_off_at, seat.deadline or step.at)
-        end = start + step.context.cut_off_stop
-        if end > turn.clock.started:
+        start = Instant(min(session.cut_off_at, seat.deadline or step.at))
+        if _end_of_stop(step, start) > turn.clock.started:
             is_suspended = session.status is SessionStatus.SUSPENDED
             cause = Impairment.GATEWAY_SILENT if is_suspended else Impairment.GATEWAY_RESET
-            turn.clock = turn.clock.stop([(start, end)])
-            turn.is_cut_off, turn.impairment = True, turn.impairment or cause
+            turn.cut_off_at, turn.impairment = start, turn.impairment or cause
+            _stop_clock(step)
+
+
+def _stop_clock(step: Step) -> None:
+    if (start := step.turn.cut_off_at) is not None:
+        step.turn.clock = step.turn.clock.stop([(start, _end_of_stop(step, start))])
+
+
+def _end_of_stop(step: Step, start: Instant) -> Instant:
+    # Outages do not count. If the worker's clock steps forward by 15 s, no time has passed in which
+    # the player could have come back.
+    return TurnClock(start, step.context.outages).instant(Reading(step.context.cut_off_stop))
 
 
 def _find_gateway_failure(step: Step, before: Sessions) -> Impairment | None:

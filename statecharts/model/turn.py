@@ -134,10 +134,15 @@ class Turn(Struct, array_like=True, gc=False):
     """Whether the engine has announced that it will not apply the decision."""
     batch_decision: bool = False
     """Whether the engine has asked for the decision in a batch."""
-    is_cut_off: bool = False
-    """Whether the clock has stopped because the operator cut the player off. It does so once."""
+    cut_off_at: Instant | None = None
+    """When the clock stopped because the operator had cut the player off. It does so once."""
     bank_before_extension: int = 0
     """How much of the time bank had run when the engine last extended the turn."""
+
+    @property
+    def is_cut_off(self) -> bool:
+        """Whether the operator has cut the player off (see `model.impairment`)."""
+        return self.cut_off_at is not None
 
     @property
     def timer_end(self) -> Reading:

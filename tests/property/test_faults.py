@@ -16,7 +16,7 @@ from hypothesis import currently_in_test_context, given, note, settings
 from hypothesis import strategies as st
 
 from statecharts.base.time import MILLISECOND
-from statecharts.policies.policy import Policies, Policy
+from statecharts.policies.policy import CUT_OFF_STOP, Policies, Policy
 from tests.property.cluster import (
     HORIZON,
     THRESHOLD,
@@ -198,7 +198,7 @@ def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> Result:
     assert faulty.by_player or faulty.ended >= normal.ended - tolerance
     has_gained = faulty.ended > normal.ended or action(faulty) != action(normal)
     if not (faulty.start_error and has_gained):
-        assert min(faulty.bank_used, play.bank) <= normal.bank_used
+        assert faulty.bank_used <= normal.bank_used
         assert faulty.budget_left >= normal.budget_left - tolerance
         assert uses_protection(policy, faulty) <= uses_protection(policy, normal)
     return faulty
@@ -207,6 +207,9 @@ def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> Result:
 def longest_stop(play: Play, faults: Sequence[Fault]) -> int:
     """Return for how much real time the turn's clock may stop."""
     stopped = play.pause[1] if play.pause else 0
+    is_lost = any(socket.cause in ("crash", "restart") for socket in play.sockets)
+    if is_lost or any(isinstance(fault, HeartbeatGap) for fault in faults):
+        stopped += CUT_OFF_STOP // MILLISECOND
     for fault in faults:
         if isinstance(fault, BrokerDown | Handover):
             stopped += TICK_INTERVAL + fault.length + THRESHOLD
@@ -404,6 +407,11 @@ def test_reconnect_that_overtakes_a_tick_makes_no_time_free(policy: Policy) -> N
     )
 
 
+def test_extension_that_an_outage_makes_punctual_is_not_charged_as_time_bank() -> None:
+    play = Play(online(), bank=5000, extended=29_000)
+    assert run(ADDA52, play, BrokerDown(22_000, 8000)).bank_used == 5000
+
+
 def test_second_session_that_overtakes_a_tick_keeps_the_time_bank() -> None:
     play = Play([*online(), Socket(20_250, NEVER, "closed", sole=False)], bank=5000)
     assert run(RELAX, play, Overload(15_000, 10_000, 500)).bank_used == 5000
@@ -431,12 +439,6 @@ def test_wrong_clock_charges_for_the_protection_that_it_grants() -> None:
     play = Play(online(21_000))
     assert action(run(PARTYPOKER, play)) == "fold"
     assert uses_protection(PARTYPOKER, run(PARTYPOKER, play, Step(3000, -10_000)))
-
-
-def test_extension_that_an_outage_makes_punctual_is_charged_as_time_bank() -> None:
-    play = Play(online(), bank=5000, extended=29_000)
-    assert run(ADDA52, play).bank_used == 5000
-    assert run(ADDA52, play, BrokerDown(22_000, 8000)).bank_used == 5000 + EXTENSION
 
 
 def test_report_that_overtakes_a_delayed_tick_is_not_waited_for() -> None:

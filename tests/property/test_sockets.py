@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from actors.shard.shard import Shard
 from statecharts.base.time import MILLISECOND
 from statecharts.messages.outputs import DecisionMade, Output
-from statecharts.policies.policy import Policy
+from statecharts.policies.policy import CUT_OFF_STOP, Policy
 from tests.property.gateways import (
     NEVER,
     PING_INTERVAL,
@@ -38,7 +38,7 @@ MAX_HEARTBEAT_REPLAY = 4000
 """A longer replay at the original pace looks like a live gateway whose clock was set back."""
 
 TURN_TIME = 20_000
-HAND_TIME = 160_000
+HAND_TIME = 175_000
 BIG_BLIND = 100
 
 
@@ -214,13 +214,13 @@ def is_clearly_connected(policy: Policy, turn: Turn, sockets: list[Socket]) -> b
     return settled < turn.end and socket.died > turn.end + REPORT_BOUND
 
 
-def may_be_impaired(turn: Turn, sockets: list[Socket]) -> bool:
+def may_be_impaired(turn: Turn, sockets: list[Socket], after_end: int = REPORT_BOUND) -> bool:
     """Return whether a gateway failed while the player depended on it, in or near the turn."""
     start = turn.end - turn.bank - TURN_TIME
     replaced = [*(socket.opened for socket in sockets[1:]), NEVER]
     return any(
         socket.cause in ("crash", "restart")
-        and socket.died <= turn.end + REPORT_BOUND
+        and socket.died <= turn.end + after_end
         and until >= start - REPORT_BOUND
         for socket, until in zip(sockets, replaced, strict=True)
     )
@@ -231,7 +231,8 @@ def latest_decision(policy: Policy, turn: Turn, sockets: list[Socket]) -> int:
     extra = milliseconds(policy.buffer_seconds)
     if may_be_impaired(turn, sockets) or not is_clearly_connected(policy, turn, sockets):
         extra += grace_period(policy, turn) + milliseconds(policy.min_seconds_after_return)
-    return turn.end + max(extra, REPORT_BOUND)
+    extra = max(extra, REPORT_BOUND)
+    return turn.end + extra + may_be_impaired(turn, sockets, extra) * CUT_OFF_STOP // MILLISECOND
 
 
 @pytest.mark.parametrize("name", sorted(POLICIES.by_name))
