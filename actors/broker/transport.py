@@ -138,6 +138,8 @@ class Message:
     """Whether the broker returns the message if it is unroutable, instead of confirming it."""
     bcc: tuple[str, ...] = ()
     """Further routing keys, which consumers do not see. A queue gets at most one copy."""
+    channel: str = field(default="", compare=False)
+    """Names the channel to publish on, for a message that others must not hold up."""
 
 
 class PublishResult(Enum):
@@ -277,9 +279,10 @@ class Connection(Protocol):
     async def publish(self, message: Message) -> PublishResult:
         """Publish a message and wait for its confirm, also while the connection is blocked.
 
-        Calls may overlap. Messages are sent in call order, except that each stream of the service
-        and the default exchange are independent of other destinations. Cancelling a call does not
-        withdraw its message.
+        Calls may overlap. Messages are sent in call order, except that each `Message.channel`, each
+        queue of the service and the default exchange are independent. A queue that confirms nothing
+        can hold up the rest of its channel, but no other. Cancelling a call does not withdraw its
+        message.
 
         Raises:
             ValueError: If the routing key or a property is too long for AMQP.

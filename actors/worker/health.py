@@ -8,6 +8,7 @@ import logging
 import math
 import os
 import socket
+from collections import Counter
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from contextvars import ContextVar
@@ -33,6 +34,7 @@ from structlog.typing import FilteringBoundLogger
 from actors.broker.transport import TransportError
 from actors.worker.supervisor import OwnershipState
 from actors.worker.worker import Worker
+from statecharts.base.formatting import process_name
 from statecharts.base.states import State
 from statecharts.base.time import to_rfc3339
 
@@ -40,6 +42,7 @@ SHUTDOWN_SECONDS = 1
 """Seconds that requests in progress may take to finish at shutdown."""
 REQUEST_SECONDS = 5.0
 """A connection is closed unless the headers of its next request are complete within this time."""
+MAX_RECIPIENT_LABELS = 100
 BACKLOG_POLL_SECONDS = 10.0
 BACKLOG_RETRY_SECONDS = 1.0
 BACKLOG_EXPIRY_SECONDS = 60.0
@@ -192,6 +195,13 @@ def _collect(worker: Worker) -> CollectorRegistry:
     for ownership in OwnershipState:
         metrics.shards.labels(ownership).set(sum(shard.state is ownership for shard in shards))
     metrics.unconfirmed.set(sum(lease.unconfirmed for lease in leases))
+    stalled = Counter[str]()
+    for lease in leases:
+        for source, count in lease.stalled.items():
+            stalled[process_name(source)] += count
+    metrics.stalled.clear()
+    for recipient, count in stalled.most_common(MAX_RECIPIENT_LABELS):
+        metrics.stalled.labels(recipient).set(count)
     metrics.ready.set(worker.readiness.is_ready)
     metrics.connected.set(worker.is_connected)
     metrics.blocked.set(worker.is_blocked)

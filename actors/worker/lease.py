@@ -33,6 +33,7 @@ from actors.worker.mailbox import Mailbox
 from actors.worker.options import Options
 from actors.worker.outbox import Outbox
 from actors.worker.processor import DeliveryProcessor
+from actors.worker.publisher import OutputPublisher
 from actors.worker.replies import ReplyPublisher
 from actors.worker.tasks import unwrap_group
 from actors.worker.telemetry.metrics import Metrics
@@ -75,6 +76,7 @@ class WorkerContext:
     log: FilteringBoundLogger
     metrics: Metrics
     name: str
+    outputs: OutputPublisher
     replies: ReplyPublisher
     poison_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Held while a shard processes suspected poison messages."""
@@ -161,7 +163,9 @@ class Lease:
             replace(restored, last_tick=restored.last_tick or clock.now()),
             slots,
         )
-        self._outbox = Outbox(context.log, context.metrics, clock)
+        self._outbox = Outbox(
+            context.connection, context.outputs, context.log, context.metrics, clock
+        )
         self._outbox.restore(restored.outbox, restored.sent_through)
         self._watchdog = LeaseWatchdog(
             context.connection,
@@ -209,9 +213,7 @@ class Lease:
                 background = [
                     tasks.create_task(self._watchdog.run(set_stalled)),
                     tasks.create_task(self._keep_ticking()),
-                    tasks.create_task(
-                        self._outbox.run(self._context.connection, self._watchdog.check)
-                    ),
+                    tasks.create_task(self._outbox.run(self._watchdog.check)),
                     tasks.create_task(self._fail_when_lost()),
                     tasks.create_task(self._wake_on(release)),
                 ]
@@ -236,6 +238,11 @@ class Lease:
     def unconfirmed(self) -> int:
         """The number of unconfirmed outbox messages."""
         return len(self._outbox)
+
+    @property
+    def stalled(self) -> Mapping[str, int]:
+        """The number of messages that the broker is not taking, by recipient."""
+        return self._outbox.stalled
 
     def receive_heartbeat(self, heartbeat: DecodedHeartbeat) -> None:
         """Queue a gateway's heartbeat behind the deliveries that have arrived."""
@@ -458,6 +465,7 @@ class Lease:
         self._is_sending_tick = False
         if result is PublishResult.CONFIRMED:
             self._ticker.confirm()
+            self._outbox.tick_confirmed()
 
     async def _fail_when_lost(self) -> None:
         raise LeaseLostError(*await asyncio.shield(self._journal.lost))

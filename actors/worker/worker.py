@@ -29,6 +29,7 @@ from actors.worker.heartbeats import HeartbeatDecoder
 from actors.worker.lease import ActivePolicies, Lease, WorkerContext
 from actors.worker.live_stream import LiveStream
 from actors.worker.options import Options
+from actors.worker.publisher import OutputPublisher
 from actors.worker.replies import ReplyPublisher
 from actors.worker.roster import Roster
 from actors.worker.supervisor import ShardSupervisor, UnreadyShard, live_shards, rebalance
@@ -91,6 +92,7 @@ class Worker:
         self.metrics.policies.info(describe_policies(policies))
         self.supervisors: list[ShardSupervisor] = []
         self._transport = transport
+        self._outputs = OutputPublisher(transport, clock, log)
         self._replies = ReplyPublisher(transport, log)
         self._active = ActivePolicies(policies)
         self._clock = clock
@@ -129,6 +131,7 @@ class Worker:
             async with asyncio.TaskGroup() as tasks:
                 background = [
                     tasks.create_task(self._monitor_readiness()),
+                    tasks.create_task(self._outputs.run()),
                     tasks.create_task(self._replies.run()),
                     tasks.create_task(self._enforce_stop_timeout(stop)),
                 ]
@@ -205,6 +208,7 @@ class Worker:
             self._log,
             self.metrics,
             self._name,
+            self._outputs,
             self._replies,
         )
         self.supervisors = [

@@ -10,7 +10,7 @@ from statecharts.base.time import from_seconds
 from tests.simulation.loop import process_context
 from tests.simulation.network import SimBroker, SimConnection
 from tests.simulation.plan import Fault
-from tests.simulation.world import Process, World
+from tests.simulation.world import BACKEND, Process, World
 
 HEARTBEAT_TIMEOUT = 10.0
 """The approximate seconds without a heartbeat after which a peer closes the connection."""
@@ -50,7 +50,7 @@ def _owner_process(world: World, shard: int) -> Process | None:
         (
             process
             for process in world.processes.values()
-            if lease is not None and process.connection is lease._context.connection
+            if lease is not None and lease._context.connection in process.connections
         ),
         None,
     )
@@ -101,11 +101,11 @@ async def _run_at_step(
 
 async def _freeze(world: World, process: Process, fault: Fault) -> None:
     world.loop.freeze(process.name)
-    connection = process.connection
+    connections = process.connections
     timeout = HEARTBEAT_TIMEOUT * world.rng.uniform(0.8, 1.2)
     await asyncio.sleep(min(timeout, fault.seconds))
     if fault.seconds > timeout:
-        world.cut(process, "the broker missed its heartbeats", connection)
+        world.cut(process, "the broker missed its heartbeats", connections)
         await asyncio.sleep(fault.seconds - timeout)
     if not process.is_dead:
         world.log(f"{process.name} resumes")
@@ -126,9 +126,7 @@ async def _freeze_and_fail_over(world: World, process: Process, fault: Fault) ->
 
 async def _delay_streams(world: World, process: Process, fault: Fault) -> None:
     """Delay a process's stream deliveries, as a lagging replica would."""
-    if process.connection is None:
-        return
-    pipes = list(world.broker.readers[process.connection])
+    pipes = [pipe for each in process.connections for pipe in world.broker.readers[each]]
     for pipe in pipes:
         pipe.stall()
     await asyncio.sleep(min(fault.seconds, 6.0))
@@ -137,26 +135,26 @@ async def _delay_streams(world: World, process: Process, fault: Fault) -> None:
 
 
 async def _partition(world: World, process: Process, fault: Fault) -> None:
-    transport, connection = process.transport, process.connection
+    transport, connections = process.transport, process.connections
     transport.is_partitioned = True
-    if connection is not None:
+    for connection in connections:
         connection.stall()
-    world.spawn(_time_out_client(world, process, connection, fault.seconds))
+        world.spawn(_time_out_client(world, process, connection, fault.seconds))
     timeout = HEARTBEAT_TIMEOUT * world.rng.uniform(0.8, 1.2)
     await asyncio.sleep(fault.seconds)
     transport.is_partitioned = False
-    if connection is not None:
+    for connection in connections:
         connection.resume()
-        if fault.seconds > 0.6 * HEARTBEAT_TIMEOUT:
-            await asyncio.sleep(max(0.0, timeout - fault.seconds))
-            world.cut(process, "the broker missed its heartbeats", connection)
+    if fault.seconds > 0.6 * HEARTBEAT_TIMEOUT:
+        await asyncio.sleep(max(0.0, timeout - fault.seconds))
+        world.cut(process, "the broker missed its heartbeats", connections)
 
 
 async def _time_out_client(
-    world: World, process: Process, connection: SimConnection | None, seconds: float
+    world: World, process: Process, connection: SimConnection, seconds: float
 ) -> None:
     timeout = HEARTBEAT_TIMEOUT * world.rng.uniform(0.6, 1.2)
-    if connection is None or seconds < timeout:
+    if seconds < timeout:
         return
     await asyncio.sleep(timeout)
     context = process_context(process.name)
@@ -164,7 +162,13 @@ async def _time_out_client(
 
 
 async def _drop_connection(world: World, process: Process, fault: Fault) -> None:
-    await _run_at_step(world, process, fault, lambda: world.cut(process, "drop-connection"))
+    def drop() -> None:
+        """Cut one of the process's connections, or all of them."""
+        connections = process.connections
+        one = world.rng.sample(connections, min(1, len(connections)))
+        world.cut(process, "drop-connection", world.rng.choice((one, connections)))
+
+    await _run_at_step(world, process, fault, drop)
 
 
 async def _step_clock(world: World, process: Process, fault: Fault) -> None:
@@ -187,6 +191,7 @@ _BROKER_FAULTS: dict[str, tuple[Callable[[SimBroker], None], Callable[[SimBroker
     "hold-confirms": (SimBroker.hold_confirms, SimBroker.release_confirms),
     "lose-confirms": (SimBroker.lose_confirms, SimBroker.release_confirms),
     "block": (SimBroker.block, SimBroker.unblock),
+    "leaderless-backend": (lambda broker: broker.lose_leader(BACKEND), SimBroker.elect_leaders),
     "broker-restart": (SimBroker.stop, SimBroker.start),
 }
 _QUEUE_FAULTS: dict[str, Callable[[SimBroker, str], None]] = {

@@ -153,12 +153,17 @@ class SimTransport:
         self._broker = broker
         self._latency = latency
         self._process = process
-        self.connection: SimConnection | None = None
+        self._connections: list[SimConnection] = []
         self.is_partitioned = False
+
+    @property
+    def connections(self) -> list[SimConnection]:
+        """The connections that the broker has not closed."""
+        return [each for each in self._connections if each in self._broker.channels]
 
     async def connect(self) -> SimConnection:
         await asyncio.sleep(self._latency() if self._latency else 0)
         if self.is_partitioned or not self._broker.is_running:
             raise ConnectError("the broker cannot be reached")
-        self.connection = SimConnection(self._broker, self._latency, self._process)
-        return self.connection
+        self._connections.append(SimConnection(self._broker, self._latency, self._process))
+        return self._connections[-1]

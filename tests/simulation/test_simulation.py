@@ -27,6 +27,13 @@ def test_invariants_hold(seed: int) -> None:
     assert not failures, f"reproduce with: python -m tests.simulation --verbose --seed {seed}"
 
 
+@pytest.mark.parametrize("seed", range(100 if IS_LONG else 10))
+def test_invariants_hold_while_the_backends_queue_has_no_leader(seed: int) -> None:
+    scenario = plan.generate(seed)
+    fault = plan.Fault("leaderless-backend", at=1, seconds=plan.HORIZON, target=0, steps=0)
+    assert not run(replace(scenario, faults=(fault, *scenario.faults))).failures
+
+
 def test_seeds_cover_every_kind_of_fault() -> None:
     assert {fault.kind for seed in SEEDS for fault in plan.generate(seed).faults} == set(
         plan.FAULT_KINDS

@@ -81,9 +81,9 @@ class Process:
     task: SimTask | None = None
 
     @property
-    def connection(self) -> SimConnection | None:
-        """The current or most recent connection."""
-        return self.transport.connection
+    def connections(self) -> list[SimConnection]:
+        """The connections that the broker has not closed."""
+        return self.transport.connections
 
 
 class World:
@@ -160,7 +160,7 @@ class World:
             for lease, process in leases
             if lease._journal.epoch == newest
             and process in alive and not lease._journal.lost.done()
-            and lease._context.connection is alive[process].connection
+            and lease._context.connection in alive[process].connections
             and not lease._context.connection.lost.done()
         ]  # fmt: skip
         return candidates[0] if candidates else None
@@ -216,8 +216,8 @@ class World:
         process.is_dead = True
         self.loop.freeze(process.name)
         self.loop.at_step.pop(process.name, None)
-        if process.connection is not None:
-            process.connection.sever(deliver_sent=self.rng.random() < 0.5)
+        for connection in process.connections:
+            connection.sever(deliver_sent=self.rng.random() < 0.5)
 
     async def replace_process(self, index: int, process: Process) -> None:
         """Close a killed process's connection and start a replacement, in random order."""
@@ -231,9 +231,8 @@ class World:
             await asyncio.sleep(close_delay - restart_delay)
             self.cut(process, "the peer is dead")
 
-    def cut(self, process: Process, reason: str, connection: SimConnection | None = None) -> None:
-        connection = connection or process.connection
-        if connection is not None:
+    def cut(self, process: Process, reason: str, only: list[SimConnection] | None = None) -> None:
+        for connection in process.connections if only is None else only:
             self.broker.cut(connection, reason)
 
     # -- The backend

@@ -87,6 +87,9 @@ class FaultyBroker(MemoryBroker):
         self._latency = latency
         self._held_confirms: list[Callable[[], None]] | None = None
         self._loses_confirms = False
+        self._leaderless: set[str] = set()
+        self._stuck: dict[tuple[MemoryConnection, str], list[Callable[[], None]]] = {}
+        """The publishes that wait on each channel."""
         self._revoked_tags: dict[Channel, set[int]] = defaultdict(set)
 
     # -- Inspection
@@ -135,6 +138,18 @@ class FaultyBroker(MemoryBroker):
         held, self._held_confirms = self._held_confirms, None
         for confirm in held or ():
             confirm()
+
+    def lose_leader(self, queue: str) -> None:
+        """Make a message that is routed to a queue hold up its channel, until `elect_leaders`."""
+        self._leaderless.add(queue)
+
+    def elect_leaders(self) -> None:
+        """Resume the channels that wait for a queue."""
+        self._leaderless.clear()
+        stuck, self._stuck = self._stuck, {}
+        for (connection, _), publishes in stuck.items():
+            for publish in publishes if connection in self.channels else ():
+                publish()
 
     def block(self) -> None:
         """Raise a resource alarm: stop reading from clients, but keep delivering."""
@@ -208,7 +223,13 @@ class FaultyBroker(MemoryBroker):
             else:
                 self._held_confirms.append(partial(confirm, result))
 
-        super().publish(connection, message, intercept)
+        channel = connection, message.channel or ("" if message.exchange else message.routing_key)
+        stores = MemoryBroker.route(self, message) if self._leaderless else ()
+        if channel in self._stuck or any(s.properties.name in self._leaderless for s in stores):
+            publish = partial(self.publish, connection, message, confirm)
+            self._stuck.setdefault(channel, []).append(publish)
+        else:
+            super().publish(connection, message, intercept)
 
     def acknowledge(
         self, connection: MemoryConnection, channel: Channel, tag: int, *, multiple: bool

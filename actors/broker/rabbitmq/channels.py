@@ -1,6 +1,7 @@
 """The publisher and consumers of a connection, each on its own channel."""
 
 import asyncio
+from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -28,6 +29,13 @@ from actors.broker.transport import (
 )
 
 STREAM_OFFSET = "x-stream-offset"
+WINDOW = 192
+"""The most messages that a channel sends from its oldest unconfirmed one on.
+
+A channel that waits for a queue stops granting credit, of which it has 200 to 400 messages' worth.
+When that runs out, RabbitMQ stops reading from the whole connection. Messages that other queues
+have confirmed meanwhile use it up too, so counting only the unconfirmed ones would not do.
+"""
 
 _PERSISTENT = 2
 _MAX_ID_BYTES = 255
@@ -62,12 +70,16 @@ class Publisher:
     async def _dispatch(self) -> None:
         self._channel = await self._session.open_channel(confirms=True)
         self._channel.closing.add_done_callback(self._session.on_closed)
+        window: deque[asyncio.Event] = deque()
         for started in count(1):
             message, result = await self._queue.get()
+            if len(window) == WINDOW:
+                await window.popleft().wait()
+            window.append(answered := asyncio.Event())
             if message.id:
                 await self._reserve_id(message.id, result)
             # Order is kept: tasks start in order, and each first takes the channel's FIFO lock.
-            self._session.start(partial(self._send, message), result)
+            self._session.start(partial(self._send, message, answered), result)
             if started % _PUBLISH_BURST == 0:
                 await asyncio.sleep(0)
 
@@ -87,7 +99,7 @@ class Publisher:
         if self._pending_ids.get(message_id) is result:
             del self._pending_ids[message_id]
 
-    async def _send(self, message: Message) -> PublishResult:
+    async def _send(self, message: Message, answered: asyncio.Event) -> PublishResult:
         try:
             await self._channel.basic_publish(
                 message.body,
@@ -106,6 +118,8 @@ class Publisher:
         except ChannelInvalidStateError:
             await self._channel.closing  # Raises the broker's reason, which is more useful.
             raise
+        finally:
+            answered.set()  # Not the caller's future, which is also done when the caller gives up.
         return PublishResult.CONFIRMED
 
 

@@ -17,7 +17,6 @@ from actors.broker.address import find_url_error, redact_url, split_urls, with_o
 from actors.broker.rabbitmq import errors
 from actors.broker.rabbitmq.channels import STREAM_OFFSET, Publisher, RabbitConsumer
 from actors.broker.rabbitmq.session import Session
-from actors.broker.topology import WORKERS, is_stream
 from actors.broker.transport import (
     CLOSED_BY_CLIENT,
     Binding,
@@ -37,6 +36,9 @@ from actors.broker.transport import (
 )
 
 T = TypeVar("T")
+
+MAX_NAMED = 1000
+"""Further named channels share the default one, because RabbitMQ allows 2,047 in all."""
 
 
 @dataclass
@@ -160,12 +162,14 @@ class RabbitConnection:
         return consumer
 
     async def publish(self, message: Message) -> PublishResult:
-        # While a node is down, a channel's first message to a stream stops it for seconds. Streams,
-        # and the probes that test this node, therefore have channels of their own. Ticks share
-        # another, because waiting behind the outputs of a storm would look like an outage.
+        # A channel's first message to a queue or stream that has no leader stops the channel for up
+        # to a minute. On a shared one, a single shard's queue would hold up every shard's ticks.
         key = message.routing_key
-        direct = key if is_stream(key) or key == WORKERS else ""
-        return await self._publishers[None if message.exchange else direct].publish(message)
+        direct = key if key.startswith("seatwarden.") else ""
+        name = message.channel or (None if message.exchange else direct)
+        if message.channel and name not in self._publishers and len(self._publishers) >= MAX_NAMED:
+            name = None
+        return await self._publishers[name].publish(message)
 
     async def close(self, reason: str = CLOSED_BY_CLIENT) -> None:
         await asyncio.shield(asyncio.gather(self._session.end(reason), self._close_binder()))

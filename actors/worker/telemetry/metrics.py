@@ -144,6 +144,9 @@ class Metrics:
             "unconfirmed_messages", "Outbox messages without a publisher confirm"
         )
         self.reload_failed = gauge("policy_reload_failed", "Whether the last reload failed")
+        self.stalled = gauge(
+            "stalled_messages", "Messages that a queue is not taking", ["recipient"]
+        )
         self.ready = gauge("ready", "Whether the worker is ready")
         self.connected = gauge("connected", "Whether the worker is connected to the broker")
         self.blocked = gauge("blocked", "Whether the broker has blocked the connection")

@@ -20,6 +20,7 @@ from statecharts.base.time import to_rfc3339
 
 DECISION = Message(DECISIONS, "decision.made.t1", json.dumps({"time": to_rfc3339(0)}).encode())
 REROUTED = Message(ENGINE_EVENTS, "55", b"{}")
+COUNTDOWN = Message(DECISIONS, "seat.changed.t1", b"{}")
 RECORD = Message("", AUDIT, b"")
 REFUSAL = [Message(DECISIONS, "event.refused.t1", b"{}"), Message(DEAD_LETTER_EXCHANGE, "", b"1")]
 
@@ -28,7 +29,8 @@ class SlowBroker:
     """An outbox whose publishes are confirmed only while `confirming` is set."""
 
     def __init__(self) -> None:
-        self.outbox = Outbox(Mock(), Metrics(), Mock(now=lambda: 0))
+        broker = Mock(publish=self.publish)
+        self.outbox = Outbox(broker, broker, Mock(), Metrics(), Mock(now=lambda: 0))
         self.confirming = asyncio.Event()
         self._published: list[Message] = []
 
@@ -53,25 +55,25 @@ class SlowBroker:
 @pytest.fixture
 async def slow() -> AsyncIterator[SlowBroker]:
     slow = SlowBroker()
-    task = asyncio.create_task(slow.outbox.run(Mock(publish=slow.publish), lambda: None))
+    task = asyncio.create_task(slow.outbox.run(lambda: None))
     yield slow
     task.cancel()
     await asyncio.wait([task])
 
 
 async def test_urgent_messages_do_not_wait_for_earlier_confirms(slow: SlowBroker) -> None:
-    assert len(await slow.commit(100 * [RECORD])) == MAX_WINDOW
-    assert await slow.commit([DECISION, RECORD, REROUTED]) == [DECISION, REROUTED]
+    assert len(await slow.commit(100 * [COUNTDOWN])) == MAX_WINDOW
+    assert await slow.commit([DECISION, COUNTDOWN, REROUTED]) == [DECISION, REROUTED]
 
 
 async def test_decisions_in_flight_do_not_starve_other_messages(slow: SlowBroker) -> None:
     await slow.commit(URGENT_WINDOW * [DECISION])
-    assert await slow.commit([RECORD]) == [RECORD]
+    assert await slow.commit([COUNTDOWN]) == [COUNTDOWN]
 
 
 async def test_other_messages_wait_while_further_decisions_are_committed(slow: SlowBroker) -> None:
-    assert await slow.commit([RECORD, DECISION], uncommitted=[DECISION]) == [DECISION]
-    assert await slow.commit([]) == [RECORD, DECISION]
+    assert await slow.commit([COUNTDOWN, DECISION], uncommitted=[DECISION]) == [DECISION]
+    assert await slow.commit([]) == [COUNTDOWN, DECISION]
 
 
 async def test_refusals_hold_up_nothing_and_are_bounded(slow: SlowBroker) -> None:
@@ -81,9 +83,9 @@ async def test_refusals_hold_up_nothing_and_are_bounded(slow: SlowBroker) -> Non
     assert len(slow.outbox) == 2 * MAX_REFUSALS + 2
 
 
-async def test_nothing_overtakes_a_decision(slow: SlowBroker) -> None:
+async def test_no_output_overtakes_a_decision(slow: SlowBroker) -> None:
     await slow.commit(URGENT_WINDOW * [DECISION])
-    assert await slow.commit([DECISION, RECORD]) == []
+    assert await slow.commit([DECISION, COUNTDOWN, RECORD]) == [RECORD]
 
 
 async def test_stuck_decisions_do_not_stop_the_shard(slow: SlowBroker) -> None:

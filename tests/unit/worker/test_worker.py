@@ -203,10 +203,11 @@ async def test_full_consumer_queue_does_not_block_decisions() -> None:
 async def test_message_waits_for_a_deleted_queue(
     queue: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("actors.worker.outbox.MAX_ATTEMPTS", 1)
+    monkeypatch.setattr("actors.worker.outbox.DROP_AFTER", 0)
     async with running_worker() as harness, asyncio.timeout(30):
         harness.broker.delete(queue)
         await harness.publish_raw(b"{", "55")
+        await harness.advance(5)
         await harness.declare(shared_topology())
         while not harness.broker.depth(queue):
             await harness.advance(0.05)

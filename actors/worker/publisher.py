@@ -1,0 +1,84 @@
+"""The connection on which a worker's outboxes publish to exchanges.
+
+These messages reach queues that the service does not control. On a connection of their own,
+whatever those queues do to it cannot delay a tick, a commit or an audit record.
+"""
+
+import asyncio
+from contextlib import suppress
+
+from structlog.typing import FilteringBoundLogger
+
+from actors.broker.clock import Clock
+from actors.broker.transport import (
+    ConnectError,
+    Connection,
+    ConnectionLostError,
+    Message,
+    PublishResult,
+    Transport,
+)
+from statecharts.base.time import SECOND
+
+RETRY_AFTER = SECOND
+"""The pause after a failed attempt to connect."""
+RENEW_AFTER = 30 * SECOND
+"""The least age at which a connection is replaced on request."""
+
+
+class OutputPublisher:
+    """Publishes for all of a worker's shards, and outlives both their leases and its connection."""
+
+    def __init__(self, transport: Transport, clock: Clock, log: FilteringBoundLogger) -> None:
+        self._transport = transport
+        self._clock = clock
+        self._log = log
+        self._connection: Connection | None = None
+        self._connected_at = 0
+        self._is_requested = asyncio.Event()
+        self._has_connected = asyncio.Event()
+
+    def connect(self, *, renew: bool = False) -> None:
+        """Open a connection in the background, unless there is one.
+
+        Args:
+            renew: Also replace one that is older than `RENEW_AFTER`. The broker may never answer
+                what it routed to a queue without a leader, even once that queue has been deleted,
+                and the channel would then stay unusable.
+        """
+        is_due = renew and abs(self._clock.now() - self._connected_at) > RENEW_AFTER
+        if is_due or self._connection is None or self._connection.lost.done():
+            self._is_requested.set()
+
+    async def publish(self, message: Message) -> PublishResult:
+        """Publish a message, again on each new connection, until the broker answers."""
+        while True:
+            if (connection := self._connection) is not None:
+                with suppress(ConnectionLostError):
+                    return await connection.publish(message)
+            if connection is self._connection:
+                await self._has_connected.wait()
+
+    async def run(self) -> None:
+        """Open the requested connections until cancelled."""
+        try:
+            while await self._is_requested.wait():
+                try:
+                    await self._replace(await self._transport.connect())
+                except ConnectError as error:
+                    self._log.warning("output_connect_failed", reason=str(error))
+                    await self._clock.wait(asyncio.Event(), self._clock.now() + RETRY_AFTER)
+                    self._is_requested.clear()
+        finally:
+            if self._connection is not None:
+                await self._connection.close()
+
+    async def _replace(self, new: Connection) -> None:
+        old, self._connection, self._connected_at = self._connection, new, self._clock.now()
+        self._is_requested.clear()
+        self._has_connected.set()  # Wakes those that wait now. Later ones wait for the next.
+        self._has_connected.clear()
+        if old is not None:
+            if old.lost.done():
+                self._log.warning("output_connection_lost", reason=old.lost.result())
+            await old.close()
