@@ -80,6 +80,14 @@ groups:
           summary: "{{ $labels.instance }} has logged an internal error."
           runbook: deploy/runbooks.md#internalerrors
 
+      - alert: OutputsStalled
+        expr: sum by (recipient) (seatwarden_stalled_messages) > 0
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "A queue that receives the messages for {{ $labels.recipient }} has no leader or is full."
+          runbook: deploy/runbooks.md#outputsstalled
+
       - alert: MessagesDropped
         expr: increase(seatwarden_dropped_messages_total[10m]) > 0
         labels: {severity: page}

@@ -10,8 +10,11 @@ from uuid import uuid4
 import aio_pika
 import pytest
 
+from actors.broker.failover import check_confirms
 from actors.broker.node import Installation
+from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import DECISIONS
+from actors.broker.transport import Connection, Message
 from seatwarden_client import Decision, Engine, Gateway, Outcome, OutputEvent, SeatChanged
 from tests.support.archiver import archiver_process, new_archive, wait_for_record
 from tests.support.clients import answer, betting_turn, until
@@ -20,8 +23,8 @@ from tests.support.service import Service
 from tests.system.chaos.plans import POLICY
 
 READER = "reader.decisions"
-STRANDED_TURNS = 250
-"""Their outputs are more than RabbitMQ takes from one channel before it blocks the connection."""
+STRANDED_TURNS = 200
+"""Their outputs fill every window of the outboxes."""
 
 
 @pytest.fixture
@@ -72,6 +75,16 @@ def _find(events: list[OutputEvent], kind: type[OutputEvent], table_id: str) -> 
     return [event for event in events if isinstance(event, kind) and event.table_id == table_id]
 
 
+async def check_connection_stays_usable(connection: Connection) -> None:
+    """Exceed a channel's credit with messages for a queue without a leader, and use another."""
+    message = Message("", READER, b"")
+    stuck = asyncio.gather(*(connection.publish(message) for _ in range(1000)))
+    await asyncio.wait([stuck], timeout=2)
+    await asyncio.wait_for(check_confirms(connection), 30)
+    assert stuck.cancel()
+    await asyncio.gather(stuck, return_exceptions=True)
+
+
 async def test_other_backends_and_the_archive_continue(cluster: Cluster, tmp_path: Path) -> None:
     node, other, lost = cluster.nodes
     healthy, stranded = Backend(), Backend()
@@ -89,6 +102,9 @@ async def test_other_backends_and_the_archive_continue(cluster: Cluster, tmp_pat
         async with await aio_pika.connect(node.url) as connection:
             channel = await connection.channel()
             await channel.declare_queue(READER, durable=True, arguments={"x-queue-type": "quorum"})
+        publisher = await RabbitTransport(node.url).connect()
+        stack.push_async_callback(publisher.close)
+        await publisher.publish(Message("", READER, b""))
         leaderless = [*stranded.queues, READER]
         for queue in leaderless:
             call = f"""delete_member(<<"/">>, <<"{queue}">>, '{other.name}')"""
@@ -96,6 +112,7 @@ async def test_other_backends_and_the_archive_continue(cluster: Cluster, tmp_pat
         await asyncio.to_thread(lost.kill)
         await healthy.expect_decision("after-the-loss")
         mark = len(worker.log_lines())
+        await check_connection_stays_usable(publisher)
 
         await asyncio.gather(*(stranded.time_out(f"b{n}") for n in range(STRANDED_TURNS)))
         stranded.gateway.watch("p2", ping=answer).join("shared", 2)

@@ -42,6 +42,7 @@ tests:
       - {eval_time: 20m, alertname: BacklogHigh}
       - {eval_time: 20m, alertname: InternalErrors}
       - {eval_time: 20m, alertname: MessagesDropped}
+      - {eval_time: 20m, alertname: OutputsStalled}
       - {eval_time: 20m, alertname: ShardDataLost}
       - {eval_time: 60m, alertname: DisconnectRateHigh}
       - {eval_time: 20m, alertname: LeasesLost}
@@ -140,6 +141,19 @@ tests:
           - {labels: '{alertname="MessagesDropped"}', value: 1}
           - {labels: '{alertname="ShardDataLost"}', value: 2}
           - {labels: '{alertname="LeasesLost"}', value: 1}
+
+  - name: one queue elects a leader, and another has lost its majority
+    interval: 30s
+    input_series:
+      - {series: 'seatwarden_stalled_messages{instance="w1", recipient="/engines/a"}', values: _ 4 stale}
+      - {series: 'seatwarden_stalled_messages{instance="w1", recipient="/engines/b"}', values: _ 4+4x5 stale}
+    promql_expr_test:
+      - expr: count by (alertname, recipient) (ALERTS{alertstate="firing", alertname=~"Outputs.*"})
+        eval_time: 1m
+        exp_samples: [{labels: '{alertname="OutputsStalled", recipient="/engines/b"}', value: 1}]
+    alert_rule_test:
+      - {eval_time: 30s, alertname: OutputsStalled}
+      - {eval_time: 4m, alertname: OutputsStalled}
 
   - name: a gateway reports disconnects late
     interval: 1m
