@@ -9,7 +9,7 @@ import math
 import os
 import socket
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from contextvars import ContextVar
 from importlib.metadata import version
@@ -21,6 +21,7 @@ from hypercorn.typing import Framework
 from prometheus_client import (
     CONTENT_TYPE_PLAIN_0_0_4,
     CollectorRegistry,
+    Gauge,
     Histogram,
     generate_latest,
 )
@@ -42,7 +43,7 @@ SHUTDOWN_SECONDS = 1
 """Seconds that requests in progress may take to finish at shutdown."""
 REQUEST_SECONDS = 5.0
 """A connection is closed unless the headers of its next request are complete within this time."""
-MAX_RECIPIENT_LABELS = 100
+MAX_PROCESS_LABELS = 100
 BACKLOG_POLL_SECONDS = 10.0
 BACKLOG_RETRY_SECONDS = 1.0
 BACKLOG_EXPIRY_SECONDS = 60.0
@@ -195,17 +196,23 @@ def _collect(worker: Worker) -> CollectorRegistry:
     for ownership in OwnershipState:
         metrics.shards.labels(ownership).set(sum(shard.state is ownership for shard in shards))
     metrics.unconfirmed.set(sum(lease.unconfirmed for lease in leases))
-    stalled = Counter[str]()
-    for lease in leases:
-        for source, count in lease.stalled.items():
-            stalled[process_name(source)] += count
-    metrics.stalled.clear()
-    for recipient, count in stalled.most_common(MAX_RECIPIENT_LABELS):
-        metrics.stalled.labels(recipient).set(count)
+    _set_by_process(metrics.stalled, (lease.stalled for lease in leases))
     metrics.ready.set(worker.readiness.is_ready)
     metrics.connected.set(worker.is_connected)
     metrics.blocked.set(worker.is_blocked)
     return metrics.registry
+
+
+def _set_by_process(gauge: Gauge, by_source: Iterable[Mapping[str, int]]) -> None:
+    """Set a gauge to the shards' totals by process. The smallest share the label `other`."""
+    totals = Counter[str]()
+    for counts in by_source:
+        for source, count in counts.items():
+            totals[process_name(source)] += count
+    gauge.clear()
+    for process, _ in totals.most_common(MAX_PROCESS_LABELS):
+        gauge.labels(process).set(totals.pop(process))
+    gauge.labels("other").inc(totals.total())
 
 
 async def _poll_backlog(worker: Worker) -> None:
