@@ -53,6 +53,11 @@ class Deduplicator:
         self.attempts.pop(key, None)
         return not is_duplicate
 
+    def take_uncommitted(self) -> tuple[str, ...]:
+        """Return the keys that have been registered since the last call."""
+        keys, self.uncommitted = tuple(self.uncommitted), []
+        return keys
+
     def is_suspect(self, delivery: Delivery) -> bool:
         """Return whether a delivery is unprocessed and may have crashed previous owners."""
         count = delivery.headers.get("x-delivery-count")

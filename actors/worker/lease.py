@@ -49,7 +49,11 @@ MAX_ATTEMPTS = 5
 MAX_BATCH_BYTES = batches.MAX_BYTES
 """A batch of deliveries is closed once it reaches this size."""
 MAX_BATCH_TIME = 30 * MILLISECOND
-"""It is also closed after this long. Ticks wait meanwhile, which must not look like an outage."""
+"""It is also closed after this long.
+
+No shard can send a tick while a batch holds the event loop. If long batches added up to the outage
+threshold, a worker that is only busy would stop every turn's clock and impair the turns.
+"""
 MIN_BATCH_EVENTS = 16
 """Fewer events are not worth a commit of their own, however slow the machine."""
 POISON_RETRY_SECONDS = 0.25
@@ -85,8 +89,9 @@ class WorkerContext:
 class LeaseWatchdog:
     """Ends a lease after `seconds` without a commit, since another worker may have taken over.
 
-    Time spent waiting for a confirm does not count, up to `ELECTION_SECONDS`: a lease that outlasts
-    an election resumes at once. The timer restarts while the broker blocks the connection.
+    Time spent waiting for a confirm does not count, up to `ELECTION_SECONDS`, and the timer
+    restarts while the broker blocks the connection. No other worker could commit then either.
+    Ending the lease would only add a restore of the shard to the outage, once the broker is back.
     """
 
     def __init__(
@@ -182,14 +187,9 @@ class Lease:
         self._heartbeats = HeartbeatQueue(self._ticker)
         self._owner = Owner(context.name, clock.now())
         if lost:
-            self._report_gap(Gap(lost, queue, restored.last_tick, clock.now()), restored)
-
-    def _report_gap(self, gap: Gap, restored: Record) -> None:
-        """Make the first record report a gap, and replace the entries that it has changed."""
-        self._processor.changed = dict.fromkeys([*restored.changes.seats, *restored.changes.tables])
-        self._processor.audit.append(gap)
-        self._processor.reporter.gap(gap)
-        self._ticker.report_data_loss()
+            gap = Gap(lost, queue, restored.last_tick, clock.now())
+            self._processor.report_gap(gap, restored.changes)
+            self._ticker.report_data_loss()
 
     async def hold(
         self,
@@ -251,7 +251,9 @@ class Lease:
     async def _loop(self, release: asyncio.Event, on_live: Callable[[], None]) -> None:
         clock, mailbox, next_batch = self._context.clock, self._mailbox, 0
         interval = from_seconds(self._context.options.commit_interval_seconds)
-        await self._commit([])  # Proves that this epoch is the newest.
+        # This record marks the journal as owned before any delivery is processed. Otherwise a crash
+        # before the first commit would leave what a power cut leaves: redeliveries and no record.
+        await self._commit([])
         await self._finish_tick()
         while not release.is_set():
             now = clock.now()
@@ -275,14 +277,19 @@ class Lease:
             await self._process_batch(batch, may_defer=True)
             return
         await self._delay_retry(suspects)
-        # One shard at a time, so that a crash is not blamed on another shard's message.
+        # One shard at a time. A crash counts against every attempt that is under way, so another
+        # shard's poison message could otherwise get a player's valid action dead-lettered.
         async with self._context.poison_lock:
             self._processor.deduplicator.record_attempts(suspects)
             await self._commit([])
             await self._process_batch(batch, may_defer=False)
 
     async def _delay_retry(self, suspects: list[Delivery]) -> None:
-        """Delay a retry, so that an unrelated crash at start-up is not blamed on the message."""
+        """Wait until this lease is old enough to retry a message, longer with each attempt.
+
+        A worker that keeps crashing at start-up for another reason would otherwise use up the
+        attempts of whichever valid event is first in the queue, and dead-letter it.
+        """
         if attempts := max(map(self._processor.deduplicator.attempt_count, suspects)):
             options, clock = self._context.options, self._context.clock
             age = min(POISON_RETRY_SECONDS * 2**attempts, options.lease_seconds / 2)
@@ -305,11 +312,13 @@ class Lease:
             for heartbeat in self._heartbeats.pop_before(delivery):
                 messages.extend(processor.process_heartbeat(heartbeat, now))
             messages.extend(self._process(delivery, now))
-        if self._mailbox:  # The batch was full, and a tick may be among the rest.
+        if self._mailbox:
+            # The batch was full. A tick among the rest has already signalled its arrival, so it
+            # would wait a commit interval for each batch ahead of it, and its decisions with it.
             self._mailbox.urgent.set()
         self._uncommitted += batch
-        events, ticks = processor.events, sum(map(is_tick, self._uncommitted))
-        if may_defer and not (messages or ticks or processor.replies) and self._can_defer(now):
+        events, ticks = processor.event_count, sum(map(is_tick, self._uncommitted))
+        if may_defer and not (messages or ticks or processor.has_replies) and self._can_defer(now):
             self._reschedule_tick.set()
             return
         deliveries, self._uncommitted = self._uncommitted, []
@@ -327,8 +336,9 @@ class Lease:
     async def _finish_tick(self) -> None:
         """Fire the rest of a tick's deadlines, even if a previous owner received it.
 
-        These commits acknowledge nothing, so their loss in a power cut would go unnoticed. With no
-        input in between, they make the same decisions again.
+        No delivery may come in between. These commits acknowledge nothing, so their loss in a power
+        cut would go unnoticed, although their decisions were published. If the next owner applied
+        an action or a reconnect first, it would contradict one of them.
         """
         processor = self._processor
         while processor.unfinished_tick:
@@ -353,7 +363,7 @@ class Lease:
 
     def _is_batch_full(self, started: int) -> bool:
         """Return whether it is time to commit. One delivery can hold many events."""
-        events = self._processor.events
+        events = self._processor.event_count
         return (
             events >= self._context.options.commit_batch_size
             or self._processor.unfinished_tick is not None
@@ -368,7 +378,9 @@ class Lease:
     async def _acknowledge(self, deliveries: list[Delivery]) -> None:
         """Acknowledge everything except the latest event or tick that cannot expire.
 
-        Its redelivery activates a standby if this worker dies, and is checked by `recovery`.
+        A standby learns that it is active only from a delivery. If this worker died with an empty
+        queue, deadlines would wait for the standby's next probe, up to 10 s later. `recovery` also
+        needs that redelivery: without it, a handover would look like a purged queue.
         """
         self._watchdog.check()
         pending = [*self._retained, *deliveries]
@@ -381,7 +393,9 @@ class Lease:
     def _next_batch(self) -> tuple[list[Delivery], list[Delivery]]:
         """Return the next batch and the suspected poison messages in it.
 
-        Suspects share a batch on their first attempt and are isolated on later attempts.
+        Suspects share a batch on their first attempt. A few crashes make a whole prefetch suspect,
+        and two commits for each message would hold the shard up. Later attempts are isolated, or
+        one poison message would take the valid events in its batch to the dead letters with it.
         """
         batch: list[Delivery] = []
         suspects: list[Delivery] = []
@@ -401,43 +415,25 @@ class Lease:
         return batch, suspects
 
     async def _commit(self, messages: list[Message]) -> None:
-        """Commit one record, then release its messages for publishing."""
+        """Commit all that has been processed as one record, then release its messages."""
         self._reschedule_tick.set()
-        processor, record = self._processor, self._take_record(messages)
+        commit = self._processor.take_commit(self._journal.entries_to_rewrite)
+        audit = audit_messages.collect(messages, commit.audit)
+        entries = self._outbox.add([*messages, *audit_messages.encode(audit, self._known_policies)])
+        record = replace(
+            commit.record, outbox=entries, sent_through=self._outbox.sent_through, owner=self._owner
+        )
         loop, metrics = asyncio.get_running_loop(), self._context.metrics
         started = loop.time()
         size = await self._journal.commit(record)
         self._watchdog.reset()
-        seconds = loop.time() - started
-        metrics.commits.observe(seconds)
+        metrics.commits.observe(loop.time() - started)
         metrics.journal_bytes.inc(size)
-        processor.reporter.committed()
+        self._processor.reporter.committed()
         self._outbox.mark_committed()
-        self._context.replies.send(processor.replies)
-        processor.replies.clear()
-
-    def _take_record(self, messages: list[Message]) -> Record:
-        """Return the record of everything that has been processed since the last commit."""
-        processor, deduplicator = self._processor, self._processor.deduplicator
-        audit = audit_messages.collect(messages, processor.audit)
-        messages.extend(audit_messages.encode(audit, self._known_policies))
-        unchanged = self._journal.entries_to_rewrite(processor.changed)
-        changes = processor.shard.snapshot([*unchanged, *processor.changed])
-        record = Record(
-            changes,
-            self._outbox.add(messages),
-            self._outbox.sent_through,
-            tuple(deduplicator.uncommitted),
-            deduplicator.window,
-            processor.last_tick,
-            dict(deduplicator.attempts),
-            self._owner,
-            processor.unfinished_tick,
-            recordings=processor.recorder.snapshot(changes),
-        )
-        processor.changed, processor.audit, processor.events = {}, [], 0
-        deduplicator.uncommitted = []
-        return record
+        # Not earlier: an engine applies the decision in a reply. If this record were then fenced,
+        # the next owner could decide the same turn differently.
+        self._context.replies.send(commit.replies)
 
     async def _drain(self) -> None:
         """Wait for publisher confirms and journal them, so the next owner need not republish."""
@@ -449,7 +445,11 @@ class Lease:
             await self._acknowledge(self._uncommitted)
 
     async def _keep_ticking(self) -> None:
-        """Send ticks independently of the commit loop, so that a slow commit delays none."""
+        """Send ticks independently of the commit loop.
+
+        A tick's place in the queue decides who was in time. Sent after a slow commit, it would let
+        a late action count, and the gap between its confirms would look like an outage.
+        """
         while True:
             now, earliest = self._ticker.now(), self._processor.shard.deadlines.next()
             due = self._ticker.due(earliest[0] if earliest else None)

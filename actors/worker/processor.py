@@ -4,7 +4,8 @@ This module does no broker I/O. Its results depend only on the deliveries, their
 passed in, which are in microseconds since the epoch.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field
 from functools import partial
 
 from msgspec.structs import replace
@@ -15,7 +16,8 @@ from actors.broker.topology import is_probe
 from actors.broker.transport import Delivery, Message
 from actors.shard.result import Disposition, Refusal, Result
 from actors.shard.shard import Shard, build_refusal_notice, internal_failure
-from actors.shard.snapshots import Key
+from actors.shard.snapshots import Key, ShardSnapshot
+from actors.timeline.gaps import Gap
 from actors.timeline.recorder import AuditRecord, Recorder
 from actors.worker import messages, replies, roles, ticks
 from actors.worker.deduplication import Deduplicator
@@ -38,6 +40,28 @@ from statecharts.policies.policy import Policies
 
 MAX_DEADLINES = 64
 """The most deadlines that a tick fires before their decisions are committed and published."""
+
+
+@dataclass(frozen=True, slots=True)
+class Commit:
+    """What a processor hands over for one commit."""
+
+    record: Record
+    """Without the outbox and the owner, which the lease adds."""
+    audit: list[AuditRecord]
+    replies: list[Message]
+    """To be sent once the record is committed."""
+
+
+@dataclass(slots=True)
+class _Pending:
+    """What has been processed since the last commit."""
+
+    changed: dict[Key, None] = field(default_factory=dict)
+    """The seats and tables to journal. An ordered set, so that records are reproducible."""
+    audit: list[AuditRecord] = field(default_factory=list)
+    replies: list[Message] = field(default_factory=list)
+    events: int = 0
 
 
 class DeliveryProcessor:
@@ -80,14 +104,36 @@ class DeliveryProcessor:
         self._metrics = metrics
         self._options = options
         self._slots = slots
+        self._pending = _Pending()
 
-        # What awaits the next commit. The caller takes and resets it.
-        self.changed: dict[Key, None] = {}
-        """The seats and tables to journal. An ordered set, so that records are reproducible."""
-        self.audit: list[AuditRecord] = []
-        self.replies: list[Message] = []
-        self.events = 0
-        """The number of events processed, counting each element of a batch."""
+    @property
+    def event_count(self) -> int:
+        """The number of events since the last commit, counting each element of a batch."""
+        return self._pending.events
+
+    @property
+    def has_replies(self) -> bool:
+        """Whether a reply awaits the next commit."""
+        return bool(self._pending.replies)
+
+    def take_commit(self, choose_unchanged: Callable[[Collection[Key]], list[Key]]) -> Commit:
+        """Return everything that has been processed since the last call.
+
+        Args:
+            choose_unchanged: Given the changed seats and tables, returns others to include.
+        """
+        pending, self._pending = self._pending, _Pending()
+        changes = self.shard.snapshot([*choose_unchanged(pending.changed), *pending.changed])
+        record = Record(
+            changes,
+            dedup_keys=self.deduplicator.take_uncommitted(),
+            dedup_window=self.deduplicator.window,
+            last_tick=self.last_tick,
+            attempts=dict(self.deduplicator.attempts),
+            unfinished_tick=self.unfinished_tick,
+            recordings=self.recorder.snapshot(changes),
+        )
+        return Commit(record, pending.audit, pending.replies)
 
     # -- 1. Deduplicate
 
@@ -105,7 +151,7 @@ class DeliveryProcessor:
         if delivery.redelivered:
             self.reporter.count(self._metrics.redeliveries)
         if not is_new:
-            self.events += 1
+            self._pending.events += 1
             self.reporter.count(self._metrics.events, UNDECODED, SkipReason.DUPLICATE)
             return []
         owned = messages.select_owned(delivery, self._slots)
@@ -119,10 +165,10 @@ class DeliveryProcessor:
             messages.check_complete(delivery)
             batch = Batch(delivery.body) if is_batch(delivery.body) else None
         except Exception as error:  # noqa: BLE001 - no message may stop the shard
-            self.events += 1
+            self._pending.events += 1
             return self._refuse(delivery, self._as_refusal(error), now)
         if batch is None:
-            self.events += 1
+            self._pending.events += 1
             return self._process_event(delivery, partial(decode, delivery.body), now)
         return self._process_batch(delivery, batch, now)
 
@@ -131,7 +177,7 @@ class DeliveryProcessor:
         self.reporter.count(self._metrics.batches)
         outgoing, refusals = [], BatchRefusals(len(delivery.body))
         indexes = refusals.group_short(batch.elements)
-        self.events += max(1, len(indexes))
+        self._pending.events += max(1, len(indexes))
         for index in indexes:
             element = replace(delivery, body=batch.elements[index])
             outgoing += self._process_event(element, partial(batch.event, index), now, refusals)
@@ -179,7 +225,7 @@ class DeliveryProcessor:
     # -- 4. Apply
 
     def _answer(self, query: Event, delivery: Delivery, now: int) -> list[Message]:
-        self.replies.append(replies.reply_message(delivery, self.shard.query(query, now)))
+        self._pending.replies.append(replies.reply_message(delivery, self.shard.query(query, now)))
         self.reporter.count(self._metrics.events, query.name, Disposition.APPLIED)
         return []
 
@@ -199,8 +245,8 @@ class DeliveryProcessor:
     def _absorb(self, result: Result) -> list[Message]:
         """Add a result to the next commit, and return the messages that publish its outputs."""
         recorded = self.recorder.record(result.steps)
-        self.audit += recorded.records
-        self.changed |= dict.fromkeys(result.changed + recorded.changed)
+        self._pending.audit += recorded.records
+        self._pending.changed |= dict.fromkeys(result.changed + recorded.changed)
         self.reporter.result(result, recorded)
         self.reporter.unapplied(self._decisions.follow(result))
         return [
@@ -232,12 +278,22 @@ class DeliveryProcessor:
         self.reporter.outage(outage, threshold, len(result.outputs))
         return self._absorb(result)
 
+    def report_gap(self, gap: Gap, restored: ShardSnapshot) -> None:
+        """Make the next commit report a gap, and rewrite every entry of the `restored` state.
+
+        Recovery may have changed any of them. Left as they were in the journal, the turns that it
+        dropped would come back at the next handover, and be decided after their fallback.
+        """
+        self._pending.changed |= dict.fromkeys([*restored.seats, *restored.tables])
+        self._pending.audit.append(gap)
+        self.reporter.gap(gap)
+
     # -- Refusals
 
     def dead_letter_poison(self, delivery: Delivery, now: int) -> list[Message]:
         """Refuse a message that repeatedly crashed workers, without decoding it."""
         self.deduplicator.register(delivery)
-        self.events += 1
+        self._pending.events += 1
         self.reporter.log.error("poison_message_dead_lettered")
         return self._refuse(delivery, internal_failure(), now)
 
@@ -249,7 +305,7 @@ class DeliveryProcessor:
         if roles.role_of(delivery) is None:  # It has no exchange to return to.
             return self.dead_letter_poison(delivery, now)
         self.deduplicator.register(delivery)
-        self.events += 1
+        self._pending.events += 1
         self.reporter.log.error("poison_batch_split")
         owned = messages.select_owned(delivery, self._slots)
         try:
@@ -285,7 +341,7 @@ class DeliveryProcessor:
         source = notice.recipient or messages.find_sender(delivery)
         notice = notice.model_copy(update={"recipient": source, "refused_user": delivery.user})
         if replies.can_reply(delivery):
-            self.replies.append(replies.reply_message(delivery, notice))
+            self._pending.replies.append(replies.reply_message(delivery, notice))
         self.reporter.refusal(refusal, name, delivery.user, count)
         return [
             messages.refusal_message(notice, delivery),

@@ -22,6 +22,7 @@ from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import ENGINE_EVENTS, EVENT_EXCHANGES, GATEWAY_EVENTS
 from actors.broker.transport import Delivery, Message
 from actors.shard.snapshots import ShardSnapshot
+from actors.timeline.recorder import AuditRecord
 from actors.worker.journal import Record
 from actors.worker.options import Options
 from actors.worker.processor import DeliveryProcessor
@@ -100,6 +101,7 @@ class ShardOwner:
     def restore(self, record: Record) -> None:
         options = Options(all_changes=True, audit_all_turns=True)
         self.processor = DeliveryProcessor(POLICIES, options, LOG, self.metrics, record)
+        self.audit: list[AuditRecord] = []
         self.ticker = Ticker("owner", self.clock, 3 * SECOND, None, 0)
 
     def tick(self) -> None:
@@ -110,13 +112,14 @@ class ShardOwner:
     def process(self, deliveries: Iterable[Delivery]) -> None:
         for delivery in deliveries:
             self.published += self.processor.process(delivery, self.clock.now(), self.ticker)
-        self.dedup_keys += tuple(self.processor.deduplicator.uncommitted)
-        self.processor.deduplicator.uncommitted.clear()
+        commit = self.processor.take_commit(lambda _: [])
+        self.dedup_keys += commit.record.dedup_keys
+        self.audit += commit.audit
         self.processor.reporter.committed()
 
     def snapshot(self) -> str:
         """Return the shard's state and its completed timelines as JSON."""
-        timelines = [record.as_json() for record in self.processor.audit]
+        timelines = [record.as_json() for record in self.audit]
         return BATCH_ERROR_PREFIX.sub("", json.dumps([dump(self.state()), timelines]))
 
     def state(self) -> Record:

@@ -156,6 +156,23 @@ async def test_lost_resume_does_not_stop_the_table() -> None:
         assert len(harness.decisions()) == 1
 
 
+async def test_repeated_pause_stops_the_table_again() -> None:
+    """Recovery ends the pause, so its repetition must not be ignored as a duplicate."""
+    async with running_worker() as harness:
+        await pause(harness)
+        synced = harness.broker.sync()
+        await harness.advance(2)
+        await cut_power(harness, synced)
+        assert gaps(harness) == {ROLLED_BACK: 1}
+        await harness.publish("table.paused", {}, subject="t1", seconds=0)
+        await harness.start_turn(turn_seconds=1, to_call=0)
+        await harness.advance(8)
+        assert not harness.decisions()
+        await harness.publish("table.resumed", {}, subject="t1")
+        await harness.advance(8)
+        assert len(harness.decisions()) == 1
+
+
 async def test_lost_reset_of_protection_does_not_cost_it() -> None:
     policy = Policy.model_validate({"name": "a", "grace": [], "all_in_protection": {"uses": 1}})
     async with running_worker(policy_set=Policies({"a": policy}, "a")) as harness:
