@@ -32,7 +32,7 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.bench", description=__doc__)
     parser.add_argument("parts", nargs="*", help=f"any of {', '.join(PARTS)} (default: all)")
     parser.add_argument("--quick", action="store_true", help="use tiny sizes, as a smoke test")
-    parser.add_argument("--rounds", type=int, default=1, help="repetitions of each part")
+    parser.add_argument("--rounds", type=int, default=3, help="rounds, whose median counts")
     parser.add_argument("--json", type=Path, default="bench.json", help="file for all results")
     parser.add_argument(
         "--profile",

@@ -4,9 +4,10 @@ import asyncio
 import gc
 import math
 import time
+from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property, partial
 from statistics import median
 from typing import Any, NamedTuple, TypeVar
@@ -71,22 +72,30 @@ class Benchmark:
     size: Size
     profiler: str | None
     cleanup: ExitStack
+    capacities: list[float] = field(default_factory=list)
 
     @cached_property
     def node(self) -> Node:
         """A private broker, started on first use."""
         return self.cleanup.enter_context(Node.running(find()))
 
-    @cached_property
-    def full_load(self) -> Play:
-        """Play at capacity, measured on first use."""
-        return self._measure(partial(self._play, name="capacity", rate=None))
+    @property
+    def load(self) -> float:
+        """The events per second at which latency is measured, from the median capacity."""
+        if not self.capacities:
+            self._play_at_capacity()
+        return LATENCY_SHARE * median(self.capacities)
 
     def capacity(self) -> Results:
-        yield from self.full_load.describe("capacity")
+        yield from self._play_at_capacity().describe("capacity")
+
+    def _play_at_capacity(self) -> Play:
+        play = self._measure(partial(self._play, name="capacity", rate=None))
+        self.capacities.append(play.rate())
+        return play
 
     def latency(self) -> Results:
-        rate = LATENCY_SHARE * self.full_load.rate()
+        rate = self.load
         play = partial(self._play, name="latency", rate=rate, seconds=self.size.latency_seconds)
         service, relay = self._measure(play), self._measure(partial(play, use_relay=True))
         for name, each in (("service", service), ("relay", relay)):
@@ -103,13 +112,12 @@ class Benchmark:
             "Latency p99 at a third of capacity ÷ the relay's",
             Result("service", percentile(service.latencies, 0.99), "ms"),
             Result("relay", percentile(relay.latencies, 0.99), "ms"),
-            "at most",
             3,
         )
 
     def storm(self) -> Results:
         turns = self.size.storm_turns
-        schedule = partial(_storm_deadlines, turns, LATENCY_SHARE * self.full_load.rate())
+        schedule = partial(_storm_deadlines, turns, self.load)
         seconds = median(asyncio.run(baselines.publish_seconds(self.node, turns)) for _ in range(3))
         arrivals, usage = self._measure(partial(self._storm, deadlines=schedule()))
         service = _worst_latency("service", arrivals)
@@ -121,31 +129,31 @@ class Benchmark:
         yield from _work_per_turn(usage)
         yield from _disturbances("storm", usage)
         if task_queues.are_installed():
-            peers = [
-                _worst_latency(peer.name, _run(task_queues.run_storm(self.node, peer, schedule())))
-                for peer in task_queues.PEERS
-            ]
-            yield from peers
-            fastest = min(peers, key=lambda result: result.value)
-            name = "Storm ÷ the faster of Celery and Dramatiq"
-            yield Figure(name, service, fastest, "at most", 0.6)
+            designs = defaultdict[str, list[Result]](list)
+            for peer in task_queues.PEERS:
+                arrivals = _run(task_queues.run_storm(self.node, peer, schedule(), turns))
+                designs[peer.design].append(_worst_latency(peer.name, arrivals))
+            for design, results in designs.items():
+                yield from results
+                fastest = min(results, key=lambda result: result.value)
+                yield Figure(f"Storm ÷ {design}", service, fastest, 0.6)
         name = f"Storm ÷ aio-pika publishing {turns:,} confirmed messages"
-        yield Figure(name, service, Result("aio-pika", seconds * 1000, "ms"), "at most", 2.5)
+        yield Figure(name, service, Result("aio-pika", seconds * 1000, "ms"), 2.5)
 
     def throughput(self) -> Results:
         bare = asyncio.run(baselines.consume_rate(self.node, self.size.backlog_turns))
         usage = self._measure(self._drain)
         events = usage["play_events"]
         yield Result("backlog", events, "events")
+        yield Result("throughput", events / usage["seconds"], "events/s")
         yield Result("worker CPU", usage["process_cpu_seconds_total"] / events * 1e6, "µs/event")
         yield Result("journal", usage["journal_bytes_total"] / events, "bytes/event")
         yield Result("commits", usage["journal_commit_seconds_count"])
         yield Figure(
-            "Throughput with client batching ÷ a bare aio-pika consumer",
-            Result("service", events / usage["seconds"], "events/s"),
-            Result("aio-pika", bare, "messages/s"),
-            "at least",
-            0.47,
+            "Time per event with client batching ÷ a bare aio-pika consumer's",
+            Result("service", usage["seconds"] / events * 1e6, "µs/event"),
+            Result("aio-pika", 1e6 / bare, "µs/message"),
+            2.1,
         )
 
     def archive(self) -> Results:

@@ -4,7 +4,7 @@ import math
 from collections import defaultdict
 from collections.abc import Iterable
 from statistics import median
-from typing import Literal, NamedTuple
+from typing import NamedTuple
 
 from rich.table import Column, Table
 
@@ -33,12 +33,11 @@ class Result(NamedTuple):
 
 
 class Figure(NamedTuple):
-    """The ratio of a measurement to its baseline, and the target for that ratio."""
+    """The ratio of the service's time to a baseline's, and its upper limit. Lower is better."""
 
     name: str
     measured: Result
     baseline: Result
-    bound: Literal["at most", "at least"]
     target: float
 
     @property
@@ -47,7 +46,7 @@ class Figure(NamedTuple):
 
     @property
     def is_met(self) -> bool:
-        return self.value <= self.target if self.bound == "at most" else self.value >= self.target
+        return self.value <= self.target
 
 
 def percentile(values: Iterable[float], fraction: float) -> float:
@@ -69,18 +68,33 @@ def tabulate_results(title: str, results: Iterable[Result]) -> Table:
     return table
 
 
+def median_figure(rounds: list[Figure]) -> Figure:
+    """Return the ratio of the medians of a figure's rounds."""
+
+    def middle(results: list[Result]) -> Result:
+        names = " or ".join(sorted({result.name for result in results}))
+        return Result(names, median(result.value for result in results), results[0].unit)
+
+    return rounds[0]._replace(
+        measured=middle([each.measured for each in rounds]),
+        baseline=middle([each.baseline for each in rounds]),
+    )
+
+
 def tabulate_figures(figures: Iterable[Figure]) -> Table:
-    """Tabulate the median round of each figure."""
+    """Tabulate the medians of each figure, and the range of its rounds' ratios."""
     rounds = defaultdict[str, list[Figure]](list)
     for figure in figures:
         rounds[figure.name].append(figure)
-    table = Table("figure", "ratio", "target", "", "measured", "baseline", box=None)
+    table = Table(
+        "figure", "ratio (lower is better)", "target", "", "measured", "baseline", box=None
+    )
     for name, each in rounds.items():
-        figure = sorted(each, key=lambda other: other.value)[len(each) // 2]
+        figure = median_figure(each)
         table.add_row(
             name,
             f"{_number(figure.value)} {_range([other.value for other in each])}",
-            f"{figure.bound} {figure.target}",
+            f"at most {figure.target}",
             "met" if figure.is_met else "MISSED",
             f"{_number(figure.measured.value)} {figure.measured.unit}",
             f"{_number(figure.baseline.value)} {figure.baseline.unit} ({figure.baseline.name})",

@@ -4,7 +4,6 @@ import json
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -12,7 +11,7 @@ from tests.bench.backend import open_backend, wrong_turns
 from tests.bench.harness import Service, open_service
 from tests.bench.parts import PARTS
 from tests.bench.peers import task_queues
-from tests.bench.report import BenchmarkError, Figure, Result
+from tests.bench.report import BenchmarkError, Figure, Result, median_figure
 from tests.support.rabbitmq.nodes import Node
 from tests.support.tools import require_linux
 
@@ -24,10 +23,14 @@ def test_wrong_decisions_are_detected() -> None:
     assert wrong == ["changed", "extra", "missing", "twice"]
 
 
-@pytest.mark.parametrize(("bound", "met"), [("at most", [1, 2]), ("at least", [2, 3])])
-def test_figure_is_compared_with_its_target(bound: Any, met: list[int]) -> None:
-    figures = [Figure("", Result("", 10 * n), Result("", 10), bound, 2) for n in (1, 2, 3)]
-    assert [figure.value for figure in figures if figure.is_met] == met
+def test_figure_is_compared_with_its_target() -> None:
+    figures = [Figure("", Result("", 10 * n), Result("", 10), 2) for n in (1, 2, 3)]
+    assert [figure.value for figure in figures if figure.is_met] == [1, 2]
+
+
+def test_figure_is_the_ratio_of_the_medians() -> None:
+    rounds = [Figure("", Result("", a), Result("", b), 2) for a, b in ((9, 1), (1, 2), (6, 8))]
+    assert median_figure(rounds).value == 3
 
 
 @pytest.mark.slow
@@ -48,11 +51,11 @@ async def test_unexpected_decision_fails_the_measurement(shared_node: Node) -> N
 def test_quick_run_reports_every_part_and_figure(tmp_path: Path) -> None:
     require_linux("the CPU times in /proc")
     output = tmp_path / "bench.json"
-    command = [sys.executable, "-m", "tests.bench", "--quick", "--json", str(output)]
+    command = [sys.executable, "-m", "tests.bench", "--quick", "--rounds=1", "--json", str(output)]
     printed = subprocess.check_output(command, cwd=Path(__file__).parents[2], text=True)
     report = json.loads(output.read_text())
     assert [part for part, results in report.items() if results] == list(PARTS)
     targets = [each["target"] for part in report.values() for each in part if "target" in each]
     has_peers = task_queues.are_installed()
-    assert targets == [0.6] * has_peers + [2.5, 3, 0.47]
+    assert targets == [0.6] * 3 * has_peers + [2.5, 3, 2.1]
     assert ("`make bench`" in printed) != has_peers

@@ -2,11 +2,14 @@
 
 import os
 import sys
+import threading
 from datetime import UTC, datetime
 
+import psycopg
 from celery import Celery
 
 is_scheduler = __name__ == "__main__"
+local = threading.local()
 app = Celery(broker=os.environ["BENCH_URL"])
 app.conf.update(
     task_acks_late=True,  # Otherwise a crash could lose a decision.
@@ -23,7 +26,16 @@ def publish(body: str) -> None:
         producer.publish(body.encode(), routing_key=os.environ["BENCH_QUEUE"], delivery_mode=2)
 
 
-task = app.task(publish, name="publish")
+def close_and_publish(body: str) -> None:
+    """Publish only if the turn is still open, so that a player who has acted is not timed out."""
+    if not hasattr(local, "database"):
+        local.database = psycopg.connect(os.environ["BENCH_DATABASE"], autocommit=True)
+    close = "UPDATE turns SET is_open = false WHERE id = %s AND is_open"
+    if local.database.execute(close, [int(body.split()[1])]).rowcount:
+        publish(body)
+
+
+task = app.task(close_and_publish if "BENCH_DATABASE" in os.environ else publish, name="time_out")
 
 if is_scheduler:
     for line in sys.stdin:

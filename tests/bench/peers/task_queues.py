@@ -1,11 +1,12 @@
-"""Run the storm on a task queue: each timer is a delayed task that only publishes a message.
+"""Run the storm on a task queue: each timer is a delayed task that publishes a message.
 
-A scheduler reads one line for each task: its deadline in seconds since the epoch, then padding.
-The task publishes that line to a quorum queue and waits for the confirm. Scheduling is not
-measured, so it does without confirms. tests/bench/README.md explains the settings.
+A scheduler reads one line for each task: its deadline in seconds since the epoch, its turn's id,
+then padding. The task publishes that line to a quorum queue and waits for the confirm. Scheduling
+is not measured, so it does without confirms. tests/bench/README.md explains the settings.
 """
 
 import asyncio
+import itertools
 import os
 import signal
 import subprocess
@@ -13,15 +14,17 @@ import sys
 import tempfile
 import time
 from collections.abc import AsyncIterator, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import IO, NamedTuple
 
+import psycopg
 from aio_pika.abc import AbstractIncomingMessage
 
 from tests.bench.baselines import ACK_EVERY, BODY, PREFETCH, quorum_queue
 from tests.bench.harness import wait_for
 from tests.bench.report import Arrival, BenchmarkError
+from tests.support.postgres import Postgres, find_postgres
 from tests.support.rabbitmq.nodes import Node
 
 ROOT = Path(__file__).parents[3]
@@ -40,10 +43,16 @@ class Peer(NamedTuple):
     package: str
     concurrency: str
     arguments: str
+    closes_turn: bool = False
+    """Whether the task first closes its turn in PostgreSQL."""
+
+    @property
+    def design(self) -> str:
+        return self.package.title() + (" with one UPDATE" if self.closes_turn else "")
 
     @property
     def name(self) -> str:
-        return f"{self.package.title()}, {self.concurrency}"
+        return f"{self.design}, {self.concurrency}"
 
     @property
     def module(self) -> str:
@@ -51,9 +60,14 @@ class Peer(NamedTuple):
 
 
 _CELERY = "--app {module} worker --without-gossip --without-mingle --without-heartbeat"
-PEERS = (
-    Peer("celery", f"{4 * CORES} processes", f"{_CELERY} --concurrency {4 * CORES}"),
+_PROCESSES = min(4 * CORES, 96)  # PostgreSQL accepts 100 connections.
+_CELERY_PEERS = (
+    Peer("celery", f"{_PROCESSES} processes", f"{_CELERY} --concurrency {_PROCESSES}"),
     Peer("celery", "16 threads", f"{_CELERY} --pool threads --concurrency 16"),
+)
+PEERS = (
+    *(peer._replace(closes_turn=True) for peer in _CELERY_PEERS),
+    *_CELERY_PEERS,
     *(
         Peer("dramatiq", f"{count} processes of 8 threads", f"{{module}} --processes {count}")
         for count in (CORES, 2 * CORES)
@@ -65,8 +79,10 @@ def are_installed() -> bool:
     return (ENVIRONMENT / "ready").exists()
 
 
-async def run_storm(node: Node, peer: Peer, deadlines: AsyncIterator[float]) -> list[Arrival]:
-    """Schedule a task as each deadline is yielded, and return when their messages arrived.
+async def run_storm(
+    node: Node, peer: Peer, deadlines: AsyncIterator[float], turns: int
+) -> list[Arrival]:
+    """Schedule a task as each of the `turns` deadlines is yielded, and return the arrivals.
 
     Raises:
         BenchmarkError: If a process exits, scheduling is too slow, or the messages are not exactly
@@ -87,8 +103,12 @@ async def run_storm(node: Node, peer: Peer, deadlines: AsyncIterator[float]) -> 
 
         await wait_for(have_arrived, "the tasks' messages")
 
-    with node.vhost() as url, _log(peer) as log:
-        environment = os.environ | SETTINGS | {"BENCH_URL": url}
+    ids = itertools.count(1)
+    database: AbstractContextManager[dict[str, str]] = (
+        _open_turns(WARM_UP_TASKS + turns) if peer.closes_turn else nullcontext({})
+    )
+    with database as variables, node.vhost() as url, _log(peer) as log:
+        environment = os.environ | SETTINGS | variables | {"BENCH_URL": url}
         arguments = peer.arguments.format(module=peer.module).split()
         async with quorum_queue(url) as queue:
             environment["BENCH_QUEUE"] = queue.name
@@ -99,10 +119,12 @@ async def run_storm(node: Node, peer: Peer, deadlines: AsyncIterator[float]) -> 
                 _process([peer.module], environment, log) as scheduler,
             ):
                 for _ in range(WARM_UP_TASKS):
-                    await _schedule(scheduler, time.time())
+                    await _schedule(scheduler, time.time(), next(ids))
                 await wait_for_messages(WARM_UP_TASKS, worker, scheduler)
                 arrivals.clear()
-                scheduled = [await _schedule(scheduler, each) async for each in deadlines]
+                scheduled = [
+                    await _schedule(scheduler, each, next(ids)) async for each in deadlines
+                ]
                 await asyncio.to_thread(scheduler.communicate)
                 if scheduler.returncode or time.time() > scheduled[0]:
                     raise BenchmarkError("the tasks were not scheduled before the first was due")
@@ -112,10 +134,24 @@ async def run_storm(node: Node, peer: Peer, deadlines: AsyncIterator[float]) -> 
     return arrivals
 
 
-async def _schedule(scheduler: subprocess.Popen[str], deadline: float) -> float:
-    line = f"{deadline!r} {BODY.decode()}"
+async def _schedule(scheduler: subprocess.Popen[str], deadline: float, turn: int) -> float:
+    line = f"{deadline!r} {turn} {BODY.decode()}"
     await asyncio.to_thread(print, line, file=scheduler.stdin, flush=True)
     return deadline
+
+
+@contextmanager
+def _open_turns(count: int) -> Iterator[dict[str, str]]:
+    """Yield the variable that names a database of open turns, which the block must all close."""
+    if (programs := find_postgres()) is None:
+        raise BenchmarkError("PostgreSQL is not installed; run `tests/setup.sh postgresql`")
+    with Postgres.running(programs) as server, psycopg.connect(server.url(), autocommit=True) as db:
+        db.execute("CREATE TABLE turns (id integer PRIMARY KEY, is_open boolean DEFAULT true)")
+        db.execute("INSERT INTO turns SELECT generate_series(1, %s)", [count])
+        db.execute("ANALYZE turns")
+        yield {"BENCH_DATABASE": server.url()}
+        if db.execute("SELECT FROM turns WHERE is_open").rowcount:
+            raise BenchmarkError("a task did not close its turn")
 
 
 @contextmanager
