@@ -8,13 +8,12 @@ from http.client import HTTPConnection, HTTPException
 from typing import Annotated
 
 import typer
-from prometheus_client.parser import text_string_to_metric_families
 
 from actors import policy as policies
 from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, exit_with_error
 from actors.policy import PolicyError
 from actors.worker.telemetry.endpoint import parse_address
-from actors.worker.telemetry.metrics import NAMESPACE, describe_policies
+from actors.worker.telemetry.metrics import describe_policies, read_policy_state
 
 POLL_SECONDS = 0.2
 
@@ -70,10 +69,7 @@ def _check_worker(host: str, port: int, expected: dict[str, str]) -> str | None:
         with closing(HTTPConnection(host, port, timeout=5)) as connection:
             connection.request("GET", "/metrics")
             page = connection.getresponse().read().decode()
-        families = text_string_to_metric_families(page)
-        samples = {sample.name: sample for family in families for sample in family.samples}
-        active = samples[f"{NAMESPACE}_policies_info"].labels
-        has_failed = samples[f"{NAMESPACE}_policy_reload_failed"].value
+        active, has_failed = read_policy_state(page)
     except (OSError, HTTPException, ValueError, KeyError) as error:
         return f"cannot read a worker's metrics at {host}:{port}: {error}; check --health"
     if has_failed:

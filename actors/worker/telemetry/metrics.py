@@ -17,6 +17,7 @@ from prometheus_client import (
     ProcessCollector,
     disable_created_metrics,
 )
+from prometheus_client.parser import text_string_to_metric_families
 
 from actors.timeline.gaps import GapReason
 from actors.worker.journal import LeaseLossReason
@@ -54,6 +55,19 @@ def describe_policies(policies: Policies) -> dict[str, str]:
     """Return the labels of `Metrics.policies`: the default's name, and a digest of all policies."""
     digests = (f"{name} {policy.digest}" for name, policy in sorted(policies.by_name.items()))
     return {"default": policies.default.name, "digest": digest128(*digests)}
+
+
+def read_policy_state(page: str) -> tuple[dict[str, str], bool]:
+    """Return `describe_policies` and whether the last reload failed, from a `/metrics` response.
+
+    Raises:
+        KeyError: If the response is not a worker's.
+        ValueError: If it is malformed.
+    """
+    families = text_string_to_metric_families(page)
+    samples = {sample.name: sample for family in families for sample in family.samples}
+    has_failed = bool(samples[f"{NAMESPACE}_policy_reload_failed"].value)
+    return samples[f"{NAMESPACE}_policies_info"].labels, has_failed
 
 
 class Metrics:

@@ -6,6 +6,7 @@ import re
 import shlex
 import subprocess
 from pathlib import Path
+from typing import Any
 from urllib.parse import urlsplit
 
 import psycopg
@@ -85,7 +86,7 @@ async def test_restored_archive_keeps_its_roles_and_catches_up(
         assert result.exit_code == 0, result.stderr
         return result.stdout.strip()
 
-    async def archive(*events: object) -> None:
+    async def archive(*events: Any) -> None:
         connection = await RabbitTransport(broker.url).connect()
         for message in audit_messages.encode([*events], {}) if events else ():
             await connection.publish(message)
