@@ -6,25 +6,35 @@ No service could detect the following, so they are left out:
 - a gateway's failure that is not yet that old when the turn ends. A shutdown is reported at once,
   but looks like a restart until then, which matters only for the minimum time after a reconnect;
 - the failure of a gateway that the player was about to use for the first time.
+
+A player is owed time to come back only if the failure took away a socket of theirs, and ended
+within the stop of the clock. Any other failure is judged by when they would have acted without it.
 """
 
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from statecharts.base.time import MILLISECOND
+from statecharts.policies.policy import CUT_OFF_STOP
 from tests.property.harness import POLICIES
 from tests.property.world import (
     BEGINNING,
-    GATEWAY_LOSSES,
+    CUT_OFFS,
+    GATEWAY_STALLS,
+    GATEWAY_STOPS,
     NEVER,
+    NO_PERIOD,
     OUTAGE_THRESHOLD,
     TRANSIT,
     TTL,
     TURN_TIME,
     Failure,
     Kind,
+    Period,
     Socket,
     Turn,
     World,
@@ -36,6 +46,11 @@ TURNS = st.builds(
     to_call=st.sampled_from([100, 100, 0]),
     contributed=st.sampled_from([50, 50, 0]),
     bank=st.sampled_from([0, 10_000]),
+)
+DISCARD = Turn(to_call=0, contributed=0, bank=0, is_discard=True)
+# An engine moves a turn's end only while the turn is open, which is certain until the timer's end.
+MOVES = st.just(NO_PERIOD) | st.builds(
+    Period, st.sampled_from(range(1030, TURN_TIME, 1000)), st.sampled_from([2000, 8000, 30_000])
 )
 TIMES = st.one_of(
     st.sampled_from(range(-20_000, 70_000, 500)),
@@ -53,46 +68,73 @@ def worlds(draw: st.DrawFn, name: str) -> World:
         for opened, died in zip(changes[::2], [*changes[1::2], NEVER], strict=True)
     ]
     action = max(50, changes[-1] + draw(st.sampled_from([50, 2050, 9050])), draw(TIMES) + 50)
-    return World(POLICIES.by_name[name], draw(TURNS), sockets, action)
+    policy, pause = POLICIES.by_name[name], draw(MOVES)
+    is_discard = policy.covers_discards and draw(st.sampled_from([False, False, False, True]))
+    turn = DISCARD if is_discard else draw(TURNS)
+    action = sum(pause) + 20 if pause.covers(action) else action
+    return World(policy, turn, sockets, action, pause=pause, extension=draw(MOVES))
 
 
 @st.composite
-def failures(draw: st.DrawFn) -> Failure:
-    kind = draw(st.sampled_from(Kind))
-    shortest = {Kind.GATEWAY_STALL: TTL + 100, Kind.OUTAGE: OUTAGE_THRESHOLD + 100}.get(kind, 100)
-    lengths = [100, 1500, TTL + 100, OUTAGE_THRESHOLD + 100, 5000, 12_000, 40_000, 300_000]
+def failures(draw: st.DrawFn, kinds: Sequence[Kind] = tuple(Kind)) -> Failure:
+    kind = draw(st.sampled_from(kinds))
+    shortest = {**dict.fromkeys(GATEWAY_STALLS, TTL), Kind.OUTAGE: OUTAGE_THRESHOLD}.get(kind, 0)
+    lengths = [100, 1500, TTL + 100, OUTAGE_THRESHOLD + 100, 5000, 12_000, 14_900, 40_000, 300_000]
     start = draw(TIMES) + 20
-    return Failure(kind, start, start + max(shortest, draw(st.sampled_from(lengths))))
+    return Failure(kind, start, start + max(shortest + 100, draw(st.sampled_from(lengths))))
 
 
-@pytest.mark.parametrize("name", sorted(POLICIES.by_name))
-@given(data=st.data())
-def test_failure_costs_the_player_nothing(name: str, data: st.DataObject) -> None:
-    world = data.draw(worlds(name))
+def check_failure(world: World, failures: Callable[[], Failure]) -> None:
     without = world.play()
     if without.decided < world.action:  # Let them act at the last moment instead, if they can.
         if (earlier := world.with_action(without.decided - 50)) is None:
             return
         world, without = earlier, earlier.play()
-    failure = data.draw(failures())
+    failure = failures()
 
     ending = world.play(failure)
 
-    is_silent = failure.kind in (Kind.GATEWAY_STALL, Kind.GATEWAY_CRASH) or (
-        failure.kind is Kind.GATEWAY_STOP and world.policy.min_after_reconnect > 0
+    is_silent = failure.kind in (*GATEWAY_STALLS, Kind.GATEWAY_CRASH) or (
+        failure.kind in GATEWAY_STOPS and world.policy.min_after_reconnect > 0
     )
-    ended = min(ending.decided, failure.delay(GATEWAY_LOSSES, world.action))
-    if is_silent and ended < failure.start + TTL + TRANSIT:
+    could_act = world.could_act(failure)
+    if is_silent and min(ending.decided, could_act) < failure.start + TTL + TRANSIT:
         return
-    assert ending.decided >= world.action
+    is_short = failure.end - failure.start < CUT_OFF_STOP // MILLISECOND
+    assert ending.decided >= (could_act if world.is_cut_off(failure) and is_short else world.action)
     for charged, otherwise in zip(ending.charges, without.charges, strict=True):
         assert charged <= otherwise + ROUNDING * bool(otherwise)
 
 
 @pytest.mark.parametrize("name", sorted(POLICIES.by_name))
 @given(data=st.data())
+def test_failure_costs_the_player_nothing(name: str, data: st.DataObject) -> None:
+    check_failure(data.draw(worlds(name)), lambda: data.draw(failures()))
+
+
+@pytest.mark.parametrize("name", sorted(POLICIES.by_name))
+@given(data=st.data())
+def test_player_who_is_cut_off_has_time_to_return(name: str, data: st.DataObject) -> None:
+    """The hardest case: a player who needs all of their time, and loses some of it."""
+    world = replace(data.draw(worlds(name)), sockets=[Socket(BEGINNING, NEVER)], action=120_000)
+    check_failure(world, lambda: data.draw(failures(CUT_OFFS)))
+
+
+@pytest.mark.parametrize("name", sorted(POLICIES.by_name))
+@given(data=st.data(), failure=failures((Kind.GATEWAY_STALL, *CUT_OFFS)))
+def test_stop_makes_no_decision_earlier_and_no_action_worse(
+    name: str, data: st.DataObject, failure: Failure
+) -> None:
+    world = replace(data.draw(worlds(name)), action=250_000)
+    ending, unstopped = world.play(failure), replace(world, cut_off_stop=0).play(failure)
+    assert ending.decided >= unstopped.decided
+    assert (ending.action == "fold") <= (unstopped.action == "fold")
+
+
+@pytest.mark.parametrize("name", sorted(POLICIES.by_name))
+@given(data=st.data())
 def test_without_a_failure_no_time_is_free_or_unreported(name: str, data: st.DataObject) -> None:
-    world = data.draw(worlds(name))
+    world = replace(data.draw(worlds(name)), pause=NO_PERIOD, extension=NO_PERIOD)
     # The player also opens further sockets, and times them between a deadline and its tick.
     others = data.draw(st.sets(TIMES | st.sampled_from([20_100, 30_100]), max_size=3))
     sockets = [*world.sockets, *(Socket(at + 1, at + 5000, is_closed=True) for at in others)]

@@ -21,7 +21,7 @@ from statecharts.base.states import Impairment
 from statecharts.base.time import MILLISECOND
 from statecharts.messages.outputs import DecisionMade, SeatChanged
 from statecharts.model.step import Outage
-from statecharts.policies.policy import Policy
+from statecharts.policies.policy import CUT_OFF_STOP, Policies, Policy
 from tests.property.harness import POLICIES, START, apply_event
 from tests.property.model import ModelEvent
 from tests.support.recorded import RecordedShard
@@ -51,13 +51,29 @@ class Turn(NamedTuple):
     to_call: int
     contributed: int
     bank: int
+    is_discard: bool = False
+
+
+class Period(NamedTuple):
+    start: int
+    length: int
+
+    def covers(self, time: int) -> bool:
+        return self.start <= time < self.start + self.length
+
+
+NO_PERIOD = Period(NEVER, 0)
 
 
 class Kind(Enum):
     ENGINE_STALL = auto()
     GATEWAY_STALL = auto()
+    """Of its link to the broker. Players can still act."""
+    GATEWAY_FREEZE = auto()
     GATEWAY_CRASH = auto()
     GATEWAY_STOP = auto()
+    GATEWAY_RESTART = auto()
+    """A stop in which the sockets are closed first, with `server-restart`."""
     OUTAGE = auto()
     HANDOVER = auto()
 
@@ -76,7 +92,11 @@ class Failure(NamedTuple):
 
 NO_FAILURE = Failure(Kind.ENGINE_STALL, NEVER, NEVER)
 SERVICE_FAILURES = (Kind.OUTAGE, Kind.HANDOVER)
-GATEWAY_LOSSES = (Kind.GATEWAY_CRASH, Kind.GATEWAY_STOP)
+GATEWAY_STALLS = (Kind.GATEWAY_STALL, Kind.GATEWAY_FREEZE)
+GATEWAY_STOPS = (Kind.GATEWAY_STOP, Kind.GATEWAY_RESTART)
+GATEWAY_LOSSES = (Kind.GATEWAY_CRASH, *GATEWAY_STOPS)
+CUT_OFFS = (Kind.GATEWAY_FREEZE, *GATEWAY_LOSSES)
+"""The failures during which the player cannot see the table or act."""
 
 
 class Message(NamedTuple):
@@ -99,7 +119,8 @@ class Charges(NamedTuple):
 
 class Ending(NamedTuple):
     decided: int
-    """When the service decided the turn, or `NEVER`."""
+    """When the engine applied a decision, or `NEVER`."""
+    action: str | None
     charges: Charges
     impairment: str | None
 
@@ -113,6 +134,9 @@ class World:
     """When the player acts, on a socket that is up then."""
     tick_delay: int = 0
     """How long after a deadline an event can still be ahead of its tick."""
+    pause: Period = NO_PERIOD
+    extension: Period = NO_PERIOD
+    cut_off_stop: int = CUT_OFF_STOP
 
     def with_action(self, action: int) -> World | None:
         """Return the world with an earlier action, or None if the player cannot act then."""
@@ -123,11 +147,23 @@ class World:
             self, sockets=[*sockets[:-1], sockets[-1]._replace(died=NEVER)], action=action
         )
 
+    def is_cut_off(self, failure: Failure) -> bool:
+        """Return whether a failure takes away a socket of the player's."""
+        is_up = any(socket.opened < failure.start < socket.died for socket in self.sockets)
+        return is_up and failure.kind in CUT_OFFS
+
+    def could_act(self, failure: Failure) -> int:
+        """Return when the player acts. They need a gateway, and the time that it took from them."""
+        action, start = self.action, max(0, failure.start)
+        if self.is_cut_off(failure) and start <= min(action, failure.end):
+            paused = min(failure.end, sum(self.pause)) - max(start, self.pause.start)
+            action += failure.end - start - max(0, paused)
+        return failure.delay(CUT_OFFS, action)
+
     def play(self, failure: Failure = NO_FAILURE) -> Ending:
         """Run the turn. The engine takes the player's action, unless it has a decision by then."""
-        run = _Run(self, failure)
-        action = failure.delay(GATEWAY_LOSSES, self.action)  # They need a gateway to act.
-        messages = [self._start(), *self._reports(failure)]
+        run, action = _Run(self, failure), self.could_act(failure)
+        messages = [self._start(), *self._moves(action), *self._reports(failure, action)]
         for arrival, message in sorted(map(run.route, messages), key=lambda item: item[0]):
             if arrival > run.arrival(ENGINE, action):
                 break
@@ -142,20 +178,37 @@ class World:
         data = {
             "hand_id": "h", "turn_id": "u", "player_id": "p", "policy": self.policy.name,
             "format": min(self.policy.covers_formats), "turn_seconds": TURN_TIME / 1000,
+        }  # fmt: skip
+        betting = {
             "time_bank_seconds": self.turn.bank / 1000, "to_call": self.turn.to_call,
             "contributed": self.turn.contributed, "pots": [450], "big_blind": 100,
         }  # fmt: skip
-        return Message(0, ENGINE, "turn.started", data)
+        discard = {"kind": "discard", "cards": ["As", "Kd", "7d"]}
+        return Message(
+            0, ENGINE, "turn.started", data | (discard if self.turn.is_discard else betting)
+        )
 
-    def _reports(self, failure: Failure) -> Iterator[Message]:
+    def _moves(self, action: int) -> Iterator[Message]:
+        """Yield the pause and the extension that the engine publishes before the action."""
+        extension = {"turn_id": "u", "seconds": self.extension.length / 1000}
+        moves = (
+            Message(self.pause.start, ENGINE, "table.paused", {}),
+            Message(sum(self.pause), ENGINE, "table.resumed", {}),
+            Message(self.extension.start, ENGINE, "turn.extended", extension),
+        )
+        return (move for move in moves if move.sent < action)
+
+    def _reports(self, failure: Failure, action: int) -> Iterator[Message]:
         """Yield what the gateways publish, each in order."""
-        until = max(self.action, failure.end if failure is not NO_FAILURE else 0) + INTERVAL
+        until = max(action, failure.end if failure is not NO_FAILURE else 0) + INTERVAL
         if failure.kind in GATEWAY_LOSSES:
             yield from _gateway(GATEWAY, self.sockets, BEGINNING, failure.start)
-            if failure.kind is Kind.GATEWAY_STOP:
+            if failure.kind is Kind.GATEWAY_RESTART:
+                yield from _close_for_restart(self.sockets, failure.start)
+            if failure.kind in GATEWAY_STOPS:
                 yield Message(failure.start, GATEWAY, "gateway.reset", {"gateway": GATEWAY})
             yield from _gateway(OTHER_GATEWAY, self.sockets, failure.end, until)
-        elif failure.kind in (Kind.GATEWAY_STALL, Kind.OUTAGE):
+        elif failure.kind in (*GATEWAY_STALLS, Kind.OUTAGE):
             # Events wait in the client, but heartbeats do not. It then restates its sessions.
             for message in _gateway(GATEWAY, self.sockets, BEGINNING, failure.end):
                 if message.type != "gateway.heartbeat" or message.sent < failure.start:
@@ -164,6 +217,13 @@ class World:
             yield from _gateway(GATEWAY, self.sockets, failure.end, until)
         else:
             yield from _gateway(GATEWAY, self.sockets, BEGINNING, until)
+
+
+def _close_for_restart(sockets: list[Socket], at: int) -> Iterator[Message]:
+    for socket in sockets:
+        if socket.opened < at < socket.died:
+            data = {"player_id": "p", "session_id": f"s{socket.opened}", "reason": "server-restart"}
+            yield Message(at, GATEWAY, "player.disconnected", data)
 
 
 def _gateway(source: str, sockets: list[Socket], start: int, end: int) -> list[Message]:
@@ -191,19 +251,31 @@ class _Run:
 
     def __init__(self, world: World, failure: Failure) -> None:
         self._world, self._failure = world, failure
-        self._shard = RecordedShard(POLICIES)
+        self._shard = RecordedShard(
+            Policies(POLICIES.by_name, POLICIES.default.name, world.cut_off_stop)
+        )
         self._outputs: list[object] = []
         self._has_recovered = False
         self._count = 0
 
     @property
+    def decision(self) -> DecisionMade | None:
+        return next((item for item in self._outputs if isinstance(item, DecisionMade)), None)
+
+    @property
     def decided(self) -> int:
-        decisions = (item for item in self._outputs if isinstance(item, DecisionMade))
-        return next(((item.at - START) // MILLISECOND for item in decisions), NEVER)
+        """When the engine applies the decision: it holds one that has missed its own events."""
+        if self.decision is None:
+            return NEVER
+        made = held = (self.decision.at - START) // MILLISECOND
+        for move in sorted((self._world.pause, self._world.extension)):
+            if move.start < held and self.arrival(ENGINE, move.start) > made:
+                held += move.length
+        return held
 
     def arrival(self, source: str, sent: int) -> int:
-        stall = Kind.ENGINE_STALL if source == ENGINE else Kind.GATEWAY_STALL
-        return self._failure.delay((stall, *SERVICE_FAILURES), sent + TRANSIT)
+        stalls = (Kind.ENGINE_STALL,) if source == ENGINE else GATEWAY_STALLS
+        return self._failure.delay((*stalls, *SERVICE_FAILURES), sent + TRANSIT)
 
     def route(self, message: Message) -> tuple[int, Message]:
         return self.arrival(message.source, message.sent), message
@@ -252,7 +324,12 @@ class _Run:
             sum(account.decisions for account in table.accounts),
             count_extra_ms(data, find_ending(data["entries"])),
         )
-        ending = Ending(self.decided, charges, data["facts"]["impairment"])
+        ending = Ending(
+            self.decided,
+            self.decision and self.decision.action,
+            charges,
+            data["facts"]["impairment"],
+        )
         note(str(ending))
         return ending
 
