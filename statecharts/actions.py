@@ -106,7 +106,7 @@ def close_turn(step: Step) -> None:
     """Forget the turn, except for its id. A decision that was not applied costs nothing."""
     turn, event = step.turn, step.event
     by = event.data.by if isinstance(event.data, TurnActed) else None
-    if by == "fallback" or event.name is Trigger.TURN_CANCELLED:
+    if by == "fallback" or event.name is Trigger.TURN_CANCELLED or turn.is_outdated:
         # Even the time that ran is free. After an engine's crash, nobody could have acted in it.
         _refund(step)
         turn.bank_used = 0

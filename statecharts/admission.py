@@ -79,6 +79,7 @@ class Admission(Enum):
     ADVICE_RESET = "that turn is not open, but the action resets the counts for seat advice", None
     DEPARTURE_RECORDED = "the departure ends no turn; earlier sessions are removed", None
     PAUSE_RECORDED = "the turn's clock does not run while the table is paused", None
+    MISSED_BY_DECISION = "it was too late to move the decision, so the turn is free", None
     OUTAGE = "the turn's clock does not run during an outage", None
 
     DUPLICATE_START = "the turn has already started or ended", _IGNORE
@@ -262,9 +263,10 @@ def _admit_extension(step: Step) -> Admission:
     extension = Extension(turn, step.source, step.event.timestamp, duration)
     if extension in seat.extensions:
         return Admission.DUPLICATE
-    if seat.has_closed(data.turn_id):
-        return Admission.TURN_CLOSED
     is_current = seat.turn is not None and seat.turn.turn_id == data.turn_id
+    if seat.has_closed(data.turn_id):
+        is_missed = is_current and _outdates_decision(step)
+        return Admission.MISSED_BY_DECISION if is_missed else Admission.TURN_CLOSED
     seat.extensions = (*seat.extensions, extension)[-MAX_EXTENSIONS:]
     return Admission.EXTENDED if is_current else Admission.EXTENSION_BEFORE_START
 
@@ -328,9 +330,23 @@ def sync_pauses(step: Step) -> None:
         turn.clock = replace(clock, paused_at=table.paused_at)
 
 
+def _outdates_decision(step: Step) -> bool:
+    """Record whether the turn was decided only because this pause or extension was delayed.
+
+    The engine holds such a decision, and lets the player use the time that it had promised. Without
+    this, a player who acts in a 30 s extension would be charged the whole time bank for it.
+    """
+    turn = step.seat.turn
+    if turn is None or turn.decision is None or turn.is_outdated:
+        return False
+    turn.is_outdated = step.event.timestamp - turn.skew < turn.decision.at
+    return turn.is_outdated
+
+
 def _admit_pause(step: Step) -> Admission:
     if step.seat.state not in OPEN_STATES:
-        return Admission.NOT_AFFECTED
+        is_missed = step.event.name is Trigger.TABLE_PAUSED and _outdates_decision(step)
+        return Admission.MISSED_BY_DECISION if is_missed else Admission.NOT_AFFECTED
     sync_pauses(step)
     turn = step.turn
     if turn.skew and step.event.name is Trigger.TABLE_PAUSED and step.table.paused_at is not None:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from actors.audit.ending import REPLACED, Ending, How, find_ending, find_opening
+from statecharts.admission import Admission
 from statecharts.base.formatting import process_name
 from statecharts.base.states import GRACE_STATES, OPEN_STATES, Trigger
 from statecharts.base.time import MILLISECOND, from_rfc3339
@@ -44,10 +45,16 @@ def find_earlier_disconnect(data: Event, ending: Ending) -> str | None:
     return None if ending.precedes(facts["disconnected_at"]) else str(facts["disconnected_at"])
 
 
+def is_waived(data: Event, ending: Ending) -> bool:
+    """Return whether the way in which a turn closed made it free, as in `actions.close_turn`."""
+    admissions = (entry.get("transition_id") for entry in data.get("entries", ()))
+    is_outdated = Admission.MISSED_BY_DECISION.id in admissions
+    return is_outdated or ending.by in ("fallback", Trigger.TURN_CANCELLED)
+
+
 def count_extra_ms(data: Event, ending: Ending) -> int:
     """Return the extra time for which the report holds the player responsible."""
-    is_excused = ending.is_shadow or ending.by in ("fallback", Trigger.TURN_CANCELLED)
-    if is_excused or not data.get("facts"):
+    if ending.is_shadow or is_waived(data, ending) or not data.get("facts"):
         return 0
     extra_ms = int(data["facts"]["extra_time_ms"])
     if ending.decision and ending.is_before_decision:  # The facts run up to the decision.
@@ -95,6 +102,7 @@ def extract_facts(event: Event) -> dict[str, Any]:
         and bool(facts)
         and not facts["impairment"]
         and ending.by not in REPLACED
+        and not is_waived(data, ending)
     )
     # A silent gateway alone is not a disconnect.
     is_known = presence == Presence.DISCONNECTED or facts.get("reconnects")

@@ -138,6 +138,8 @@ class Turn(Struct, array_like=True, gc=False):
     """When the clock stopped because the operator had cut the player off. It does so once."""
     bank_before_extension: int = 0
     """How much of the time bank had run when the engine last extended the turn."""
+    is_outdated: bool = False
+    """Whether the decision has missed a pause or an extension that was still on its way."""
 
     @property
     def is_cut_off(self) -> bool:

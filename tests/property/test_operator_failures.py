@@ -9,6 +9,9 @@ No service could detect the following, so they are left out:
 
 A player is owed time to come back only if the failure took away a socket of theirs, and ended
 within the stop of the clock. Any other failure is judged by when they would have acted without it.
+
+A decision that missed the engine's own pause or extension is held by the client, whose tests check
+that. It must cost nothing, but gives no grace period for a disconnect after the earlier end.
 """
 
 from collections.abc import Callable, Sequence
@@ -101,7 +104,9 @@ def check_failure(world: World, failures: Callable[[], Failure]) -> None:
     if is_silent and min(ending.decided, could_act) < failure.start + TTL + TRANSIT:
         return
     is_short = failure.end - failure.start < CUT_OFF_STOP // MILLISECOND
-    assert ending.decided >= (could_act if world.is_cut_off(failure) and is_short else world.action)
+    assert ending.is_held or ending.decided >= (
+        could_act if world.is_cut_off(failure) and is_short else world.action
+    )
     for charged, otherwise in zip(ending.charges, without.charges, strict=True):
         assert charged <= otherwise + ROUNDING * bool(otherwise)
 
@@ -151,6 +156,14 @@ def test_without_a_failure_no_time_is_free_or_unreported(name: str, data: st.Dat
         assert charges.time_bank + charges.reported_extra_time >= beyond - ROUNDING
         if world.policy.budget:
             assert charges.time_bank + charges.budget >= beyond - ROUNDING
+
+
+def test_extension_on_a_stalled_link_is_not_charged() -> None:
+    turn, sockets = Turn(to_call=100, contributed=50, bank=10_000), [Socket(BEGINNING, NEVER)]
+    world = World(POLICIES.default, turn, sockets, 40_050, extension=Period(15_030, 30_000))
+    ending = world.play(Failure(Kind.ENGINE_STALL, 10_000, 50_000))
+    assert ending.is_held
+    assert ending.charges == world.play().charges
 
 
 @given(action=st.sampled_from([20_100, 22_900]))

@@ -123,6 +123,8 @@ class Ending(NamedTuple):
     action: str | None
     charges: Charges
     impairment: str | None
+    is_held: bool
+    """Whether the decision missed a pause or an extension."""
 
 
 @dataclass(frozen=True)
@@ -324,12 +326,9 @@ class _Run:
             sum(account.decisions for account in table.accounts),
             count_extra_ms(data, find_ending(data["entries"])),
         )
-        ending = Ending(
-            self.decided,
-            self.decision and self.decision.action,
-            charges,
-            data["facts"]["impairment"],
-        )
+        action = self.decision and self.decision.action
+        is_held = self.decision is not None and self.decision.at < _instant(self.decided - 1)
+        ending = Ending(self.decided, action, charges, data["facts"]["impairment"], is_held)
         note(str(ending))
         return ending
 

@@ -60,3 +60,15 @@ scenarios:
   - name: a limit on the time after a reconnect does not take an extension away
     events: [*miss, [25, turn.extended, {seconds: 30}], [26, player.connected]]
     decisions: [[65, check]]
+  - name: a turn is free if its decision missed an extension
+    events:
+      - [0, turn.started, {<<: *bet, policy: adda52, time_bank_seconds: 10}]
+      - [15, turn.extended, {seconds: 30, arrives: 41}]
+      - [40, turn.acted, {by: player, arrives: 41}]
+    time_bank_used: [[33, 10], [41, 0]]
+  - name: or a pause
+    events: [*protect, [15, table.paused, {arrives: 22}], [25, table.resumed], [30, turn.acted], *protect-again]
+    decisions: *refunded
+  - name: but not if the pause came after it
+    events: [*protect, [21, table.paused], [25, table.resumed], [30, turn.acted], *protect-again]
+    decisions: *charged
