@@ -37,7 +37,7 @@ class Table {
 
       const { action, by } = await this.turn.outcome;
       this.hand.act(action);
-      broadcast('action', { table_id, turn_id, action, by });
+      broadcast('action', { table_id, turn_id, action, by, shown: this.turn.deadline?.getTime() });
       if (this.hand.finished) {
         seatwarden.publish('hand.ended', { table_id, hand_id });
         this.hand = this.hand.next();

@@ -1,5 +1,6 @@
 // Checks the bots' record against the default policy. It uses the bots' own account of when they
-// were offline, and ignores the deadlines, rules and connection states that seatwarden reports.
+// were offline, and ignores the rules and connection states that seatwarden reports. Its deadlines
+// count only as a promise to the player.
 const BUFFER_MS = 3000;
 // The longest turn takes 32 seconds, and a restart can add to that.
 const HUNG_MS = 75_000;
@@ -70,10 +71,11 @@ function* checkTurn(turn, entries, counts) {
 
   const [closing, repeated] = all('action');
   if (!closing) return;
-  const { action, by, at } = closing;
+  const { action, by, at, shown } = closing;
   const requested = all(by === 'player' ? 'sent' : 'decision').some((it) => it.action === action);
   if (by === 'fallback') yield 'hung_table';
   else if (repeated || !requested || !turn.legal.includes(action)) yield 'illegal_action';
+  if (by !== 'player' && at < shown) yield 'ended_before_countdown';
   const interrupted = entries.some((it) => it.type === 'restart' && turn.at < it.at && it.at < at);
   if (interrupted && by === 'decision') yield 'timeout_while_engine_down';
 

@@ -52,6 +52,11 @@ class Proxy:
         """Add latency in each direction to data received from now on."""
         self.latency = seconds
 
+    def stall(self, seconds: float) -> None:
+        """Hold back the traffic of the open connections for a while, and then deliver it."""
+        for side in self._sides:
+            side.stall(seconds)
+
     async def refuse(self) -> None:
         """Reset all connections and stop listening."""
         server, self._server = self._server, None
@@ -124,9 +129,10 @@ class _Side(asyncio.Protocol):
     def forward(self, data: bytes | None) -> None:
         """Write data from the other side after the proxy's latency. None closes this side."""
         loop = asyncio.get_running_loop()
-        self._due = max(self._due, loop.time() + self._proxy.latency)
+        now = loop.time()
+        self._due = max(self._due, now + self._proxy.latency)
         self._pending.append(data)
-        if len(self._pending) > 1 or self._proxy.latency:
+        if len(self._pending) > 1 or self._due > now:
             loop.call_at(self._due, self._write_next)
         else:
             self._write_next()
@@ -139,6 +145,10 @@ class _Side(asyncio.Protocol):
             self.transport.close()
         else:
             self.transport.write(data)
+
+    def stall(self, seconds: float) -> None:
+        """Write no further data for a while."""
+        self._due = max(self._due, asyncio.get_running_loop().time() + seconds)
 
     def silence(self) -> None:
         """Stop reading and writing, so that even a disconnect goes unnoticed."""

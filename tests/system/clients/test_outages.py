@@ -2,14 +2,18 @@
 
 import asyncio
 import json
+import math
+import random
 import shutil
+import signal
 import sys
 import time
-from asyncio.subprocess import PIPE
+from asyncio.subprocess import PIPE, Process
 from collections import defaultdict
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
@@ -29,12 +33,21 @@ from tests.support.tools import run_tool
 from tests.system.deployment.broker import DEFINITIONS, VHOST, DeployedBroker, deploy
 
 TABLES = 3
-ALLOWANCE_SECONDS = 2
+ALLOWANCE_SECONDS = 3
+"""The policy's buffer and grace period, and the stop for a player who is cut off."""
+STALL_SECONDS = 3
+FREEZE_SECONDS = 6
+TOLERANCE_SECONDS = 0.25
 POLICY = """
 name: short
 grace: [{seconds: 1.5}]
 buffer_seconds: 0.5
 disconnect_report_seconds: 0.5
+"""
+HASTY_MAIN = """
+from statecharts.policies.policy import SECOND, Policies
+Policies.__init__.__defaults__ = (SECOND,)
+from actors.__main__ import main; main()
 """
 PYTHON = "from tests.system.clients.tables import main, sys; main(*sys.argv[1:])"
 PATCH = "from gevent import monkey; monkey.patch_all()"
@@ -44,6 +57,16 @@ USERS = "rabbit_auth_backend_internal"
 pytestmark = pytest.mark.slow
 
 
+Record = dict[str, Any]
+
+
+class HastyService(Service):
+    """Stops a cut-off player's clock for only a second, so that fallbacks come sooner."""
+
+    def start(self, entry_point: Sequence[str] = ("-c", HASTY_MAIN)) -> None:
+        super().start(entry_point)
+
+
 @dataclass
 class Site:
     """The broker, the service, and the turns that the clients have ended."""
@@ -51,8 +74,17 @@ class Site:
     broker: DeployedBroker
     service: Service
     proxy: Proxy
-    turns: list[dict[str, Any]] = field(default_factory=list)
+    turns: list[Record] = field(default_factory=list)
     tables: set[str] = field(default_factory=set)
+    backends: list[Process] = field(default_factory=list)
+    freezes: list[float] = field(default_factory=list)
+    """When each freeze of the backends began."""
+
+    def command(self, command: bytes) -> None:
+        """Send every backend a command. See `tables.py`."""
+        for backend in self.backends:
+            assert backend.stdin
+            backend.stdin.write(command)
 
     async def eval(self, expression: str) -> None:
         await asyncio.to_thread(self.broker.node.eval, expression)
@@ -160,6 +192,54 @@ FAULTS: dict[str, Fault] = {
 }
 
 
+async def slow_worker(site: Site) -> None:
+    """Delay decisions by less than the service's threshold for an outage."""
+    site.service.freeze()
+    await asyncio.sleep(2.7)
+    site.service.thaw()
+
+
+async def frozen_backend(site: Site) -> None:
+    for backend in site.backends:
+        backend.send_signal(signal.SIGSTOP)
+    site.freezes.append(time.time())
+    await asyncio.sleep(FREEZE_SECONDS)
+    for backend in site.backends:
+        backend.send_signal(signal.SIGCONT)
+
+
+def stalled_link(first: bytes, last: bytes = b"") -> Callable[[Site], Awaitable[None]]:
+    """Return a fault in which the backends get one command during a stall, and another after it."""
+
+    async def fault(site: Site) -> None:
+        site.proxy.stall(STALL_SECONDS)
+        site.command(first)
+        await asyncio.sleep(STALL_SECONDS + 1)
+        site.command(last)
+
+    return fault
+
+
+def was_held(turn: Record) -> bool:
+    return bool(turn["deadline"] and turn["deadline"] > turn["decided"] + STALL_SECONDS)
+
+
+BRIEF_FAULTS: dict[str, tuple[Callable[[Site], Awaitable[None]], Callable[[Record], bool]]] = {
+    "slow worker": (slow_worker, lambda turn: turn["ended"] > turn["decided"] + 1.5),
+    "frozen backend": (
+        frozen_backend,
+        lambda turn: turn["ended"] > turn["started"] + FREEZE_SECONDS,
+    ),
+    "pause during a stalled link": (stalled_link(b"p", b"r"), was_held),
+    "extension during a stalled link": (stalled_link(b"e"), was_held),
+    "card choice during a stalled link": (
+        stalled_link(b"c"),
+        lambda turn: (turn["decided_card"], turn["card"]) == ("2c", "Kd"),
+    ),
+}
+"""The faults that end before a fallback, each with the test of whether it has hit a decision."""
+
+
 @pytest.fixture(scope="module")
 def deployed(installation: Installation) -> Iterator[DeployedBroker]:
     with deploy(installation) as deployed:
@@ -185,7 +265,7 @@ async def site(deployed: DeployedBroker, tmp_path: Path) -> AsyncIterator[Site]:
     (tmp_path / "short.yaml").write_text(POLICY)
     settings = {"SEATWARDEN_POLICY": str(tmp_path / "short.yaml"), "SEATWARDEN_SHARDS": "2"}
     url = deployed.url("seatwarden")
-    async with Service(url, settings) as service, Proxy(deployed.node.port) as proxy:
+    async with HastyService(url, settings) as service, Proxy(deployed.node.port) as proxy:
         await service.wait_for("ready")
         async with await aio_pika.connect(url) as connection:
             await (await declare_tap(connection)).purge()
@@ -209,9 +289,11 @@ async def playing(
         for client, command in drivers.items():
             name = f"{client}-{uuid4().hex[:6]}"
             site.tables |= {f"{name}-{number}" for number in range(TABLES)}
+            arguments = *command, ",".join([url, *other_urls]), name, str(TABLES)
             process = await asyncio.create_subprocess_exec(
-                *command, ",".join([url, *other_urls]), name, str(TABLES), cwd=ROOT, stdout=PIPE
+                *arguments, cwd=ROOT, stdin=PIPE, stdout=PIPE
             )
+            site.backends.append(process)
             assert process.stdout
             stack.push_async_callback(asyncio.wait, [asyncio.create_task(read(process.stdout))])
             stack.push_async_callback(process.wait)
@@ -228,20 +310,65 @@ async def declare_tap(connection: AbstractConnection) -> AbstractQueue:
     return queue
 
 
-async def reported_endings(url: str) -> dict[tuple[str, str], list[str]]:
-    """Return the `by` of each distinct `turn.acted`, by table and turn."""
+async def published_events(url: str) -> dict[str, list[Record]]:
+    """Return each table's distinct events in order, as their data with a name and a Unix time."""
     bodies: set[bytes] = set()
     async with await aio_pika.connect(url) as connection:
         queue = await declare_tap(connection)
         while message := await queue.get(no_ack=True, fail=False):
             body = message.body
             bodies.update(batches.split(body) if batches.is_batch(body) else [body])
-    endings = defaultdict(list)
-    for event in map(json.loads, bodies):
-        if event["type"] == "seatwarden.turn.acted.v1":
-            table_id, _ = event["subject"].split("/")
-            endings[table_id, event["data"]["turn_id"]].append(event["data"]["by"])
-    return endings
+    tables = defaultdict(list)
+    for event in map(json.loads, bodies - {b""}):  # The workers' probes are empty.
+        name = event["type"].removeprefix("seatwarden.").removesuffix(".v1")
+        at = datetime.fromisoformat(event["time"]).timestamp()
+        table_id = event["subject"].split("/")[0]
+        tables[table_id].append(event["data"] | {"name": name, "time": at})
+    return {key: sorted(events, key=lambda event: event["time"]) for key, events in tables.items()}
+
+
+def added_seconds(turn: Record, events: list[Record]) -> float:
+    """Return the time that pauses and extensions have added to a turn, or inf during a pause."""
+    added, paused_at, started = 0.0, math.inf, math.inf
+    for event in events:
+        if event["name"] == "table.paused":
+            paused_at = min(paused_at, event["time"])
+        elif event["name"] == "table.resumed":
+            added += max(0, event["time"] - max(paused_at, started))
+            paused_at = math.inf
+        elif event.get("turn_id") == turn["turn_id"]:
+            added += event.get("seconds", 0)
+            started = min(started, event["time"])
+    return added if paused_at == math.inf else math.inf
+
+
+def check_turn(turn: Record, events: list[Record], freezes: list[float]) -> None:
+    """Check that a turn ended once, as reported, and not before the player's time."""
+    own = [event for event in events if event.get("turn_id") == turn["turn_id"]]
+    (acted,) = (event for event in own if event["name"] == "turn.acted")
+    assert (acted["by"], acted.get("card")) == (turn["by"], turn["card"]), turn
+    if turn["by"] == "player":
+        return
+    owed = turn["turn_seconds"] + added_seconds(turn, events[: events.index(acted)])
+    if turn["by"] == "fallback":
+        owed += ALLOWANCE_SECONDS
+        owed += sum(FREEZE_SECONDS for at in freezes if turn["started"] < at < acted["time"])
+        assert acted["time"] <= turn["started"] + owed + 3 or not LONG, turn
+    assert acted["time"] >= turn["started"] + owed - TOLERANCE_SECONDS, turn
+    assert acted["time"] >= (turn["deadline"] or 0) - 0.01, turn
+    was_chosen = any(event["name"] == "card.chosen" for event in own[: own.index(acted)])
+    assert turn["card"] == "Kd" or not was_chosen, turn
+
+
+async def check_recovery(site: Site) -> None:
+    """Wait for the clients to work again, and check every turn that they have ended."""
+    # The player counts as connected only if the gateway has reported them again.
+    await site.until_every_table_has(by="decision", connected=True)
+    finished = list(site.turns)
+    await site.until_every_table_has(by="decision")  # So the earlier endings were published.
+    events = await published_events(site.broker.url("seatwarden"))
+    for turn in finished:
+        check_turn(turn, events[turn["table_id"]], site.freezes)
 
 
 @pytest.mark.parametrize("fault", FAULTS)
@@ -253,18 +380,25 @@ async def test_every_turn_ends_once_and_the_clients_recover(
         async with FAULTS[fault](site):
             await asyncio.sleep(120 if LONG else 0)
             await site.until_every_table_has(by="fallback")
-        # The player counts as connected only if the gateway has reported them again.
-        await site.until_every_table_has(by="decision", connected=True)
-        finished = list(site.turns)
-        await site.until_every_table_has(by="decision")  # So the earlier endings were published.
+        await check_recovery(site)
 
-    endings = await reported_endings(site.broker.url("seatwarden"))
-    for turn in finished:
-        assert endings[turn["table_id"], turn["turn_id"]] == [turn["by"]], turn
-        if turn["by"] == "fallback":
-            assert turn["ended"] >= turn["started"] + 0.99 + ALLOWANCE_SECONDS, turn
-            assert turn["ended"] >= turn["deadline"] - 0.25, turn
-            assert turn["ended"] <= turn["deadline"] + 2 or not LONG, turn
+
+@pytest.mark.parametrize("fault", BRIEF_FAULTS)
+async def test_no_decision_ends_a_turn_early(
+    site: Site, drivers: dict[str, list[str | Path]], fault: str
+) -> None:
+    """The fault is repeated until it has hit a decision for every client."""
+    inject, was_hit = BRIEF_FAULTS[fault]
+    async with playing(site, drivers):
+        for _ in range(20):
+            await inject(site)
+            await site.until_every_table_has(by="decision")
+            hit = (turn for turn in site.turns if turn["by"] == "decision" and was_hit(turn))
+            if not (missed := drivers.keys() - {turn["table_id"].split("-")[0] for turn in hit}):
+                break
+            await asyncio.sleep(random.random())
+        await check_recovery(site)
+    assert not missed
 
 
 async def test_clients_move_on_from_a_node_that_refuses_them(

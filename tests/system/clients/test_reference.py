@@ -96,6 +96,8 @@ async def test_gateway_without_heartbeats_denies_a_grace_period(project: Path) -
         ("decision", {"engine": "b"}, {"misrouted_decision"}),
         ("decision", {"at": 21_999}, {"denied_grace"}),
         ("turn", {"pots": [500]}, {"denied_grace"}),
+        ("action", {"shown": 22_000}, set()),
+        ("action", {"shown": 23_000}, {"ended_before_countdown"}),
         ("action", {"by": "fallback"}, {"hung_table"}),
         ("turn", {"at": -60_000}, {"hung_table"}),
         ("restart", {"at": 10_000}, {"timeout_while_engine_down"}),

@@ -1,9 +1,18 @@
-// Plays tables until interrupted, and prints each turn as JSON. Usage: tables.mjs URL[,URL...] NAME TABLES
+// Plays tables until interrupted, like tests/system/clients/tables.py. Usage: tables.mjs URL[,URL...] NAME TABLES
 import { Engine, Gateway } from 'seatwarden-client';
 
 const [urls, name, tables] = process.argv.slice(2);
 const engine = await new Engine(urls.split(','), { name }).start();
 const gateway = await new Gateway(urls.split(','), { name }).start();
+const turns = []; // The latest turn of each table.
+const BETTING = { to_call: 100, contributed: 50, pots: [150], big_blind: 100 };
+const DISCARD = { kind: 'discard', cards: ['As', 'Kd', '2c'] };
+const COMMANDS = {
+  p: ({ event: { table_id } }) => engine.publish('table.paused', { table_id }),
+  r: ({ event: { table_id } }) => engine.publish('table.resumed', { table_id }),
+  e: (turn) => turn.extend(5),
+  c: (turn) => turn.event.cards && turn.choose('Kd'),
+};
 
 async function play(table) {
   const table_id = `${name}-${table}`;
@@ -14,13 +23,20 @@ async function play(table) {
     const started = Date.now() / 1000;
     const turn = engine.startTurn({
       table_id, seat: 1, hand_id: turn_id, turn_id, player_id: 'p1', turn_seconds: 1 + table / 10,
-      format: 'cash', connected: false, to_call: 100, contributed: 50, pots: [150], big_blind: 100,
+      format: 'cash', connected: false, ...(table ? BETTING : DISCARD),
     });
+    turns[table] = turn;
     if ((number + table) % 3 === 0) setTimeout(() => turn.act('call'), 500);
-    const { by, decision } = await turn.outcome;
-    const times = { started, ended: Date.now() / 1000, deadline: turn.deadline / 1000 };
-    console.log(JSON.stringify({ table_id, turn_id, ...times, by, connected: decision?.connected ?? null }));
+    const { by, card = null, decision } = await turn.outcome;
+    const times = { started, ended: Date.now() / 1000, deadline: turn.deadline && turn.deadline / 1000 };
+    console.log(JSON.stringify({
+      table_id, turn_id, turn_seconds: turn.event.turn_seconds, ...times, by, card,
+      connected: decision?.connected ?? null,
+      decided: decision ? new Date(decision.deadline) / 1000 : null,
+      decided_card: decision?.card ?? null,
+    }));
   }
 }
 
 for (let table = 0; table < tables; table++) play(table);
+for await (const input of process.stdin) for (const command of String(input)) turns.forEach(COMMANDS[command]);
