@@ -140,7 +140,8 @@ def header(
 def _record_start(step: Step, start: TurnStarted) -> None:
     seat, starts = step.seat, dict(step.seat.latest_starts)
     previous = starts.pop(step.source, 0)
-    # A future timestamp proves nothing, so it must not make the next start look outdated.
+    # A start from an engine whose clock is ahead is dated at its arrival. After a delay, that is
+    # later than the next start's correct timestamp, which would then be refused as out of order.
     latest = step.source, previous if step.is_future_dated else step.date
     seat.latest_starts = (*starts.items(), latest)[-MAX_SOURCES:]
     seat.player = digest64(start.player_id)
@@ -241,7 +242,8 @@ def grant_time_to_act(step: Step) -> None:
     end = turn.policy.deadline_after_reconnect(max(step.now, grace.extended_until), grace.end)
     earliest = grace.end if turn.impairment else turn.buffer_end + grace.extension
     end = max(end, earliest, grace.return_end or START)
-    # A session from before the end of the turn may already be dead, so it forfeits no grace time.
+    # A connect from within the turn may be reported late, when that session is already dead. If it
+    # shortened the grace period for good, the player's real return would come too late.
     if (end < grace.end or turn.impairment) and step.used <= turn.end:
         turn.grace = replace(grace, end=max(end, grace.end), return_end=end)
     else:
@@ -314,7 +316,11 @@ def _spend(step: Step, account: Account) -> None:
 
 
 def _refund(step: Step) -> None:
-    """Undo the turn's charges, but keep the resets that have happened since."""
+    """Undo the turn's charges, but keep the resets that have happened since.
+
+    Restoring the saved account as it is would take back a `protection.reset` or a reconnect that
+    came between the decision and the closing.
+    """
     refund, account = step.turn.refund, step.account
     if refund is None:
         return
@@ -334,7 +340,8 @@ def decide(step: Step) -> None:
     turn, seat, policy = step.turn, step.seat, step.turn.policy
     row, presence = find_row(step), seat.presence()
     basis = find_basis(step, row)
-    # A grace period that counts from the disconnect may have run out within the turn.
+    # A grace period that counts from the disconnect may have run out within the turn. The state
+    # `grace` is then never left, so without this a player with little budget would never spend it.
     if not turn.grace and (period := _chargeable_period(step)):
         _charge(step, *period, step.used)
     if row.action is Action.ALL_IN and not turn.impairment:

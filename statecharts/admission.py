@@ -3,6 +3,7 @@
 Whatever needs no state change is recorded here, such as sessions, card choices and pauses. Dates
 are compared only between events from the same source, because the clocks of different sources may
 disagree. The exception is the choice between ignoring and refusing the start of a finished turn.
+The terms for time are those of the architecture guide (actors/README.md, "Time").
 """
 
 import math
@@ -145,12 +146,14 @@ def _admit_start(step: Step) -> Admission:
         detail = "a different turn in this seat had this turn_id; use a new id for every turn"
         raise _refuse(step, RefusalCode.TURN_ID_REUSED, detail)
     if table.ended_hands and digest64(start.hand_id) in table.ended_hands:
-        # The table stores no time per hand, but a new turn follows the end of every hand.
+        # A start that is older than the latest end of a hand was merely delayed. A newer one has
+        # reused the id, and ignoring it would leave the engine waiting for a decision.
         if any(step.date <= ended.latest for ended in table.hand_watermarks):
             return Admission.HAND_CLOSED
         detail = "a hand with this hand_id ended before the turn; use a new id for every hand"
         raise _refuse(step, RefusalCode.HAND_ID_REUSED, detail)
     # A delayed start looks the same as a new turn from an engine whose clock has stepped back.
+    # Opening it could cancel the real turn, and ignoring it could hang the table, so it is refused.
     if _is_superseded(step):
         detail = "the turn is dated before this seat's latest turn; check the engine's clock"
         raise _refuse(step, RefusalCode.OUT_OF_ORDER, detail)
@@ -214,7 +217,8 @@ def _admit_action(step: Step) -> Admission:
     acted = step.payload(payloads.TurnActed)
     admission = _admit_close(step, acted.turn_id, Admission.ACTED)
     is_current = admission is Admission.ACTED
-    # Remember every closing: if it omits `by`, its duplicate would look like the player's action.
+    # A closing that omits `by` counts as the decision, but once the turn is gone its duplicate
+    # counts as the player's action. Unless it is remembered, it would reset the counts for advice.
     is_counted = step.account.decisions or (is_current and step.turn.policy.advice)
     is_new = is_counted and _remember_action(step)
     if acted.by != "player":
@@ -350,9 +354,12 @@ def _admit_pause(step: Step) -> Admission:
     sync_pauses(step)
     turn = step.turn
     if turn.skew and step.event.name is Trigger.TABLE_PAUSED and step.table.paused_at is not None:
-        # The table can date the pause only by its arrival, but the turn knows the engine's clock.
+        # If the engine's clock is ahead, the table dates a delayed pause at its arrival, and the
+        # player would lose the delay. The turn knows the skew, and can work out the real start.
         turn.clock = turn.clock.stop([(min(step.event.timestamp - turn.skew, step.at), step.at)])
-    if step.is_backlogged:  # A delayed resume moves the end of the turn.
+    # A resume that waited in the queue moves the end of the turn. A player who was disconnected at
+    # the real end and is back by the new one would lose their grace period.
+    if step.is_backlogged:
         impairment.record_clock_fault(step, Impairment.BACKLOG)
     return Admission.PAUSE_RECORDED
 
@@ -368,7 +375,8 @@ def _admit_outage(step: Step, outage: Outage) -> Admission:
             turn.cut_off_at += outage.end - outage.start
     elif outage.end > turn.clock.started:
         turn.clock = turn.clock.stop([(outage.start, outage.end)])
-    # Even if nothing was stopped: a new owner's slow clock can hide the length of a handover.
+    # Even if nothing was stopped. To a new owner whose clock is 60 s behind, an 8 s handover looks
+    # like a step back, and a player who returned during it would be judged as if all was well.
     impairment.record_clock_fault(step, outage.reason)
     return Admission.OUTAGE
 
@@ -420,7 +428,8 @@ def _record_reconnect(step: Step, before: Sessions) -> None:
         if seat.state is not State.ACTING or not turn.bank:
             turn.presence_at_end = Presence.DISCONNECTED
         elif step.used > turn.end:
-            # This has overtaken the tick that starts the time bank, and must not change its result.
+            # This has overtaken the tick that starts the time bank. Counting it would give a bank
+            # that the policy denies to a disconnected player, only because the tick was late.
             end = turn_end_date(turn)
             turn.presence_at_end = presence.find_presence(
                 before, seat.player, turn.engine_connected, end
@@ -457,7 +466,8 @@ def _update_sessions(step: Step) -> Sessions:
     event, sessions, source = step.event, step.seat.sessions, step.event.gateway
     match event.name:
         case Trigger.GATEWAY_RESET:
-            # The shard dates the loss of the sessions by the gateway's last heartbeat.
+            # The shard dates the loss by the gateway's last heartbeat. By the reset's own date, a
+            # player whose gateway crashed before the turn ended would seem connected at its end.
             known = step.context.resets.get(source, ())
             reset = next((item for item in known if item.timestamp == event.timestamp), None)
             if reset is None:  # There is no shard.
@@ -499,7 +509,11 @@ def _update_session(step: Step, data: payloads.SessionPayload) -> Sessions:
 
 
 def _admit_choice(step: Step) -> Admission:
-    """Admit `card.chosen`. Only for an engine may the result depend on the cards."""
+    """Admit `card.chosen`.
+
+    Only an engine is refused a card that the player does not hold. A gateway could otherwise try
+    the whole deck, and learn the hand from the refusals.
+    """
     chosen, seat, turn = step.payload(payloads.CardChosen), step.seat, step.seat.turn
     choice = _as_choice(step, chosen, chosen.card)
     if choice.hand in step.table.ended_hands:

@@ -119,6 +119,8 @@ class GatewayMonitor:
         if last is None:
             self._make_room(event)
         elif timestamp <= last.timestamp or event.timestamp == last.published:
+            # A replayed heartbeat would revive a dead gateway. But ignoring old timestamps would
+            # keep a live one silent for an hour after its clock was set back by an hour.
             delay = arrival - timestamp
             if last.outdated is None or abs(delay - last.outdated[1]) > SECOND:
                 self._store(replace(last, outdated=(timestamp, delay)))
@@ -126,7 +128,9 @@ class GatewayMonitor:
             if timestamp < last.outdated[0] + CLOCK_STEP_EVIDENCE:
                 return False
         ttl = from_seconds(event.payload(GatewayHeartbeat).ttl_seconds)
-        # A heartbeat that ticks have overtaken must not hide a crash for any longer.
+        # The TTL starts no earlier than the last tick, or a gateway whose clock is behind would be
+        # silent all the time. But a heartbeat stored at 10 s may be read after the tick for 14 s.
+        # Starting then would keep a dead gateway's players connected, and deny them grace.
         stored_after = event.stored_after if isinstance(event, PublishedEvent) else None
         earliest = min(last_tick, max(stored_after or last_tick, last_tick - ttl))
         start = max(min(timestamp, arrival), earliest)
@@ -137,7 +141,10 @@ class GatewayMonitor:
         return True
 
     def record_connect(self, source: str, arrival: int, outages: tuple[Interval, ...]) -> None:
-        """Give a gateway that was reset or silent one TTL, because it has opened a session."""
+        """Give a gateway that was reset or silent one TTL, because it has opened a session.
+
+        If it crashed again before its next heartbeat, that session would otherwise stay live.
+        """
         gateway = self._gateways.get(source)
         if gateway and gateway.status in (GatewayStatus.RESET, *_EXPIRED):
             expires_at = _add_running_time(arrival, gateway.ttl, outages)
@@ -169,7 +176,9 @@ class GatewayMonitor:
             return date
         if date <= gateway.timestamp:
             return min(date, gateway.previous_seen_at or date)
-        outdated_until = date - 1  # the old process's heartbeats may be in transit
+        # A heartbeat of the old process may still be in transit. It would make the gateway live
+        # again, and its clean stop would then be reported as a crash.
+        outdated_until = date - 1
         expires_at = _add_running_time(arrival, gateway.ttl, outages)
         status = GatewayStatus.RESET
         self._store(

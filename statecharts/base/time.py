@@ -1,4 +1,8 @@
-"""Times as integer microseconds since the Unix epoch, which keeps arithmetic exact."""
+"""Times as integer microseconds since the Unix epoch, which keeps arithmetic exact.
+
+The architecture guide defines timestamp, date, arrival, instant, reading and watermark, and says
+when each is used (actors/README.md, "Time").
+"""
 
 import re
 from datetime import UTC, datetime, timedelta

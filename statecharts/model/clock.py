@@ -1,8 +1,7 @@
 """The clock of a turn, which stops like a chess clock.
 
-An *instant* is a number of microseconds since the Unix epoch. A *reading* is the time for which a
-turn's clock has run since the turn started. Timers, time banks and budgets use only readings, so
-stopping the clock postpones them all and charges nothing.
+Timers, time banks and budgets use only its readings, so stopping the clock postpones them all and
+charges nothing (actors/README.md, "Time").
 """
 
 from __future__ import annotations

@@ -6,8 +6,7 @@ A session is one connection between a player and a gateway. Within a session:
 - A connect opens it only if it is dated after every event seen for it.
 - An event with the type and date of an earlier one is a duplicate and changes nothing.
 
-An event's *date* is its timestamp, capped at its arrival time. Session and player ids are digests,
-and times are microseconds since the Unix epoch.
+Session and player ids are digests, and times are instants (actors/README.md, "Time").
 """
 
 import math

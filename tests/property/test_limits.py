@@ -179,7 +179,8 @@ class Table:
 
     def _check(self, outputs: list[Output], expected: Ending, before: Player) -> None:
         changes = (output for output in outputs if isinstance(output, SeatChanged))
-        (end,) = (change for change in changes if change.time_bank_used_ms is not None)
+        # A later change refunds the time bank of a turn that ends by fallback.
+        end = next(change for change in changes if change.time_bank_used_ms is not None)
         actual = Ending(end.at, (end.time_bank_used_ms or 0) * MILLISECOND)
         for decision in decisions_in(outputs):
             actual = actual._replace(action=decision.action, rule=decision.rule)
