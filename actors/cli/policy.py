@@ -13,9 +13,10 @@ from actors import policy as policies
 from actors.cli.common import EXIT_USAGE, PolicyDirectoryOption, exit_with_error
 from actors.cli.simulate import run_scenarios
 from actors.policy import PolicyError, reference
-from actors.policy.descriptions import describe_policy
-from actors.policy.diff import diff_policies
+from actors.policy.descriptions import describe_changes, describe_policy
+from actors.policy.diff import find_impacts, tabulate_impacts
 from actors.policy.registry import SUFFIXES, read_file, read_folder
+from statecharts.diagrams.graph import Table, tabulate_keys
 from statecharts.policies.policy import Policy
 
 _WIDTH = 100
@@ -89,17 +90,36 @@ def check(
 
 
 def diff(a: Name, b: Name, folder: PolicyDirectoryOption = None) -> None:
-    """Show how two policies differ and which rules are affected."""
-    left, right = policies.find(a, folder).default, policies.find(b, folder).default
-    differences = [*diff_policies(left, right)]
-    if not differences:
-        typer.echo(f"{a} and {b} have the same rules.")
-    for difference in differences:
-        typer.echo(f"{difference.heading} ({', '.join(difference.keys)})")
-        names = (left.name, right.name) if left.name != right.name else (a, b)
-        for name, text in zip(names, (difference.a, difference.b), strict=True):
-            typer.echo(_wrap(f"  {name}", text))
-        typer.echo(_wrap("  Affected rules", ", ".join(difference.rules) or "none"))
+    """Show what changes for players if policy B replaces policy A, losses first."""
+    old, new = policies.find(a, folder).default, policies.find(b, folder).default
+    keys = tabulate_keys(old, new)
+    if not keys.rows:
+        typer.echo("\n".join((f"{a} and {b} have the same rules.", *keys.notes)))
+        return
+    _print_table(tabulate_impacts(find_impacts(old, new)), f" from {a} to {b}")
+    typer.echo()
+    _print_table(keys)
+    if changes := [*describe_changes(old, new)]:
+        typer.echo("\nChanged rules")
+    for heading, before, after in changes:
+        typer.echo(f"  {heading}")
+        for label, text in (("before", before), ("after", after)):
+            if text:
+                typer.echo(_wrap(f"    {label}", text))
+
+
+def _print_table(table: Table, subtitle: str = "") -> None:
+    typer.echo(table.title + subtitle)
+    for row in table.rows:
+        *subject, before, after = row.cells
+        typer.echo(_indent(": ".join(subject), 2))
+        typer.echo(_indent(f"{before} -> {after}", 6))
+    for note in table.notes:
+        typer.echo(_indent(note, 2))
+
+
+def _indent(text: str, spaces: int) -> str:
+    return textwrap.indent(textwrap.fill(text, _WIDTH - spaces), " " * spaces)
 
 
 def print_keys() -> None:

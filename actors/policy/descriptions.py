@@ -47,15 +47,14 @@ def describe_policy(policy: Policy, *, assumed: bool) -> Iterator[tuple[str, str
             yield heading, " ".join(sentences)
 
 
-def describe_section(heading: str, policy: Policy) -> str:
-    """Return all sentences of a heading with assumptions marked, or `-` if there are none."""
-    sentences = [
-        f"{sentence.text.removesuffix('.')} (assumed)."
-        if sentence.is_assumed(policy)
-        else sentence.text
-        for sentence in HEADINGS[heading](policy)
-    ]
-    return " ".join(sentences) or "-"
+def describe_changes(old: Policy, new: Policy) -> Iterator[tuple[str, str, str]]:
+    """Yield each heading that differs, with the sentences of only `old` and of only `new`."""
+    for heading, describe in HEADINGS.items():
+        before, after = ([sentence.text for sentence in describe(item)] for item in (old, new))
+        removed = " ".join(text for text in before if text not in after)
+        added = " ".join(text for text in after if text not in before)
+        if removed or added:
+            yield heading, removed, added
 
 
 def _describe_formats(policy: Policy) -> Sentences:

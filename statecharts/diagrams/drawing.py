@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from html import escape
 
 from statecharts.base.states import State
-from statecharts.diagrams.graph import Change, Edge, Graph, Row, Vertex
+from statecharts.diagrams.graph import Change, Edge, Graph, Row, Table, Vertex
 from statecharts.diagrams.labels import DECISION_COLUMNS
 
 # The console's diagram.css maps these colours to its dark theme.
@@ -49,6 +49,7 @@ def to_dot(graph: Graph) -> str:
         f"{{rank=same; initial -> {State.IDLE}}}",
         *(_dot_arrow(graph, edges) for edges in _group_parallel(graph.edges)),
         f"graph [label={_dot_legend(graph)}]",
+        *(["graph [labelloc=t]"] if graph.summary else []),
     ]
     return "digraph seat {\n" + "".join(f"  {statement};\n" for statement in statements) + "}\n"
 
@@ -67,6 +68,9 @@ def to_mermaid(graph: Graph) -> str:
         remark = ", ".join(filter(None, references))
         rows.append(_with_remark(f"{row.change.value}[{condition}] / {action}", remark))
     lines.append(f"note right of {State.AUTO_ACTION}: {_mermaid_text(rows)}")
+    if graph.summary:
+        summary = [line for table in graph.summary for line in _mermaid_table(table)]
+        lines.append(f"note left of {State.IDLE}: {_mermaid_text(summary)}")
     body = "".join(f"    {line}\n" for line in lines)
     return f"---\ntitle: {title}\n---\nstateDiagram-v2\n{body}"
 
@@ -127,6 +131,29 @@ def _dot_decision_table(decision_table: Sequence[Row]) -> str:
         )
     if not any(row.cells[-1] for row in decision_table):
         rows = [cells[:-1] for cells in rows]
+    return _grid(rows)
+
+
+def _dot_summary(table: Table) -> Iterator[str]:
+    """Yield the lines of a table's title, grid and notes."""
+    yield _font(table.title, _TEXT, size=22, bold=True)
+    rows = [[_font(column, _MUTED, size=18, bold=True) for column in table.columns]]
+    for row in table.rows:
+        first, *others = row.cells
+        heading = _font(first, _CHANGE_COLORS.get(row.change, _TEXT), size=18, bold=True)
+        rows.append([heading, *(_paragraph(cell, _TEXT, 18, 56) for cell in others)])
+    if table.rows:
+        yield _grid(rows)
+    yield from (_paragraph(note, _MUTED, 15, 150) for note in table.notes)
+    yield _font("", _TEXT)
+
+
+def _paragraph(text: str, color: str, size: int, width: int) -> str:
+    lines = textwrap.wrap(text, width, break_on_hyphens=False)
+    return "".join(f'{_font(line, color, size)}<br align="left"/>' for line in lines)
+
+
+def _grid(rows: Iterable[Iterable[str]]) -> str:
     lines = ("".join(f'<td align="left">{cell}</td>' for cell in cells) for cells in rows)
     style = f'border="0" cellborder="1" cellspacing="0" cellpadding="5" color="{_FRAME}"'
     return f"<table {style}>{''.join(f'<tr>{line}</tr>' for line in lines)}</table>"
@@ -189,13 +216,21 @@ def _dot_label(edge: Edge) -> Iterator[str]:
 def _dot_legend(graph: Graph) -> str:
     has_recovery = any(edge.is_recovery for edge in graph.edges)
     lines = [
-        *([_DIFF_KEY] if graph.is_diff else []),
+        *(
+            [f"{_DIFF_KEY}. Here, colours mean new and old, not gain and loss."]
+            if graph.is_diff
+            else []
+        ),
         *_NOTATION,
         "Dashed arrows are recovery paths, for outages and delayed events."
         if has_recovery
         else "Recovery paths for outages and delayed events are shown by: seatwarden diagram --all",
     ]
     rows = [_font("", _TEXT), _font(graph.title, _TEXT, size=18, bold=True)]
+    if graph.summary:
+        rows = [_font(graph.title, _TEXT, size=28, bold=True), _font("", _TEXT)]
+        rows += [line for table in graph.summary for line in _dot_summary(table)]
+        rows.append(_font("For engineers: the statechart", _TEXT, size=22, bold=True))
     rows += [_font(line, _MUTED, size=13) for line in lines]
     return f"<{_table(map(_row, rows))}>"
 
@@ -227,6 +262,14 @@ def _mermaid_vertices(graph: Graph, parent: str | None) -> Iterator[str]:
             yield "}"
         else:
             yield f"{vertex.name}: {_mermaid_text(lines)}"
+
+
+def _mermaid_table(table: Table) -> Iterator[str]:
+    yield f"{table.title}:"
+    for row in table.rows:
+        *subject, before, after = row.cells
+        yield f"{': '.join(subject)}: {before} \N{RIGHTWARDS ARROW} {after}"
+    yield from table.notes
 
 
 def _mermaid_text(lines: Iterable[str]) -> str:

@@ -12,7 +12,7 @@ from statecharts.chart import PATHS, TRANSITIONS
 from statecharts.decision_table import DECISION_TABLE, DecisionRow
 from statecharts.diagrams import labels
 from statecharts.notation import Branch, Choice, Guard, Transition
-from statecharts.policies.policy import Policy
+from statecharts.policies.policy import METADATA_KEYS, Policy
 
 
 class Change(Enum):
@@ -74,11 +74,20 @@ class Edge:
 
 @dataclass(frozen=True)
 class Row:
-    """A row of the decision table."""
+    """A row of a `Table`, or of the decision table with its `labels.DECISION_COLUMNS`."""
 
     cells: tuple[str, ...]
-    """The values of `labels.DECISION_COLUMNS`."""
     change: Change = Change.NONE
+
+
+@dataclass(frozen=True)
+class Table:
+    """A summary of a policy change. A row's `change` only selects its colour."""
+
+    title: str
+    columns: tuple[str, ...]
+    rows: tuple[Row, ...]
+    notes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -89,7 +98,13 @@ class Graph:
     vertices: tuple[Vertex, ...]
     edges: tuple[Edge, ...]
     decision_table: tuple[Row, ...]
-    is_diff: bool = False
+    summary: tuple[Table, ...] = ()
+    """The tables that precede the statechart in a diff."""
+
+    @property
+    def is_diff(self) -> bool:
+        """Whether the graph compares two policies."""
+        return bool(self.summary)
 
     def children(self, parent: str | None) -> list[Vertex]:
         """Return the vertices directly inside a state, or those at the top level for None."""
@@ -185,8 +200,13 @@ def build_graph(policy: Policy | None, *, recovery: bool = False) -> Graph:
     )
 
 
-def build_diff(old_policy: Policy, new_policy: Policy, *, recovery: bool = False) -> Graph:
-    """Return both policies in one graph, marking what the new one adds, removes or retimes."""
+def build_diff(
+    old_policy: Policy, new_policy: Policy, *tables: Table, recovery: bool = False
+) -> Graph:
+    """Return both policies in one graph, marking what the new one adds, removes or retimes.
+
+    Its summary consists of `tables` and the changed keys.
+    """
     old, new = (build_graph(policy, recovery=recovery) for policy in (old_policy, new_policy))
     previous = {vertex.name: vertex for vertex in old.vertices}
     vertices = tuple(
@@ -201,8 +221,25 @@ def build_diff(old_policy: Policy, new_policy: Policy, *, recovery: bool = False
         vertices,
         _compare_sets(old_edges, new_edges),
         tuple(_compare_lists(old_rows, new_rows)),
-        is_diff=True,
+        (*tables, tabulate_keys(old_policy, new_policy)),
     )
+
+
+def tabulate_keys(old: Policy, new: Policy) -> Table:
+    """Return the keys whose values differ. They come from the model, so none can be left out."""
+    before, after = (
+        policy.model_dump(mode="json", exclude_none=True, exclude=set(METADATA_KEYS))
+        for policy in (old, new)
+    )
+    rows = tuple(
+        Row((key, labels.describe_value(before.get(key)), labels.describe_value(after.get(key))))
+        for key in dict.fromkeys([*before, *after])
+        if before.get(key) != after.get(key)
+    )
+    metadata = ", ".join(key for key in METADATA_KEYS if getattr(old, key) != getattr(new, key))
+    notes = (f"Changed without effect on play: {metadata}.",) if metadata else ()
+    title = "Changed settings" if rows else "No changed settings"
+    return Table(title, ("Key", "Before", "After"), rows, notes)
 
 
 def _edges(

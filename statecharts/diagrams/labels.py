@@ -1,5 +1,6 @@
 """The text of a diagram, with a policy's own conditions, durations and thresholds."""
 
+import json
 from collections.abc import Iterable, Iterator, Mapping
 
 from statecharts import guards
@@ -76,6 +77,23 @@ def describe_settings(node: Node, policy: Policy) -> Iterator[str]:
             when = ", at the end of the hand" if advice.when == "hand_end" else ""
             limit = f", for up to {advice.at_most_seconds:g} s" if advice.at_most_seconds else ""
             yield f"advise {advice.advise} after {threshold}{when}{limit}"
+
+
+def describe_value(value: object) -> str:
+    """Return a JSON value as it would be written on one line of a policy file.
+
+    >>> describe_value([{"seconds": 15.0, "per": "hand"}, None, True])
+    '[{seconds: 15, per: hand}, null, true]'
+    """
+    match value:
+        case dict():
+            return f"{{{', '.join(f'{key}: {describe_value(value[key])}' for key in value)}}}"
+        case list():
+            return f"[{', '.join(map(describe_value, value))}]"
+        case float():
+            return repr(value).removesuffix(".0")
+        case _:
+            return value if isinstance(value, str) else json.dumps(value)
 
 
 def _wording(policy: Policy) -> Mapping[Guard, str]:

@@ -72,7 +72,7 @@ def nest_keys(config: Mapping[str, Any]) -> dict[str, Any]:
     return keys
 
 
-def _is_valid(config: Mapping[str, Any]) -> bool:
+def is_valid(config: Mapping[str, Any]) -> bool:
     try:
         Policy.model_validate(policy_file(config))
     except ValidationError:
@@ -85,7 +85,7 @@ def policy_configs(keys: list[str]) -> st.SearchStrategy[dict[str, Any]]:
     return (
         st.fixed_dictionaries({}, optional={key: st.sampled_from(KEY_VALUES[key]) for key in keys})
         .map(nest_keys)
-        .filter(_is_valid)
+        .filter(is_valid)
     )
 
 

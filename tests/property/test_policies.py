@@ -20,13 +20,12 @@ from hypothesis import strategies as st
 import statecharts
 from actors import policy as policies
 from actors.policy import scenarios
-from actors.policy.descriptions import HEADINGS, describe_policy, describe_section
-from actors.policy.diff import diff_policies, possible_rules
+from actors.policy.descriptions import HEADINGS, describe_policy
 from actors.policy.scenarios import Scenario
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import Rule
 from tests.property.strategies import ADDA52_TIERS, KEY_VALUES, nest_keys
-from tests.support.policy_files import validate_text
+from tests.support.policy_files import possible_rules, validate_text
 from tests.support.profiles import LONG
 
 RANDOM_POLICIES = 1000
@@ -206,10 +205,7 @@ def _check(policy: Policy, scenario: Scenario) -> None:
     assert set(last.values()) <= {"auto_action", "idle"}
     assert "advice" not in actual or policy.advice
     headings = [{*dict(describe_policy(policy, assumed=assumed))} for assumed in (False, True)]
-    assert set.union(*headings) == {
-        heading for heading in HEADINGS if describe_section(heading, policy) != "-"
-    }
-    assert not [*diff_policies(policy, policy)]
+    assert set.union(*headings) == {heading for heading in HEADINGS if [*HEADINGS[heading](policy)]}
 
 
 BUNDLED = [

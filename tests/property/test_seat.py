@@ -8,7 +8,6 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
-from actors.policy.diff import possible_rules
 from actors.shard.result import Disposition
 from actors.shard.shard import Shard
 from statecharts.base.time import MILLISECOND
@@ -24,6 +23,7 @@ from tests.property.harness import (
 )
 from tests.property.model import SECOND, ModelEvent, seconds
 from tests.property.strategies import CUSTOM_POLICIES
+from tests.support.policy_files import possible_rules
 from tests.support.snapshots import restore_copy
 
 CARDS = ["As", "Kd", "7c"]

@@ -14,7 +14,6 @@ from actors.demo.events import InputEvent
 from actors.demo.live import RunRecorder
 from actors.demo.runner import LAST_START, START, TABLES
 from actors.demo.script import PLANS, Plan, Timing
-from actors.policy.diff import possible_rules
 from actors.shard.result import Disposition
 from actors.shard.shard import Shard
 from statecharts.base.states import Trigger
@@ -23,6 +22,7 @@ from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
 from statecharts.policies.rules import Rule
 from tests.support.clock import VirtualClock
+from tests.support.policy_files import possible_rules
 
 POLICIES = policies.load_bundled()
 HANDS = hand_history.load_bundled_hands()

@@ -19,13 +19,13 @@ from actors.demo.engine import Engine, run_in_virtual_time
 from actors.demo.events import InputEvent
 from actors.demo.runner import LAST_START, START
 from actors.demo.view import RULE_SUMMARIES, LiveView, PlainView
-from actors.policy.diff import possible_rules
 from actors.shard.shard import Shard
 from statecharts.base.states import State
 from statecharts.base.time import SECOND
 from statecharts.policies.rules import Rule
 from tests.support.cli import app, invoke
 from tests.support.clock import VirtualClock
+from tests.support.policy_files import possible_rules
 
 run_demo = partial(invoke, "demo")
 

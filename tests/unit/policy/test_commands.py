@@ -12,10 +12,8 @@ from typer.testing import CliRunner
 
 import statecharts
 from actors import policy as policies
-from actors.policy.descriptions import HEADINGS, describe_policy, describe_section
-from actors.policy.diff import KEY_IMPACT, diff_policies
+from actors.policy.descriptions import HEADINGS, describe_policy
 from statecharts.policies.policy import Policy
-from statecharts.policies.rules import Rule
 from tests.support.cli import app
 from tests.support.policy_files import validate_text
 
@@ -134,7 +132,7 @@ def test_omitted_keys_are_assumed() -> None:
         "Buffer": "1 second.",
     }
     both = {*published, *dict(describe_policy(policy, assumed=True))}
-    assert both == {heading for heading in HEADINGS if describe_section(heading, policy) != "-"}
+    assert both == {heading for heading in HEADINGS if [*HEADINGS[heading](policy)]}
 
 
 def test_nested_key_can_be_assumed() -> None:
@@ -146,7 +144,6 @@ def test_nested_key_can_be_assumed() -> None:
     assert policy is not None
     assert "60 seconds" in dict(describe_policy(policy, assumed=False))["Budget"]
     assert "per table" in dict(describe_policy(policy, assumed=True))["Budget"]
-    assert "table closes (assumed)." in describe_section("Budget", policy)
 
 
 def test_check_accepts_a_valid_file(tmp_path: Path) -> None:
@@ -177,29 +174,6 @@ def test_missing_policy_exits_with_status_2(arguments: tuple[str, ...]) -> None:
     invoke(*arguments, status=2)
 
 
-def test_diff_shows_descriptions_and_affected_rules() -> None:
-    output = invoke("diff", "adda52", "relax")
-    assert "Grace period (grace)" in output
-    assert "20 seconds" in output
-    assert "check-after-grace" in output
-    assert "no-grace" not in output
-    assert "Reconnect" not in output
-
-
-def test_diff_of_identical_policies() -> None:
-    assert invoke("diff", "relax", "relax") == ("relax and relax have the same rules.\n")
-
-
-def test_grace_length_affects_only_rules_after_grace(tmp_path: Path) -> None:
-    shorter, longer = tmp_path / "shorter.yaml", tmp_path / "longer.yaml"
-    for file, seconds in ((shorter, 15), (longer, 16)):
-        file.write_text(f"name: {file.stem}\ngrace: [{{seconds: {seconds}}}]\n")
-    output = invoke("diff", str(shorter), str(longer))
-    assert "grace-expired, turn-timeout" in " ".join(output.split())
-    assert "check-available" not in output
-    assert "nothing-in-pot" not in output
-
-
 def test_check_rejects_empty_folder_and_empty_path(tmp_path: Path) -> None:
     assert "no policy files (*.yaml, *.yml)" in invoke("check", str(tmp_path), status=2)
     assert "path is empty" in invoke("check", "", status=2)
@@ -215,23 +189,6 @@ def test_check_reports_permission_errors(tmp_path: Path, monkeypatch: pytest.Mon
     monkeypatch.setattr("os.access", lambda *_: False)  # root may read anything
     monkeypatch.setattr("os.open", deny)
     assert invoke("check", str(file), status=2) == f"{file}: cannot be read: Permission denied\n"
-
-
-def test_every_key_has_a_heading_and_affected_rules() -> None:
-    assert KEY_IMPACT.keys() == Policy.model_fields.keys() - {"name", "source", "assumed"}
-    assert {heading for heading, _ in KEY_IMPACT.values()} == HEADINGS.keys() - {
-        "Connected timeout"
-    }
-    affected = {rule for _, rules in KEY_IMPACT.values() for rule in rules}
-    assert affected == set(Rule)
-
-
-@pytest.mark.parametrize("a", POLICIES)
-@pytest.mark.parametrize("b", POLICIES)
-def test_diff_distinguishes_bundled_policies(a: str, b: str) -> None:
-    differences = [*diff_policies(POLICIES[a], POLICIES[b])]
-    assert bool(differences) == (a != b)
-    assert all(item.rules or item.keys == ("advice",) for item in differences)
 
 
 def test_schema_describes_every_key() -> None:

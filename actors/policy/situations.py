@@ -1,0 +1,409 @@
+"""Situations in which a player times out, derived from policies and played through a shard.
+
+A *basic* situation is a player's first timeout, in a 20 s turn without a time bank. A *variation*
+changes one circumstance of it, such as a reconnect or earlier timeouts. Times are in seconds.
+"""
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from itertools import pairwise, product
+from typing import Any, NamedTuple
+
+from actors.policy.scenarios import START, EventEntry, Scenario, run_events
+from actors.shard.shard import Shard
+from statecharts.base.formatting import pluralize
+from statecharts.base.time import SECOND, from_seconds
+from statecharts.messages.outputs import DecisionMade, SeatAdvice, TurnUncovered
+from statecharts.messages.payloads import MAX_TURN_SECONDS
+from statecharts.policies.policy import Policies, Policy
+from statecharts.policies.rules import Action
+
+TURN_SECONDS = 20
+MAX_TIMEOUTS = 250
+"""The longest run of timeouts that is played."""
+BIG_BLIND = 1_000_000
+"""Large enough for a pot to lie between any two limits that a room would write."""
+
+
+class PotRange(NamedTuple):
+    """Pot sizes between two limits, each a number of big blinds and whether it is `at_most`."""
+
+    lower: tuple[float, bool] | None
+    upper: tuple[float, bool] | None
+
+    @property
+    def example(self) -> int:
+        """A pot in the range, in the unit of `BIG_BLIND`."""
+        lower = self.lower[0] if self.lower else 0
+        upper = self.upper[0] if self.upper else lower + 20
+        return round((lower + upper) / 2 * BIG_BLIND)
+
+    def __str__(self) -> str:
+        if self.lower and self.upper and self.lower[0] == self.upper[0]:
+            return f"exactly {pluralize(self.lower[0], 'big blind')}"
+        limits = [
+            (words[bound[1]], bound[0])
+            for bound, words in zip(self, (("at least", "over"), ("under", "at most")), strict=True)
+            if bound
+        ]
+        *first, (comparison, limit) = limits
+        start = "".join(f"{word} {number:.12g} but " for word, number in first)
+        return f"{start}{comparison} {pluralize(limit, 'big blind')}"
+
+
+@dataclass(frozen=True, slots=True)
+class Situation:
+    """A run of turns in which a player does not act. The last one is of interest."""
+
+    format: str
+    is_connected: bool
+    turn: str
+    """`bet`, `check`, or a `kind` of turn other than betting."""
+    variant: str | None = None
+    stake: str | None = None
+    """In a betting turn, the player's money in the pot: `nothing`, `forced` or `voluntary`."""
+    pot: PotRange | None = None
+
+    main_pot: PotRange | None = None
+    """The main pot, if side pots make up the rest."""
+    turn_seconds: float = TURN_SECONDS
+    time_bank: float = 0
+    disconnects_at: float | None = None
+    """Measured from the start of the turn. None is halfway through it."""
+    reason: str | None = None
+    is_cut_off: bool = False
+    """Whether the disconnect is a reset of the player's gateway."""
+    reported_after: float | None = None
+    """When a late report of the disconnect arrives, measured from the end of the turn timer."""
+    returns_after: float | None = None
+    """When the player reconnects, measured from the end of the turn timer."""
+
+    timeouts: int = 1
+    """The number of turns. By default each is in a new hand, with a new connection."""
+    stays_away: bool = False
+    in_one_hand: bool = False
+    break_after: int = 0
+    """The number of turns before the player plays `break_hands` hands or, if 0, changes seats."""
+    break_hands: int = 0
+    first_call_after: float | None = None
+    """When the player calls in the first turn, measured from the end of the turn timer."""
+    earlier: "Situation | None" = None
+    """What happens in every turn but the last, if that is different."""
+
+
+@dataclass(frozen=True, slots=True)
+class Variation:
+    """A change to a basic situation. Those with the same `topic` are alternatives."""
+
+    topic: str
+    text: str
+    fields: Mapping[str, Any]
+    """The values that it sets. Variations that set the same field cannot be combined."""
+
+    @property
+    def timeouts(self) -> int:
+        """The number of turns that it plays."""
+        return int(self.fields.get("timeouts", 1))
+
+
+class Outcome(NamedTuple):
+    """How a turn ends."""
+
+    action: Action | None
+    """None if the turn is left to the engine."""
+    seconds: float
+    """The time from the end of the turn timer to the action."""
+    advice: tuple[SeatAdvice, ...]
+    """All advice up to and including this turn."""
+
+
+# -- Deriving situations
+
+
+def basic_situations(policies: Sequence[Policy]) -> Iterator[Situation]:
+    """Yield each combination of format, connection, kind of turn, stake and range of pots."""
+    variants = {
+        normalized: name
+        for policy in policies
+        for normalized, name in zip(policy.discard_variants, policy.covers_discards, strict=True)
+    }
+    for format_, is_connected in product(("cash", "tournament"), (False, True)):
+        for turn, stake, pot in product(
+            ("bet", "check"), ("nothing", "forced", "voluntary"), _pot_ranges(policies)
+        ):
+            if (turn, stake) != ("check", "nothing"):  # To check, a player has matched the blind.
+                yield Situation(format_, is_connected, turn, stake=stake, pot=pot)
+        for variant in (*variants.values(), ""):
+            yield Situation(format_, is_connected, "discard", variant)
+        yield Situation(format_, is_connected, "bring_in")
+        yield Situation(format_, is_connected, "draw")
+
+
+def _pot_ranges(policies: Sequence[Policy]) -> list[PotRange]:
+    limits = sorted({tier.bound for policy in policies for tier in policy.grace if tier.bound})
+    return [PotRange(*pair) for pair in pairwise([None, *limits, None])]
+
+
+def variations(
+    basic: Situation, policies: Sequence[Policy], waits: Sequence[float]
+) -> Iterator[Variation]:
+    """Yield the variations of a situation. Within a topic, the more common ones come first.
+
+    Args:
+        basic: The situation.
+        policies: The policies whose limits and thresholds the variations must reach.
+        waits: The `seconds` of the situation's outcome under each policy.
+    """
+    longest = _longest_wait(policies, TURN_SECONDS)
+    if basic.turn != "discard":
+        for seconds in sorted({30, max(30, longest)}):
+            yield Variation("bank", f"has a {seconds} s time bank", {"time_bank": seconds})
+    yield from _histories(basic, policies, waits)
+    if basic.is_connected:
+        return
+    for seconds in _turn_lengths(policies):
+        yield Variation("turn", f"the turn timer is {seconds} s", {"turn_seconds": seconds})
+    if basic.pot and any(policy.grace_pot_basis == "main" for policy in policies):
+        ranges = _pot_ranges(policies)
+        for pot in ranges[: ranges.index(basic.pot)]:
+            yield Variation("side pots", f"main pot {pot}", {"main_pot": pot})
+    yield from _disconnects(policies, longest)
+    for after in sorted({0, 1, min(waits)}):
+        when = f"{after:g} s after" if after else "just before"
+        text = f"reconnects {when} the turn timer ends"
+        yield Variation(f"return {min(after, 1)}", text, {"returns_after": after})
+
+
+def _turn_lengths(policies: Sequence[Policy]) -> list[int]:
+    """Return turn times on both sides of every point where a multiple overtakes a fixed time."""
+    tiers = [tier for policy in policies for tier in policy.grace]
+    factors = [tier.turn_time_factor for tier in tiers if tier.turn_time_factor]
+    if not factors and all(policy.grace_starts_at == "turn_end" for policy in policies):
+        return []
+    longest = max((tier.seconds or 0 for tier in tiers), default=0) + max(
+        policy.buffer_seconds for policy in policies
+    )
+    longest = min(MAX_TURN_SECONDS, 2 * math.ceil(longest / min(factors, default=1)))
+    return [10, 30, 5, *sorted({60, max(60, longest)})]
+
+
+def _disconnects(policies: Sequence[Policy], longest: int) -> Iterator[Variation]:
+    for before in sorted({5, longest}):
+        text = f"away since {before} s before the turn"
+        yield Variation("earlier", text, {"disconnects_at": -before, "reported_after": None})
+    last_moment = {"disconnects_at": TURN_SECONDS, "turn_seconds": TURN_SECONDS}
+    yield Variation("later", "disconnects just as the turn timer ends", last_moment)
+    waits = {wait for item in policies for wait in (item.buffer_if_connected, item.report_wait)}
+    for delay in sorted(wait / SECOND for wait in waits if wait):
+        text = f"the disconnect is reported {delay:g} s after the turn timer ends"
+        yield Variation("report", text, {"reported_after": delay, "returns_after": None})
+    protections = [policy.all_in_protection for policy in policies if policy.all_in_protection]
+    for reason in sorted({reason for item in protections for reason in item.not_for_reasons}):
+        yield Variation(reason, f"the disconnect's reason is '{reason}'", {"reason": reason})
+    failure = {"is_cut_off": True, "reason": None, "reported_after": None, "timeouts": 1}
+    yield Variation("failure", "cut off by a failure of the room's servers", failure)
+
+
+def _histories(
+    basic: Situation, policies: Sequence[Policy], waits: Sequence[float]
+) -> Iterator[Variation]:
+    """Yield runs of timeouts, up to the one that exceeds every limit."""
+    last = _longest_run(basic, policies, waits)
+    runs: dict[str, dict[str, Any]] = {"timeout in a row": {}}
+    if basic.pot:
+        runs["time in one hand"] = {"in_one_hand": True}
+    if not basic.is_connected:
+        away = {"stays_away": True, "returns_after": None, "reported_after": None}
+        runs["timeout in a row without reconnecting"] = away
+    for (text, fields), count in product(runs.items(), range(2, last + 1)):
+        yield Variation(text, f"{_ordinal(count)} {text}", {**fields, "timeouts": count})
+    budgets = [policy.budget for policy in policies if policy.budget]
+    if not budgets or basic.is_connected or not any(waits):
+        return
+    call = max(policy.buffer_seconds for policy in policies) + 1
+    fields = {"first_call_after": call, "in_one_hand": True, "timeouts": 2}
+    yield Variation("brief", "after a brief disconnect in the same hand", fields)
+    for hands in sorted({0, *(budget.refill_every_hands or 0 for budget in budgets)}):
+        activity = f"playing {pluralize(hands, 'hand')}" if hands else "leaving and rejoining"
+        text = f"timeout after {last} timeouts and then {activity}"
+        for count in range(1, last + 1):
+            fields = {"break_after": last, "break_hands": hands, "timeouts": last + count}
+            yield Variation(text, f"{_ordinal(count)} {text}", fields)
+
+
+def _longest_run(situation: Situation, policies: Sequence[Policy], waits: Sequence[float]) -> int:
+    """Return how many timeouts it takes to exceed every limit of the policies."""
+    limits: list[float] = [1, *map(_longest_count, policies)]
+    if not situation.is_connected:
+        limits += [
+            policy.budget.seconds / grace
+            for policy, wait in zip(policies, waits, strict=True)
+            if policy.budget and (grace := wait - policy.buffer_seconds - situation.time_bank) > 0
+        ]
+    return min(MAX_TIMEOUTS, math.ceil(max(limits)) + 1)
+
+
+def _longest_count(policy: Policy) -> int:
+    """Return the largest number of a player's timeouts that the policy counts."""
+    return max(
+        policy.grace_uses_per_hand or 0,
+        len(policy.consecutive_grace_seconds),
+        policy.all_in_protection.uses if policy.all_in_protection else 0,
+        *(advice.after_decisions or advice.after_hands or 0 for advice in policy.advice),
+    )
+
+
+def _longest_wait(policies: Sequence[Policy], turn_seconds: float) -> int:
+    """Return a whole number of seconds above any extra time that the policies give."""
+    longest = max(policy.allowance(from_seconds(turn_seconds)) for policy in policies)
+    return (longest // (10 * SECOND) + 1) * 10
+
+
+def _ordinal(number: int) -> str:
+    suffixes = {} if number // 10 == 1 else {1: "st", 2: "nd", 3: "rd"}
+    return f"{number}{suffixes.get(number % 10, 'th')}"
+
+
+# -- Playing situations
+
+
+class Comparison:
+    """Plays the same events under several policies, and remembers the outcomes."""
+
+    def __init__(self, policies: Sequence[Policy]) -> None:
+        self.policies = policies
+        self._outcomes: dict[Situation, tuple[Outcome, ...]] = {}
+
+    def outcomes(self, situation: Situation) -> tuple[Outcome, ...]:
+        """Return the outcome under each policy. A run of turns also settles every shorter run."""
+        if situation not in self._outcomes:
+            events = self.events(situation)
+            runs = [_play(events, policy) for policy in self.policies]
+            for count, outcomes in enumerate(zip(*runs, strict=True), 1):
+                if situation.earlier is None or count == situation.timeouts:
+                    self._outcomes[replace(situation, timeouts=count)] = outcomes
+        return self._outcomes[situation]
+
+    def events(self, situation: Situation) -> list[EventEntry]:
+        """Return the situation in the notation of scenario files."""
+        events: list[EventEntry] = []
+        end = 0.0
+        for index in range(situation.timeouts):
+            turn = situation if index + 1 == situation.timeouts else situation.earlier or situation
+            connected_at = end + 2
+            start = connected_at + 1 - min(0, turn.disconnects_at or 0)
+            # The margin covers the time for which a failure stops the turn's clock.
+            wait = _longest_wait(self.policies, turn.turn_seconds) + 60
+            end = start + turn.turn_seconds + turn.time_bank + wait
+            if index and index == turn.break_after:
+                events += _break_events(turn, connected_at)
+            if not index or not turn.stays_away:
+                events += _connection_events(turn, index, connected_at, start)
+            events += _turn_events(turn, index, start, end)
+        return events
+
+    def after_gain(self, gain: Situation, text: str) -> Iterator[Variation]:
+        """Yield variations in which a player has used up a limit on another situation's gain.
+
+        A policy that grants grace in more spots also drains the budget in more spots, which costs
+        the player in a later turn whose own rules have not changed.
+        """
+        last = _longest_run(gain, self.policies, [item.seconds for item in self.outcomes(gain)])
+        for in_one_hand in (False, True):
+            run = replace(gain, in_one_hand=in_one_hand)
+            endings = [self.outcomes(replace(run, timeouts=n))[-1][:2] for n in range(last, 0, -1)]
+            unchanged = endings.count(endings[-1])
+            for count in (unchanged, unchanged + 1) if unchanged < last else ():
+                where = " in the same hand" if in_one_hand else ""
+                fields = {"earlier": run, "in_one_hand": in_one_hand, "timeouts": count + 1}
+                words = f"after {pluralize(count, 'earlier timeout')}{where} ({text})"
+                yield Variation("after a gain", words, fields)
+
+
+def _connection_events(
+    situation: Situation, index: int, connected_at: float, start: float
+) -> Iterator[EventEntry]:
+    session, timer_end = {"session_id": f"s{index}"}, start + situation.turn_seconds
+    yield connected_at, "player.connected", {**session, "sole": True}
+    if situation.is_connected:
+        return
+    offset = situation.disconnects_at
+    at = start + (situation.turn_seconds / 2 if offset is None else offset)
+    if situation.is_cut_off:
+        yield at, "gateway.reset", {"gateway": "/scenario"}
+    else:
+        arrives = at if situation.reported_after is None else timer_end + situation.reported_after
+        yield at, "player.disconnected", {**session, "reason": situation.reason, "arrives": arrives}
+    if situation.returns_after is not None:
+        yield timer_end + situation.returns_after, "player.connected", {"session_id": f"r{index}"}
+
+
+def _turn_events(
+    situation: Situation, index: int, start: float, end: float
+) -> Iterator[EventEntry]:
+    hand = {"hand_id": "h0" if situation.in_one_hand else f"h{index}"}
+    turn = {**hand, "turn_id": f"turn{index}"}
+    yield start, "turn.started", {**turn, **_turn_fields(situation)}
+    # A player who faces a bet has another turn in the hand only after a call of their own.
+    by = "player" if situation.in_one_hand and situation.turn == "bet" else "decision"
+    if situation.first_call_after is not None and not index:
+        by, end = "player", start + situation.turn_seconds + situation.first_call_after
+    yield end, "turn.acted", {**turn, "by": by}
+    if not situation.in_one_hand:
+        yield end, "hand.ended", hand
+
+
+def _turn_fields(situation: Situation) -> dict[str, Any]:
+    fields: dict[str, Any] = {"format": situation.format, "turn_seconds": situation.turn_seconds}
+    if situation.turn == "discard":
+        cards = ["As", "Kd", "7c"]
+        return {**fields, "kind": "discard", "variant": situation.variant or None, "cards": cards}
+    fields["time_bank_seconds"] = situation.time_bank
+    if situation.pot is None:
+        return {**fields, "kind": situation.turn}
+    total, main = situation.pot.example, (situation.main_pot or situation.pot).example
+    contributed = 0 if situation.stake == "nothing" else min(BIG_BLIND, total)
+    return fields | {
+        "big_blind": BIG_BLIND,
+        "pots": [main, total - main],
+        "to_call": BIG_BLIND if situation.turn == "bet" else 0,
+        "contributed": contributed,
+        "contributed_voluntarily": contributed if situation.stake == "voluntary" else 0,
+    }
+
+
+def _break_events(situation: Situation, at: float) -> Iterator[EventEntry]:
+    if not situation.break_hands:
+        yield at - 0.5, "seat.vacated", {}
+    for hand in range(situation.break_hands):
+        yield at - 1 + (hand + 1) / situation.break_hands, "hand.ended", {"hand_id": f"b{hand}"}
+
+
+def _play(events: Sequence[EventEntry], policy: Policy) -> list[Outcome]:
+    """Return the outcome of each turn."""
+    shard = Shard(Policies({policy.name: policy}, policy.name), all_changes=False)
+    timer_ends = {
+        data["turn_id"]: START + from_seconds(at + data["turn_seconds"])
+        for at, name, data in events
+        if name == "turn.started"
+    }
+    endings: dict[str, DecisionMade | TurnUncovered] = {}
+    advice: list[SeatAdvice] = []
+    for result in run_events(Scenario.model_construct(name="", events=tuple(events)), shard):
+        if result.refusal:
+            raise result.refusal
+        for output in result.outputs:
+            if isinstance(output, DecisionMade | TurnUncovered):
+                endings[output.turn_id] = output
+            elif isinstance(output, SeatAdvice):
+                advice.append(output)
+    outcomes = []
+    for turn_id, timer_end in timer_ends.items():
+        ending = endings.get(turn_id)
+        if isinstance(ending, DecisionMade):
+            given = tuple(item for item in advice if item.at <= ending.at)
+            outcomes.append(Outcome(ending.action, (ending.at - timer_end) / SECOND, given))
+        else:
+            outcomes.append(Outcome(None, 0, ()))
+    return outcomes

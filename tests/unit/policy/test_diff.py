@@ -1,0 +1,157 @@
+"""`policy diff` and the diff diagram. `tests/property/test_policy_diff.py` tries random pairs."""
+
+import html
+import re
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from actors.cli import diagram
+from actors.cli import policy as policy_commands
+from actors.policy import with_default
+from actors.policy.diff import Impact, Verdict, find_impacts
+from statecharts.diagrams.drawing import to_dot
+from statecharts.diagrams.graph import build_diff
+from statecharts.policies.policy import METADATA_KEYS, Policy
+from tests.property.harness import policy_file
+from tests.property.strategies import KEY_VALUES, is_valid, nest_keys
+from tests.support.cli import invoke
+
+HOUSE = {
+    "grace": [{"pot_below_big_blinds": 10, "seconds": 15}, {"seconds": 40}],
+    "grace_eligibility": "voluntary_chip",
+    "advice": [{"advise": "sit_out", "after_decisions": 2}],
+}
+BUDGET = {"seconds": 50, "per": "table"}
+PROTECTION = {"uses": 1, "not_for_reasons": ["kicked"]}
+BASES: list[dict[str, Any]] = [
+    {},
+    {"buffer_seconds": 0},
+    {"budget.per": "table", "budget.refill_every_hands": 2},
+]
+"""Configs, in at least one of which each key can be changed."""
+
+
+def write(file: Path, keys: dict[str, Any]) -> str:
+    file.write_text(yaml.safe_dump(policy_file(keys)))
+    return str(file)
+
+
+def impacts(old: dict[str, Any], new: dict[str, Any]) -> list[Impact]:
+    return find_impacts(*(Policy.model_validate(policy_file(keys)) for keys in (old, new)))
+
+
+def words(text: str) -> str:
+    """Return the visible text of terminal output or DOT source, on one line."""
+    return " ".join(html.unescape(re.sub(r"<[^<>]*>", " ", text)).split())
+
+
+def test_losses_come_first_and_rows_are_merged() -> None:
+    rows = [
+        (
+            row.effect.verdict,
+            row.effect.harm[1],
+            {item.stake for item in row.situations if item.turn == "bet"},
+            {item.pot.lower and item.pot.lower[0] for item in row.situations if item.pot},
+            {item.timeouts for item in row.situations},
+        )
+        for row in impacts({}, HOUSE)
+    ]
+    assert rows == [
+        (Verdict.LOSS, 28, {"forced"}, {5, 10}, {1}),
+        (Verdict.LOSS, 18, {"forced"}, {None}, {1}),
+        (Verdict.LOSS, 10, {"voluntary"}, {5}, {1}),
+        (Verdict.LOSS, 0, {"nothing", "forced", "voluntary"}, {None, 5, 10}, {2}),
+        (Verdict.GAIN, -15, {"voluntary"}, {10}, {1}),
+    ]
+
+
+def test_text_and_picture_carry_the_same_rows(tmp_path: Path) -> None:
+    file = write(tmp_path / "house.yaml", HOUSE)
+    text = invoke("policy", "diff", "adda52", file).stdout
+    picture = invoke("diagram", "--diff", file, "--format", "dot").stdout
+    for row in impacts({}, HOUSE):
+        for output in (text, picture):
+            assert row.text.lower() in words(output).lower()
+            assert row.effect.after in words(output)
+    assert "(assumed)" not in text
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "circumstance"),
+    [
+        ({}, {"time_bank_while_disconnected": "never"}, "time_bank"),
+        ({}, {"grace_pot_basis": "main"}, "main_pot"),
+        ({}, {"max_seconds_after_return": 5}, "returns_after"),
+        ({"min_seconds_after_return": 5}, {}, "returns_after"),
+        ({}, {"disconnected_before_turn": "no_grace"}, "disconnects_at"),
+        ({"disconnect_report_seconds": 8}, {}, "reported_after"),
+        ({}, {"grace_uses_per_hand": 2}, "in_one_hand"),
+        ({}, {"consecutive_grace_seconds": [25, 25, 5]}, "stays_away"),
+        ({"all_in_protection": {"uses": 1}}, {"all_in_protection": PROTECTION}, "reason"),
+        ({"all_in_protection": PROTECTION}, {"all_in_protection": {"uses": 1}}, "earlier"),
+        ({"budget": BUDGET}, {"budget": BUDGET, "grace_eligibility": "nothing"}, "earlier"),
+        ({"budget": {**BUDGET, "per": "sitting"}}, {"budget": BUDGET}, "break_after"),
+        ({"budget": {**BUDGET, "refill_every_hands": 30}}, {"budget": BUDGET}, "break_hands"),
+        (
+            {"budget": BUDGET, "grace": [{"seconds": 90}]},
+            {"budget": BUDGET, "grace": [{"seconds": 60}]},
+            "is_cut_off",
+        ),
+        ({}, {"covers_discards": ["Crazy Pineapple"]}, "variant"),
+    ],
+)
+def test_a_loss_that_needs_a_circumstance_is_listed(
+    old: dict[str, Any], new: dict[str, Any], circumstance: str
+) -> None:
+    assert any(
+        getattr(situation, circumstance)
+        for row in impacts(old, new)
+        if row.effect.verdict is Verdict.LOSS
+        for situation in row.situations
+    )
+
+
+def test_identical_rules_have_no_table() -> None:
+    assert len(invoke("policy", "diff", "relax", "relax").stdout.splitlines()) == 1
+
+
+def test_values_are_generated_for_every_key() -> None:
+    schema = Policy.model_json_schema()
+    keys = {key for part in (schema, *schema["$defs"].values()) for key in part["properties"]}
+    generated = repr(KEY_VALUES)
+    assert {key for key in keys if key not in generated} <= set(METADATA_KEYS)
+
+
+@pytest.mark.parametrize("key", KEY_VALUES)
+def test_every_key_is_shown(key: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for command in (diagram, policy_commands):  # A key must show even if no situation differs.
+        monkeypatch.setattr(command, "find_impacts", lambda *_: [])
+    old, new = next(
+        configs
+        for base in BASES
+        for configs in [[nest_keys({**base, key: value}) for value in KEY_VALUES[key][:2]]]
+        if all(map(is_valid, configs))
+    )
+    a, b = write(tmp_path / "a.yaml", old), write(tmp_path / "b.yaml", new)
+    for command_line in (
+        ("policy", "diff", a),
+        ("diagram", "--format", "dot", "--policy", a, "--diff"),
+        ("diagram", "--format", "mermaid", "--policy", a, "--diff"),
+    ):
+        name = key.partition(".")[0]
+        changed, same = (invoke(*command_line, file).stdout for file in (b, a))
+        assert changed.count(name) > same.count(name)
+
+
+def test_a_key_that_nothing_describes_is_shown(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Extended(Policy):
+        new_key: int = 1
+
+    old, new = (Extended.model_validate(policy_file({"new_key": value})) for value in (1, 77))
+    assert "new_key 1 77" in words(to_dot(build_diff(old, new)))
+    found = {"old": old, "new": new}
+    monkeypatch.setattr("actors.policy.find", lambda name, _: with_default(found[name]))
+    assert "new_key 1 -> 77" in words(invoke("policy", "diff", "old", "new").stdout)
