@@ -66,10 +66,10 @@ def find_basis(step: Step, row: DecisionRow) -> Basis:
     turn, keys, presence = step.turn, row.keys, step.seat.presence()
     if row.rule is Rule.GRACE_USED_UP:
         keys += tuple(key for key in _GRACE_LIMITS if getattr(turn.policy, key))
-    # The published discard rules cover only disconnected players and cards chosen in advance.
+    # The published discard rules cover only disconnected players, and take no account of a card
+    # that is chosen or withdrawn once the timer runs (assumptions 6 and 7).
     is_unpublished_discard = row.action is Action.DISCARD and (
-        presence is Presence.CONNECTED
-        or (turn.choice is not None and turn.choice.card and turn.choice.date > turn.clock.started)
+        presence is Presence.CONNECTED or (turn.choice is not None and turn.choice.date > turn.date)
     )
     # No room says what applies after the operator's failure.
     if is_unpublished_discard or turn.impairment or is_assumed(turn.policy, keys):

@@ -17,7 +17,7 @@ from actors.demo.live import Comparison, RunRecorder
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
 from statecharts.messages.outputs import DecisionMade, SeatChanged
-from statecharts.policies.rules import RATIONALES, Rule
+from statecharts.policies.rules import ASSUMPTION, RATIONALES, Basis, Rule
 
 MAX_PROBLEMS_SHOWN = 20
 
@@ -229,7 +229,7 @@ def _describe_decision(event: Mapping[str, Any], table: TableSnapshot) -> dict[s
         "player": name,
         "decision": f"{data['action']} {data.get('card', '')}".rstrip(),
         "rule": rule,
-        "clause": RATIONALES[rule].source,
+        "clause": ASSUMPTION if data.get("basis") == Basis.ASSUMED else RATIONALES[rule].source,
         "reason": RULE_SUMMARIES.get(rule, ""),
     }
 

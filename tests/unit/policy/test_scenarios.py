@@ -7,9 +7,12 @@ from pathlib import Path
 import pytest
 
 import statecharts
-from actors.policy import PolicyError, scenarios
+from actors.policy import PolicyError, load_bundled, scenarios
 from actors.policy.scenarios import Scenario
+from actors.shard.shard import Shard
+from statecharts.messages.outputs import DecisionMade
 from statecharts.policies.policy import Policies
+from statecharts.policies.rules import Basis
 
 BUNDLED = Path(statecharts.__file__).parent / "policies" / "scenarios"
 CASES = [
@@ -167,3 +170,29 @@ def test_file_of_several_megabytes_loads(tmp_path: Path) -> None:
     scenario = f"- {{name: {'x' * 50_000}, events: [], decisions: []}}\n"
     file.write_text("scenarios:\n" + scenario * 100)
     assert len(scenarios.load(file)[1]) == 100
+
+
+@pytest.mark.parametrize(
+    ("choices", "start_arrives", "card", "basis"),
+    [
+        ([], 0, "7c", Basis.PUBLISHED),
+        ([(-1, "Kd")], 0, "Kd", Basis.PUBLISHED),
+        ([(3, "Kd")], 0, "Kd", Basis.ASSUMED),
+        ([(3, "Kd")], 4, "Kd", Basis.ASSUMED),
+        ([(-1, "Kd"), (3, "As")], 0, "As", Basis.ASSUMED),
+        ([(-1, "Kd"), (3, None)], 0, "7c", Basis.ASSUMED),
+    ],
+)
+def test_a_choice_during_the_discard_timer_is_an_assumption(
+    choices: list[tuple[int, str | None]], start_arrives: int, card: str, basis: Basis
+) -> None:
+    start = {"kind": "discard", "cards": ["As", "Kd", "7c"], "arrives": start_arrives}
+    events = [
+        *((at, "card.chosen", {"card": chosen}) for at, chosen in choices),
+        (0, "turn.started", start),
+        (5, "player.disconnected", {}),
+    ]
+    scenario = Scenario(name="discard", events=tuple(events))
+    *_, last = scenarios.run_events(scenario, Shard(load_bundled()))
+    decisions = [item for item in last.outputs if isinstance(item, DecisionMade)]
+    assert [(item.card, item.basis) for item in decisions] == [(card, basis)]
