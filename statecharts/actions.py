@@ -325,7 +325,7 @@ def _refund(step: Step) -> None:
     if refund is None:
         return
     uses = tuple(use for use in account.protection_uses if use in refund.protection_uses)
-    if not account.decisions:
+    if not account.has_advice_counts:
         refund = refund.without_advice()
     if not account.disconnected_turns:
         refund = refund.after_reconnect()
@@ -368,8 +368,8 @@ def decide(step: Step) -> None:
     )
     step.effects.append(turn.decision)
     seat.remember_closed(turn.turn_id, turn.fingerprint)
-    if policy.advice and is_absent:
-        _advise(step)
+    if policy.advice and not turn.impairment:
+        _advise(step, is_absent=is_absent)
 
 
 def _use_protection(step: Step) -> None:
@@ -380,13 +380,19 @@ def _use_protection(step: Step) -> None:
         turn.stakes = replace(turn.stakes, protection_left=turn.stakes.protection_left - 1)
 
 
-def _advise(step: Step) -> None:
-    """Count an absent player's decision, and publish any sit-out or vacate advice now due."""
+def _advise(step: Step, *, is_absent: bool) -> None:
+    """Count the decision, and publish any sit-out or vacate advice now due."""
     turn, account, hand = step.turn, step.account, digest64(step.turn.hand_id)
-    decisions = account.decisions + 1
-    hands = account.decided_hands + (account.last_decided_hand != hand)
+    counts = {}
+    if is_absent:
+        account = account.after_absence(hand)
+        counts["disconnected"] = account.decisions, account.decided_hands
+    if any(advice.timeouts == "all" for advice in turn.policy.advice):
+        account = account.after_timeout(hand)
+        counts["all"] = account.timeouts, account.timeout_hands
     advised = account.advised
     for index, advice in enumerate(turn.policy.advice):
+        decisions, hands = counts.get(advice.timeouts, (0, 0))
         if index not in advised and advice.is_reached(decisions, hands):
             advised += (index,)
             step.effects.append(
@@ -399,5 +405,4 @@ def _advise(step: Step) -> None:
                     at_most_seconds=advice.at_most_seconds,
                 )
             )
-    counted = replace(account, decisions=decisions, decided_hands=hands, last_decided_hand=hand)
-    _spend(step, replace(counted, advised=advised))
+    _spend(step, replace(account, advised=advised))

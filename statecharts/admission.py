@@ -219,7 +219,7 @@ def _admit_action(step: Step) -> Admission:
     is_current = admission is Admission.ACTED
     # A closing that omits `by` counts as the decision, but once the turn is gone its duplicate
     # counts as the player's action. Unless it is remembered, it would reset the counts for advice.
-    is_counted = step.account.decisions or (is_current and step.turn.policy.advice)
+    is_counted = step.account.has_advice_counts or (is_current and step.turn.policy.advice)
     is_new = is_counted and _remember_action(step)
     if acted.by != "player":
         return admission

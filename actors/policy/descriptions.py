@@ -296,7 +296,8 @@ def _format_advice(advice: Advice) -> str:
         result += f" for up to {_format_seconds(advice.at_most_seconds)}"
     if advice.when == "hand_end":
         result += " when the hand ends"
-    return f"After {threshold}, an absent player {result}."
+    player = "a player, connected or not," if advice.timeouts == "all" else "an absent player"
+    return f"After {threshold}, {player} {result}."
 
 
 def _format_seconds(seconds: float) -> str:

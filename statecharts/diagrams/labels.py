@@ -76,7 +76,8 @@ def describe_settings(node: Node, policy: Policy) -> Iterator[str]:
             threshold = pluralize(advice.after_hands or advice.after_decisions or 0, unit)
             when = ", at the end of the hand" if advice.when == "hand_end" else ""
             limit = f", for up to {advice.at_most_seconds:g} s" if advice.at_most_seconds else ""
-            yield f"advise {advice.advise} after {threshold}{when}{limit}"
+            who = ", connected or not" if advice.timeouts == "all" else ""
+            yield f"advise {advice.advise} after {threshold}{who}{when}{limit}"
 
 
 def describe_value(value: object) -> str:

@@ -285,7 +285,7 @@ class TurnUncovered(TurnOutput):
 
 
 class SeatAdvice(TurnOutput):
-    """The policy recommends sitting out or removing an absent player."""
+    """The policy recommends sitting out or removing a player who has timed out."""
 
     name = "seat.advice"
 
@@ -299,7 +299,7 @@ class SeatAdvice(TurnOutput):
     """When the engine should follow the advice."""
 
     decisions: Count
-    """The number of decisions made in the player's absence since their last own action."""
+    """The number of decisions that the policy has counted since the player's last own action."""
 
     hands: Count
     """The number of hands in which those decisions were made."""

@@ -47,6 +47,28 @@ class Account(Stored, frozen=True):
     """Consecutive turns decided while the player was disconnected."""
     disconnected_turn_at: int = 0
     """When the last of those turns was decided."""
+    timeouts: int = 0
+    """Like `decisions`, but whatever the connection. Counted only for advice that needs it."""
+    timeout_hands: int = 0
+    """The number of hands in which those timeouts occurred."""
+    last_timeout_hand: int = 0
+
+    @property
+    def has_advice_counts(self) -> bool:
+        """Whether any decision counts towards advice."""
+        return bool(self.decisions or self.timeouts)
+
+    def after_absence(self, hand: int) -> Account:
+        """Return the account with one more decision made while the player was disconnected."""
+        hands = self.decided_hands + (self.last_decided_hand != hand)
+        count = self.decisions + 1
+        return replace(self, decisions=count, decided_hands=hands, last_decided_hand=hand)
+
+    def after_timeout(self, hand: int) -> Account:
+        """Return the account with one more timeout of any kind."""
+        hands = self.timeout_hands + (self.last_timeout_hand != hand)
+        count = self.timeouts + 1
+        return replace(self, timeouts=count, timeout_hands=hands, last_timeout_hand=hand)
 
     def after_disconnected_turn(self, at: int) -> Account:
         """Return the account with one more consecutive disconnected turn, decided at `at`."""
@@ -59,7 +81,8 @@ class Account(Stored, frozen=True):
 
     def without_advice(self) -> Account:
         """Return the account with no decisions that count towards advice."""
-        return replace(self, decisions=0, decided_hands=0, last_decided_hand=0, advised=())
+        reset = replace(self, decisions=0, decided_hands=0, last_decided_hand=0, advised=())
+        return replace(reset, timeouts=0, timeout_hands=0, last_timeout_hand=0)
 
     def after_departure(self) -> Account:
         """Return the account without the counters that end when the player leaves the seat."""

@@ -300,11 +300,10 @@ class AllInProtection(Section):
 
 
 class Advice(Section):
-    """Advises the engine, through `seat.advice`, to sit out or remove an absent player.
+    """Advises the engine, through `seat.advice`, to sit out or remove a player who times out.
 
-    Each entry sets either `after_decisions` or `after_hands` and fires once. Only decisions made
-    while the player is disconnected count. An action by the player resets the counts and allows
-    the entry to fire again.
+    Each entry sets either `after_decisions` or `after_hands` and fires once. An action by the
+    player resets the counts and allows the entry to fire again.
     """
 
     advise: Literal["sit_out", "vacate"]
@@ -315,6 +314,10 @@ class Advice(Section):
 
     after_hands: Count | None = None
     """Publish the advice after decisions in this many hands."""
+
+    timeouts: Literal["disconnected", "all"] = "disconnected"
+    """Which decisions count: those made while the player is `disconnected`, or `all`, including a
+    connected player's. A turn that a failure of the operator has impaired never counts."""
 
     when: Literal["at_once", "hand_end"] = "at_once"
     """When the engine should apply the advice."""
@@ -331,6 +334,8 @@ class Advice(Section):
     def comes_before(self, other: Advice) -> bool:
         """Return whether this advice always takes effect no later than another."""
         if self.when == "hand_end" and other.when == "at_once":
+            return False
+        if self.timeouts == "disconnected" and other.timeouts == "all":
             return False
         decisions, hands = self.after_decisions, self.after_hands
         if decisions is None:  # Any number of decisions can occur within the first hand.

@@ -178,7 +178,7 @@ class Policy(Section):
     period as one who disconnects during it, or `no_grace`."""
 
     advice: tuple[Advice, ...] = ()
-    """When to advise the engine to sit out or remove an absent player."""
+    """When to advise the engine to sit out or remove a player who times out."""
 
     @model_validator(mode="before")
     @classmethod

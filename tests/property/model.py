@@ -61,8 +61,8 @@ class Player:
     grace_in_hand: int = 0
     protected: int = 0
     missed_in_a_row: int = 0
-    missed_hands: list[str] = field(default_factory=list)
-    """The hand of each decision that was made in the player's absence, since they last acted."""
+    missed_hands: list[tuple[str, bool]] = field(default_factory=list)
+    """The hand of each decision since the player last acted, and whether they were connected."""
 
     @property
     def budget_left(self) -> float:
@@ -80,9 +80,13 @@ class Player:
         return {
             advice["advise"]
             for advice in self.policy["advice"]
-            if len(self.missed_hands) >= (advice["after_decisions"] or math.inf)
-            or len({*self.missed_hands}) >= (advice["after_hands"] or math.inf)
+            if len(hands := self._counted_hands(advice)) >= (advice["after_decisions"] or math.inf)
+            or len({*hands}) >= (advice["after_hands"] or math.inf)
         }
+
+    def _counted_hands(self, advice: Mapping[str, Any]) -> list[str]:
+        counts_all = advice["timeouts"] == "all"
+        return [hand for hand, connected in self.missed_hands if counts_all or not connected]
 
     def end_hand(self) -> None:
         self.grace_in_hand, budget = 0, self.policy["budget"]
@@ -153,8 +157,7 @@ class Turn:
             return Ending(ended, bank_used)
         self.player.missed_in_a_row += not self.is_connected(ended)
         action, rule = self._verdict(rule, ended)
-        if not self.is_connected(ended):
-            self.player.missed_hands.append(self.data["hand_id"])
+        self.player.missed_hands.append((self.data["hand_id"], self.is_connected(ended)))
         return Ending(ended, bank_used, action, rule)
 
     def _tier(self) -> int:

@@ -47,6 +47,7 @@ KEY_VALUES: Mapping[str, list[Any]] = {
     "disconnected_before_turn": ["same", "no_grace"],
     "advice.advise": ["sit_out", "vacate"],
     "advice.after": [{"after_decisions": 2}, {"after_decisions": 1}, {"after_hands": 2}],
+    "advice.timeouts": ["disconnected", "all"],
     "advice.when": ["at_once", "hand_end"],
     "advice.at_most_seconds": [None, 300],
 }

@@ -202,7 +202,8 @@ SERIES = st.lists(SCRIPTS, min_size=2, max_size=6)
 LIMITED_POLICIES = policy_configs(
     ["grace", "grace_uses_per_hand", "consecutive_grace_seconds",
      "budget.per", "budget.seconds", "budget.refill_every_hands", "budget.refill_seconds",
-     "all_in_protection.uses", "all_in_protection.not_for_reasons", "advice.after"]
+     "all_in_protection.uses", "all_in_protection.not_for_reasons", "advice.after",
+     "advice.timeouts"]
 ).map(lambda config: build_policies(config).default)  # fmt: skip
 
 

@@ -239,3 +239,13 @@ def test_tier_boundaries() -> None:
         policy.grace_period(pot, 100, 20_000_000) for pot in (499, 500, 501, 10_000, 10_001)
     ]
     assert [duration / 1_000_000 for duration in durations] == [10, 20, 30, 30, 60]
+
+
+@pytest.mark.parametrize(("first", "is_valid"), [("disconnected", True), ("all", False)])
+def test_advice_for_all_timeouts_is_only_overridden_by_its_like(first: str, is_valid: bool) -> None:
+    policy, _ = validate_text(
+        "name: house\ngrace: []\nadvice:\n"
+        f"  - {{advise: sit_out, after_decisions: 1, timeouts: {first}}}\n"
+        "  - {advise: sit_out, after_decisions: 3, timeouts: all}\n"
+    )
+    assert (policy is not None) == is_valid

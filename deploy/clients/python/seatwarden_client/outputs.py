@@ -59,7 +59,7 @@ class SeatChanged(TurnOutput):
 
 
 class SeatAdvice(TurnOutput):
-    """The player reached the policy's absence limit, and should sit out or leave the seat."""
+    """The player reached the policy's timeout limit, and should sit out or leave the seat."""
 
     advice: str
     when: str
