@@ -184,7 +184,7 @@ class RabbitConsumer:
 
     async def _close_channel(self) -> None:
         async with self._lock:
-            await self._channel.close()
+            await self._session.close_channel(self._channel)
 
     async def _on_message(self, message: DeliveredMessage) -> None:
         # aiormq starts one task per message, in arrival order. An await here could reorder them.

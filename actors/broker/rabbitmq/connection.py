@@ -194,7 +194,7 @@ class RabbitConnection:
                 raise errors.translate_channel_error(error) from None
             finally:
                 if channel is not self._idle_channel:
-                    await channel.close()
+                    self._session.start(partial(self._session.close_channel, channel))
             return result
 
         return await self._session.run(operation)

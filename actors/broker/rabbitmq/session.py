@@ -9,7 +9,9 @@ from typing import Any, Self, TypeVar, cast
 
 import aio_pika
 from aiormq import Channel, TransportFactory
+from aiormq.abc import AbstractChannel, ChannelFrame
 from aiormq.exceptions import AMQPConnectionError, ConnectionClosed
+from pamqp import commands
 from pamqp.constants import REPLY_SUCCESS
 from yarl import URL
 
@@ -117,11 +119,23 @@ class Session:
         channel = await self._underlay.channel(
             publisher_confirms=confirms,
             on_return_raises=confirms,
-            # Prefetch already bounds this buffer. With a limit, deliveries to a channel whose
-            # close has timed out would fill it and stall the whole connection.
+            # Prefetch already bounds this buffer. With a limit, deliveries to a channel that is no
+            # longer read would fill it and stall the whole connection.
             frame_buffer_size=0,
         )
         return cast("Channel", channel)
+
+    async def close_channel(self, channel: AbstractChannel) -> None:
+        """Close a channel, however long the broker takes. Call this only from within an operation.
+
+        aiormq's own `close` repeats its request after the heartbeat timeout, and the broker answers
+        a request on a closed channel by closing the connection.
+        """
+        closing = channel.closing
+        if not channel.is_closed:
+            request = commands.Channel.Close(REPLY_SUCCESS, class_id=0, method_id=0)
+            await self._underlay.write_queue.put(ChannelFrame.marshall(channel.number, [request]))
+        await asyncio.gather(closing, return_exceptions=True)
 
     async def run(self, operation: Operation[T]) -> T:
         """Run an operation and return its result. It continues if the caller is cancelled.

@@ -35,6 +35,7 @@ from tests.integration.transport.harness import (
     wait_until_lost,
 )
 from tests.support.rabbitmq.nodes import Node
+from tests.support.rabbitmq.proxy import Proxy
 
 SHARD = Topology((Exchange("events"),), (Queue("shard"),), (Binding("shard", "events"),))
 TICK = Message("", "shard", b"tick")
@@ -173,6 +174,20 @@ async def test_missed_heartbeats_close_both_sides(rabbit: RabbitHarness) -> None
         await muted.publish(TICK)
     (delivery,) = await inbox.receive()
     assert delivery.redelivered
+
+
+@pytest.mark.slow
+async def test_slow_channel_close_keeps_the_connection(broker: Broker) -> None:
+    async with Proxy(broker.node.port) as proxy:
+        url = broker.url.replace(f":{broker.node.port}", f":{proxy.port}")
+        connection = await RabbitTransport(url, heartbeat=4).connect()
+        await connection.declare(SHARD)
+        consumer = await connection.consume("shard", lambda _: None, prefetch=1)
+        proxy.delay(2.2)  # In each direction, so the reply takes longer than the heartbeat timeout.
+        await consumer.close()
+        proxy.delay(0)
+        assert await connection.publish(TICK) is PublishResult.CONFIRMED
+        await connection.close()
 
 
 async def test_forced_close_reports_its_reason(broker: Broker) -> None:
