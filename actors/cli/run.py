@@ -40,9 +40,6 @@ def run(
     amqp_url: AmqpOption = None,
     policy: PolicyOption = None,
     policy_directory: PolicyDirectoryOption = None,
-    prefetch: Annotated[
-        int | None, typer.Option(help="Maximum unacknowledged messages per shard.")
-    ] = None,
     all_changes: Annotated[
         bool | None,
         typer.Option(
@@ -65,7 +62,6 @@ def run(
         amqp_url=amqp_url,
         policy=policy,
         policies=policy_directory,
-        prefetch=prefetch,
         all_changes=all_changes,
         log_format=log_format,
         log_level=log_level,

@@ -102,8 +102,6 @@ class Settings(BaseSettings):
     """Name or file of the policy for turns that do not specify one."""
     policies: Annotated[Path, checked_by(_check_readable_directory)] | None = None
     """Directory of policy files to load in addition to the bundled ones."""
-    prefetch: int = Field(1000, ge=2, le=65_535)
-    """Maximum unacknowledged messages per shard. The owner always holds one, so at least 2."""
     commit_batch_size: int = Field(256, ge=1, le=4096)
     """Maximum messages per journal commit."""
     commit_interval_seconds: float = Field(COMMIT_INTERVAL_SECONDS, ge=0, le=0.5)
@@ -210,7 +208,7 @@ class Settings(BaseSettings):
 def describe_unknown_variables(environment: Iterable[str]) -> list[str]:
     """Return a warning for each `SEATWARDEN_*` variable that matches no setting.
 
-    >>> describe_unknown_variables(["SEATWARDEN_SHRADS", "SEATWARDEN_PREFETCH", "HOME"])
+    >>> describe_unknown_variables(["SEATWARDEN_SHRADS", "SEATWARDEN_POLICY", "HOME"])
     ['unknown environment variable SEATWARDEN_SHRADS (did you mean SEATWARDEN_SHARDS?)']
     >>> describe_unknown_variables(["SEATWARDEN_XYZ"])
     ['unknown environment variable SEATWARDEN_XYZ']

@@ -1,6 +1,7 @@
 """Worker options."""
 
 from dataclasses import dataclass
+from typing import ClassVar
 
 from actors.broker.topology import DEFAULT_RETENTION, Retention
 from statecharts.base.time import SECOND
@@ -14,7 +15,13 @@ COMMIT_INTERVAL_SECONDS = 0.1
 class Options:
     """A worker's configuration, described in deploy/settings.md. Durations are in seconds."""
 
-    prefetch: int = 1000
+    prefetch: ClassVar[int] = 1000
+    """The most unacknowledged deliveries per shard.
+
+    It is not a setting. After a lower value, a queue can redeliver its messages in another order,
+    which looks like a rollback of the journal and drops the open turns.
+    """
+
     commit_batch_size: int = 256
     commit_interval_seconds: float = 0.0
     max_clock_lag: float = MAX_CLOCK_LAG / SECOND

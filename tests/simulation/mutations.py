@@ -25,6 +25,7 @@ from statecharts import admission
 from statecharts.messages.batches import Batch
 from statecharts.messages.events import Event
 from statecharts.model import seat
+from tests.simulation.plan import PREFETCH
 from tests.simulation.recorder import RecordingShard
 
 
@@ -217,6 +218,8 @@ class Mutation:
     faults: tuple[str, ...]
     options: dict[str, Any] = field(default_factory=dict)
     """Overrides for the plan's worker options."""
+    sizes: dict[str, int] = field(default_factory=dict, kw_only=True)
+    """Overrides for the plan's constants."""
     first_seed: int = 0
     """Where the search starts. A seed known to expose the bug saves time."""
 
@@ -234,7 +237,8 @@ MUTATIONS = {
         r"\d+ acknowledged, \d+ committed",
         ("crash-at-step", "drop-connection"),
         # The last delivery of a batch is never acknowledged, so only larger batches lose events.
-        {"prefetch": 50, "commit_batch_size": 50, "commit_interval_seconds": 0.5},
+        {"commit_batch_size": 50, "commit_interval_seconds": 0.5},
+        sizes={PREFETCH: 50},
     ),
     "confirm-as-commit": Mutation(_confirm_as_commit, UNCOMMITTED_OUTPUT, ("freeze-and-failover",)),
     "no-deduplication": Mutation(_no_deduplication, r"applied \d+ times", ("requeue", "failover")),

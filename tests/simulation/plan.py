@@ -42,6 +42,7 @@ FAULT_KINDS = (
     "broker-restart",
     "clock-step",
 )
+PREFETCH = "actors.worker.options.Options.prefetch"
 SIZES = {
     "actors.worker.journal.records.MAX_PART_BYTES": 500,
     "actors.worker.journal.reader.FIRST_WINDOW": 3,
@@ -112,8 +113,8 @@ def generate(seed: int, kinds: tuple[str, ...] = FAULT_KINDS) -> Plan:
     rng = random.Random(seed)
     shards = rng.choice((1, 1, 2, 3))
     workers = rng.choice((1, 2, 2, 3))
+    prefetch = rng.choice((2, 3, 5, 10, 50))
     options = Options(
-        prefetch=rng.choice((2, 3, 5, 10, 50)),
         commit_batch_size=rng.choice((1, 2, 5, 50)),
         commit_interval_seconds=random.Random(f"gather {seed}").choice((0.0, 0.0, 0.02, 0.5)),
         lease_seconds=5.0,
@@ -137,7 +138,8 @@ def generate(seed: int, kinds: tuple[str, ...] = FAULT_KINDS) -> Plan:
         fifo,
         tuple(rng.randint(-skew, skew) for _ in range(workers)),
         rng.random() < 0.3,
-        {
+        {PREFETCH: prefetch}
+        | {
             name: size
             for name, size in SIZES.items()
             if is_small and rng.random() < 0.6 and (fifo or name not in REQUIRES_FIFO)

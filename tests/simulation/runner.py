@@ -21,7 +21,7 @@ from tests.simulation.recorder import record_leases
 from tests.simulation.world import BACKEND, World
 
 MAX_STEPS = 600_000
-UUID_USERS = ("actors.broker.streams", "actors.worker.supervisor")
+UUID_USERS = ("actors.broker.streams", "actors.worker.live_stream", "actors.worker.supervisor")
 
 
 @dataclass(frozen=True, slots=True)

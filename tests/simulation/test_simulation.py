@@ -60,6 +60,7 @@ def test_mutation_causes_the_expected_violation(name: str) -> None:
     for seed in range(mutation.first_seed, MAX_MUTATION_SEED):
         scenario = plan.generate(seed, mutation.faults)
         scenario = replace(scenario, options=replace(scenario.options, **mutation.options))
+        scenario = replace(scenario, sizes=scenario.sizes | mutation.sizes)
         with mutation.patch():
             failures = run(scenario).failures
         if any(re.search(mutation.violation, failure) for failure in failures):

@@ -138,7 +138,7 @@ def test_simulate_uses_the_recorded_arrival_time() -> None:
         ("simulate", "--policy", "unknown", "-"),
         ("run", "--policy", "unknown"),
         ("run", "--amqp", "http://example.com"),
-        ("run", "--prefetch", "0"),
+        ("run", "--log-level", "loud"),
         ("run", "--policies", "x" * 300),  # Like a forbidden parent, this fails the stat call.
         ("dead-letters", "list", "--since=2026-01-02T00:00:00Z", "--until=2026-01-01T00:00:00Z"),
     ],
@@ -153,13 +153,13 @@ def test_config_hides_secrets_and_warns_about_typos() -> None:
     result = invoke(
         "config",
         SEATWARDEN_AMQP_URL="amqps://me:s3cret@broker.example/games",
-        SEATWARDEN_PREFETCH="10",
+        SEATWARDEN_COMMIT_BATCH_SIZE="10",
         SEATWARDEN_SHRADS="9",
     )
     assert result.exit_code == 0
     assert "SEATWARDEN_SHRADS (did you mean SEATWARDEN_SHARDS?)" in result.stderr
     assert "SEATWARDEN_AMQP_URL=amqps://me:***@broker.example/games" in result.stdout
-    assert "SEATWARDEN_PREFETCH=10" in result.stdout
+    assert "SEATWARDEN_COMMIT_BATCH_SIZE=10" in result.stdout
     assert "s3cret" not in result.output
 
 

@@ -76,7 +76,8 @@ async def test_backlog_neither_hides_nor_invents_a_silent_gateway(
         await acknowledge(consumer, tag, **options)
 
     # With so small a prefetch, the ticks wait in the broker and not in the mailbox.
-    async with running_worker(Options(prefetch=2)) as harness:
+    monkeypatch.setattr(Options, "prefetch", 2)
+    async with running_worker() as harness:
         await start_gateway_and_turn(harness)
         await send_heartbeats(harness, 12)
         monkeypatch.setattr(MemoryConsumer, "acknowledge", acknowledge_slowly)

@@ -17,9 +17,13 @@ from tests.support.telemetry import counts
 from tests.support.workers import QUEUE, running_worker
 
 
-@pytest.mark.parametrize("limit", [{"commit_batch_size": 3}, {"prefetch": 4}])
-async def test_full_batch_skips_the_commit_interval(limit: dict[str, Any]) -> None:
-    async with running_worker(Options(commit_interval_seconds=0.5, **limit)) as harness:
+@pytest.mark.parametrize(("batch_size", "prefetch"), [(3, 1000), (256, 4)])
+async def test_full_batch_skips_the_commit_interval(
+    batch_size: int, prefetch: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Options, "prefetch", prefetch)
+    options = Options(commit_interval_seconds=0.5, commit_batch_size=batch_size)
+    async with running_worker(options) as harness:
         for number in range(3):
             await harness.start_turn(f"u{number}", f"t{number}/1")
         assert counts(harness.worker.metrics.events)["turn.started", "applied"] == 3

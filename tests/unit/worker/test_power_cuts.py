@@ -128,9 +128,10 @@ async def test_event_that_expires_during_a_handover_is_not_taken_for_a_rollback(
 
 @pytest.mark.parametrize("interval", [0, 0.01])
 async def test_more_expiring_events_than_the_prefetch_are_not_taken_for_a_rollback(
-    interval: float,
+    interval: float, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with running_worker(Options(prefetch=16, commit_interval_seconds=interval)) as harness:
+    monkeypatch.setattr(Options, "prefetch", 16)
+    async with running_worker(Options(commit_interval_seconds=interval)) as harness:
         await harness.start_turn(turn_seconds=1)
         await harness.advance(0.1)
         backend = await MemoryTransport(harness.broker).connect()
