@@ -20,7 +20,7 @@ import yaml
 
 from actors.admin.formatting import abbreviate
 from actors.broker.streams import StreamTimeoutError, subscribe
-from actors.broker.topology import DEAD_LETTERS, shared_topology
+from actors.broker.topology import DEAD_LETTER_EXCHANGE, DEAD_LETTERS, shared_topology
 from actors.broker.transport import (
     Connection,
     Delivery,
@@ -41,6 +41,7 @@ MAX_SOURCES_SHOWN = 3
 MAX_BYTES_SHOWN = 2000
 _POLL_ATTEMPTS = 25
 _ARGUMENT_MISMATCH = "inequivalent arg"
+_ACCESS_REFUSED = "ACCESS_REFUSED"
 _ATTRIBUTES = ("id", "source", "type", "time", "subject")
 _TABLE = re.compile(TABLE_ID_PATTERN)
 _REFUSALS: Mapping[str, Mapping[str, str]] = yaml.safe_load(
@@ -98,7 +99,8 @@ def parse_dead_letter(delivery: Delivery) -> DeadLetter:
         code=text["code"],
         detail=text["detail"],
         received=text["received"],
-        publisher=text[PUBLISHER],
+        # A backend can add a dead letter through an exchange of its own, with any headers.
+        publisher=text[PUBLISHER] if delivery.exchange == DEAD_LETTER_EXCHANGE else "",
         event=event,
         attributes=_read_attributes(event),
     )
@@ -213,6 +215,10 @@ async def _wait_until_unused(connection: Connection) -> QueueStats | None:
 async def _check_delivery_limit(connection: Connection) -> None:
     """Raise QueueUnavailableError if repeated reads could make the broker drop messages."""
     if differences := await connection.differences(shared_topology().only(DEAD_LETTERS)):
+        if _ACCESS_REFUSED in differences[0]:
+            # Comparing needs the permission to declare, with which a read-only user could replace
+            # the queue and stop the workers. The bundled definitions lift the limit with a policy.
+            return
         if _ARGUMENT_MISMATCH not in differences[0]:
             raise QueueUnavailableError(differences[0])
         raise QueueUnavailableError(

@@ -10,10 +10,18 @@ import aio_pika
 import pytest
 from aiormq.exceptions import ChannelAccessRefused
 
+from actors.admin.dead_letters import Filter, fetch_dead_letters
 from actors.broker.node import LOCALHOST, Installation, free_ports
 from actors.broker.rabbitmq import RabbitTransport
-from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DECISIONS, ENGINE_EVENTS, Layout
-from actors.broker.transport import Message
+from actors.broker.topology import (
+    AUDIT,
+    DEAD_LETTER_EXCHANGE,
+    DEAD_LETTERS,
+    DECISIONS,
+    ENGINE_EVENTS,
+    Layout,
+)
+from actors.broker.transport import Message, QueueStats
 from tests.support.cli import invoke
 from tests.support.service import TIMEOUT_SECONDS, Service
 from tests.system.deployment import files
@@ -55,6 +63,32 @@ async def test_the_console_cannot_publish(deployed: DeployedBroker) -> None:
             channel = await (await connection.channel()).get_underlay_channel()
             with pytest.raises(ChannelAccessRefused):
                 await getattr(channel, operation)(**arguments)
+
+
+async def test_the_console_reads_dead_letters_without_using_up_their_deliveries(
+    deployed: DeployedBroker,
+) -> None:
+    """A queue that was declared on RabbitMQ 3 has no argument that lifts 4's delivery limit."""
+    async with await aio_pika.connect(deployed.url("seatwarden")) as connection:
+        channel = await connection.channel()
+        await channel.queue_delete(DEAD_LETTERS)
+        await channel.declare_queue(
+            DEAD_LETTERS, durable=True, arguments={"x-queue-type": "quorum"}
+        )
+        bodies = [b"1", b"2", b"3"]
+        for body in bodies:
+            await channel.default_exchange.publish(aio_pika.Message(body), DEAD_LETTERS)
+        console = await RabbitTransport(deployed.url("console")).connect()
+        for _ in range(25):
+            async with asyncio.timeout(TIMEOUT_SECONDS):  # The broker's counts lag.
+                while True:
+                    if await console.queue_stats(DEAD_LETTERS) == QueueStats(len(bodies), 0):
+                        break
+                    await asyncio.sleep(0.05)
+            letters, _ = await fetch_dead_letters(console, Filter())
+            assert [letter.body for letter in letters] == bodies
+        await console.close()
+        await channel.queue_delete(DEAD_LETTERS)
 
 
 async def test_the_console_reads_shards_and_dead_letters(deployed: DeployedBroker) -> None:

@@ -22,6 +22,7 @@ from actors.broker.topology import (
     LAYOUT,
     WORKERS,
     Layout,
+    shared_topology,
 )
 from statecharts.messages.payloads import Role
 from tests.support.publishers import declare_queue
@@ -191,6 +192,17 @@ async def test_queue_access(connection: AbstractConnection, readable: tuple[str,
         may_delete = queue in readable and queue != "reader.decisions"
         async with allowed(connection) if may_delete else refused(connection) as channel:
             await channel.queue_delete(queue)
+
+
+@pytest.mark.parametrize("user", ["archiver", "console", "reader"])
+async def test_read_only_users_delete_and_declare_nothing(connection: AbstractConnection) -> None:
+    """An exclusive queue in the place of one of the service's would keep workers from starting."""
+    topology = shared_topology()
+    shared = (entry.name for entry in topology.exchanges + topology.queues)
+    for name in {*shared, *SERVICE_QUEUES, Layout(3).journal(2), "reader.decisions"}:
+        for operation in ("queue_delete", "queue_declare", "exchange_delete", "exchange_declare"):
+            async with refused(connection) as channel:
+                await getattr(channel, operation)(name)
 
 
 @pytest.mark.parametrize("user", ["archiver"])
