@@ -1,9 +1,9 @@
 """Who published an event, and whether their role may send it.
 
-Engines and gateways are trusted within their role. Each role has an exchange, and the broker checks
-a user's write permission on every route to it: publishing, dead-lettering, an exchange binding or
-an alternate exchange. A publisher can choose its `source`, its headers and its routing key, so none
-of them says anything about its role.
+Engines and gateways are trusted within their role. Each role has an exchange, and a delivery names
+it only if a user with write permission published or dead-lettered the message to it. An exchange
+binding or an alternate exchange keeps the name of the first exchange. A publisher can choose its
+`source`, its headers and its routing key, so none of them says anything about its role.
 """
 
 from msgspec import structs

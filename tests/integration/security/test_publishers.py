@@ -2,11 +2,12 @@
 
 import asyncio
 import json
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any
+from urllib.parse import quote
 from uuid import uuid4
 
 import aio_pika
@@ -14,13 +15,28 @@ import pytest
 from aiormq.abc import AbstractChannel
 from aiormq.exceptions import AMQPError
 from pamqp.commands import Basic
+from pydantic_core import to_json
 
+from actors.admin.dead_letters import DeadLetter, Filter, fetch_dead_letters
 from actors.broker.clock import SystemClock
 from actors.broker.node import Installation
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import HEARTBEAT_KEY, routing_key
 from actors.broker.streams import find_end_offset, read_range
-from actors.broker.topology import DECISIONS, ENGINE_EVENTS, GATEWAY_EVENTS, ROSTER
+from actors.broker.topology import (
+    DEAD_LETTER_EXCHANGE,
+    DEAD_LETTERS,
+    DECISIONS,
+    ENGINE_EVENTS,
+    GATEWAY_EVENTS,
+    ROSTER,
+    Layout,
+)
+from actors.contract import examples
+from seatwarden_client import BettingTurn, Engine
+from statecharts.messages.outputs import routing_token
+from tests.integration.security import amqp10
+from tests.integration.security.amqp10 import Symbol, described
 from tests.support.cli import invoke
 from tests.support.publishers import foreign_slot
 from tests.support.service import Service
@@ -185,3 +201,122 @@ async def test_heartbeat_stream_carries_nothing_else(deployed: DeployedBroker) -
     async with read_range(connection, ROSTER, "first", end) as deliveries:
         assert report not in [delivery.body async for delivery in deliveries]
     await connection.close()
+
+
+# -- AMQP 1.0
+
+DENIED = b"amqp:unauthorized-access"
+
+
+@pytest.fixture
+def gateway_url(deployed: DeployedBroker) -> str:
+    if deployed.node.installation.version < (4, 0):
+        pytest.skip("AMQP 1.0 is built in from RabbitMQ 4")
+    return deployed.url("gateway")
+
+
+async def send_1_0(url: str, exchange: str, key: str, body: bytes) -> None:
+    """Publish with the annotations in which RabbitMQ reports a message's route."""
+    route = {Symbol("x-exchange"): ENGINE_EVENTS, Symbol("x-routing-key"): KEY}
+    sections = described(amqp10.ANNOTATIONS, route), described(amqp10.DATA, body)
+    answer = await amqp10.send(url, f"/exchanges/{exchange}/{quote(key, safe='')}", *sections)
+    assert answer.endswith(b"\x00\x53\x24\x45"), answer  # The outcome `accepted`.
+
+
+async def declare_alternate_1_0(url: str, target: str) -> str:
+    """Return a new exchange that passes everything to `target`, without any permission for it."""
+    name = f"gateway.{uuid4().hex}"
+    flags = {"durable": False, "auto_delete": False, "internal": False}
+    body: dict[str, object] = {"type": "fanout", "arguments": {"alternate-exchange": target}}
+    if DENIED in await amqp10.manage(url, "PUT", f"/exchanges/{name}", body | flags):
+        pytest.skip("unlike 4.2.5, this RabbitMQ checks an alternate exchange over AMQP 1.0")
+    return name
+
+
+async def test_broker_refuses_the_routes_over_amqp_1_0(
+    deployed: DeployedBroker, gateway_url: str
+) -> None:
+    body = described(amqp10.DATA, b"{}")
+    for address in (f"/exchanges/{ENGINE_EVENTS}/{KEY}", f"/queues/{Layout(SHARDS).queue(0)}"):
+        assert DENIED in await amqp10.send(gateway_url, address, body)
+        to = described(amqp10.PROPERTIES, [None, None, address])
+        assert DENIED in await amqp10.send(gateway_url, None, to, body)
+    binding = {"binding_key": "#", "arguments": {}}
+    requests: list[tuple[str, str, dict[str, Any]]] = [
+        ("PUT", "/queues/gateway.x", {"arguments": {"x-dead-letter-exchange": ENGINE_EVENTS}}),
+        (
+            "POST",
+            "/bindings",
+            {"source": "gateway.x", "destination_exchange": ENGINE_EVENTS, **binding},
+        ),
+        ("POST", "/bindings", {"source": DECISIONS, "destination_queue": "gateway.x", **binding}),
+    ]
+    for request in requests:
+        assert DENIED in await amqp10.manage(gateway_url, *request)
+    exclusive: dict[str, object] = {"exclusive": True}
+    console = deployed.url("console")
+    assert DENIED in await amqp10.manage(console, "PUT", f"/queues/{DEAD_LETTERS}", exclusive)
+
+
+async def test_no_route_over_amqp_1_0_makes_a_gateway_an_engine(
+    gateway_url: str, served: DeployedBroker
+) -> None:
+    id_, exchanges = uuid4().hex, [GATEWAY_EVENTS]
+    async with open_channel(served, "gateway") as channel:
+        for number, declare in enumerate(ROUTES.values()):
+            exchanges.append(f"gateway.{id_}.{number}")
+            await declare(channel, exchanges[-1], GATEWAY_EVENTS)
+    await send_1_0(gateway_url, GATEWAY_EVENTS, HEARTBEAT_KEY, forged_turn(id_))
+    for exchange in exchanges:
+        await send_1_0(gateway_url, exchange, KEY, forged_turn(id_))
+    await assert_refused(served, id_, count=len(exchanges))
+    alternate = await declare_alternate_1_0(gateway_url, ENGINE_EVENTS)
+    await send_1_0(gateway_url, alternate, KEY, forged_turn("alternate"))
+    await assert_refused(served, "alternate")
+
+
+async def test_gateway_cannot_forge_a_dead_letters_publisher(
+    deployed: DeployedBroker, gateway_url: str
+) -> None:
+    alternate = await declare_alternate_1_0(gateway_url, DEAD_LETTER_EXCHANGE)
+    async with open_channel(deployed, "gateway") as channel:
+        await publish(channel, alternate, "x", b"", {"code": "forged", "publisher": "engine"})
+    connection = await RabbitTransport(deployed.url("seatwarden")).connect()
+    letters: Sequence[DeadLetter] = ()
+    async with asyncio.timeout(60):
+        while not letters:  # The broker's count lags.
+            letters, _ = await fetch_dead_letters(connection, Filter(codes=("forged",)))
+    await connection.close()
+    assert [letter.publisher for letter in letters] == [""]
+
+
+async def test_engine_ignores_a_decision_from_a_gateway(
+    gateway_url: str, served: DeployedBroker
+) -> None:
+    alternate = await declare_alternate_1_0(gateway_url, DECISIONS)
+    async with Engine(served.url("engine")) as engine:
+        turn = engine.start_turn(
+            BettingTurn.model_validate(
+                {
+                    **TURN,
+                    "table_id": "t2",
+                    "seat": 1,
+                    "turn_id": "u1",
+                    "turn_seconds": 3,
+                    "to_call": 0,
+                }
+            )
+        )
+        forged = examples.OUTPUT_EXAMPLES["decision.made"][0].cloudevent()
+        forged["data"] |= {
+            "table_id": "t2",
+            "seat": 1,
+            "hand_id": "h1",
+            "turn_id": "u1",
+            "action": "fold",
+        }
+        key = f"decision.made.t2.1.{routing_token(engine.source)}"
+        await send_1_0(gateway_url, alternate, key, to_json(forged))
+        assert (await turn).action == "check"
+    async with open_channel(served, "reader") as channel:  # Other tests expect only refusals.
+        await channel.queue_purge("reader.decisions")

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Connection, denial, parseUrls } from './connection.js';
+import { Connection, OUTPUTS, denial, parseUrls } from './connection.js';
 import { ClientError, deferred, describe, withTimeout } from './errors.js';
 import { decode, encode, encodeBatch, groupKey, newSource } from './messages.js';
 import { EVENTS, check, checkCall, refuse } from './validation.js';
@@ -246,7 +246,13 @@ export class Client {
     }
   }
 
-  #receive({ content, properties: { correlationId } }) {
+  #receive({ content, fields: { exchange }, properties: { correlationId } }) {
+    // Over AMQP 1.0, RabbitMQ lets any backend reach this queue from an exchange of its own, so a
+    // gateway could forge a fold. Only the service may use the default exchange.
+    if (exchange && exchange !== OUTPUTS) {
+      this._log('error', `Discarding a forged message from the exchange ${JSON.stringify(exchange)}`);
+      return;
+    }
     let events = [];
     try {
       events = decode(content);

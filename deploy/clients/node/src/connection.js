@@ -5,7 +5,7 @@ import { ClientError, withTimeout } from './errors.js';
 import { tokenOf } from './messages.js';
 import { refuse } from './validation.js';
 
-const OUTPUTS = 'seatwarden.decisions';
+export const OUTPUTS = 'seatwarden.decisions';
 const REPLIES = 'amq.rabbitmq.reply-to';
 const QUEUE_ARGUMENTS = { 'x-queue-type': 'quorum', 'x-expires': 300_000 };
 const REFUSED_HOST = "Check that the URL's virtual host exists, is running, admits this user and is not full";

@@ -294,6 +294,20 @@ test('a handler that is stuck does not block other tables', async () => {
   await until(() => handled.length >= 1002);
 });
 
+test('an output from another exchange is discarded', async () => {
+  const seen = [];
+  const engine = await startEngine({ onEvent: (_, { table_id: table }) => seen.push(table) });
+  const { exchange } = await operator.assertExchange('seatwarden.forger', 'fanout', { autoDelete: true });
+  await operator.bindExchange('seatwarden.decisions', exchange, '');
+  for (const from of [exchange, 'seatwarden.decisions']) {
+    const event = { id: randomUUID(), type: 'seatwarden.seat.changed.v1', data: { table_id: from } };
+    operator.publish(from, `seat.changed.t.1.${tokenOf(engine.source)}`, Buffer.from(JSON.stringify(event)));
+  }
+  await until(() => seen.includes('seatwarden.decisions'));
+  await operator.deleteExchange(exchange);
+  assert.ok(!seen.includes(exchange));
+});
+
 test('outputs are handled once and in order, despite duplicates and failures', async () => {
   const proxy = await startProxy(ENGINE_URL);
   const calls = [];

@@ -55,7 +55,12 @@ class Consumer:
         async def deliver(message: AbstractIncomingMessage) -> None:
             if link.failed:  # It would overtake messages that are waiting for redelivery.
                 return
-            self._receive(message.body)
+            # Over AMQP 1.0, RabbitMQ lets any backend reach this queue from an exchange of its own,
+            # so a gateway could forge a fold. Only the service may use the default exchange.
+            if message.exchange in (EXCHANGE, ""):
+                self._receive(message.body)
+            else:
+                log.error("discarding a forged message from the exchange %r", message.exchange)
             try:
                 await message.ack()
             except CONNECTION_EXCEPTIONS as error:
