@@ -16,7 +16,7 @@ from actors.audit.ending import find_ending
 from actors.audit.facts import Event, has_no_session
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection
-from actors.shard.gateways import GatewayStatus
+from actors.shard.gateways import GatewayStatus, find_without_heartbeats
 from actors.shard.shard import ENGINE_TIMEOUT, decided_at
 from actors.timeline import late_disconnects, timeline
 from actors.timeline.timeline import EventEntry
@@ -73,6 +73,7 @@ class Traffic:
         refusal_details: The latest reason for each of those.
         delays: By source, how long after their own time its events arrived.
         sessionless: The seats at which a player had a turn without any reported session.
+        without_heartbeats: By gateway, the number of sessions that it reported without heartbeats.
         acted_while_disconnected: The seat of each turn that a disconnected player played.
         late_disconnects: By gateway, the seat of each late disconnect that cost a player something.
         ignored: By engine, the seat of each turn that it closed without applying the decision.
@@ -90,6 +91,7 @@ class Traffic:
     refusal_details: dict[tuple[str, str], str] = field(default_factory=dict)
     delays: defaultdict[str, list[int]] = field(default_factory=lambda: defaultdict(list))
     sessionless: set[str] = field(default_factory=set)
+    without_heartbeats: Counter[str] = field(default_factory=Counter)
     acted_while_disconnected: list[str] = field(default_factory=list)
     late_disconnects: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     ignored: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
@@ -138,6 +140,9 @@ class Traffic:
             is_held = table is not None and table.value.paused_at is not None
             if seat.turn and is_overdue and not is_held:
                 self.stuck[process_name(seat.turn.engine)].append(_subject(seat))
+        sessions = (session for entry in entries for session in entry.value.sessions)
+        found = find_without_heartbeats(sessions, state.changes.gateways, state.last_tick or 0)
+        self.without_heartbeats += found
         active = [entry for entry in entries if entry.last_arrival >= self.since]
         self.tables += len({entry.value.table_id for entry in active})
         for entry in active:
@@ -221,6 +226,7 @@ async def check_integration(connection: Connection, context: CheckContext) -> li
         *_find_other_policies(traffic, context.policies),
         *_find_refusals(traffic),
         *_find_missing_sessions(traffic),
+        *_find_missing_heartbeats(traffic),
         *_find_stuck_decisions(traffic),
         *_find_ignored_decisions(traffic),
         *_find_late_disconnects(traffic),
@@ -333,6 +339,19 @@ def _find_missing_sessions(traffic: Traffic) -> Iterator[Finding]:
             " again for every session that is still open."
         )
         yield Finding("sessions", Level.WARNING, message, remedy)
+
+
+def _find_missing_heartbeats(traffic: Traffic) -> Iterator[Finding]:
+    for source, count in sorted(traffic.without_heartbeats.items()):
+        message = (
+            f"gateway {source} has reported {pluralize(count, 'session')} without heartbeats;\n"
+            "if it crashes or loses a disconnect, its players can time out without a grace period"
+        )
+        remedy = (
+            "Publish `gateway.heartbeat` every second, from the same `source` as the sessions.\n"
+            "If that process has stopped, publish `gateway.reset` for it."
+        )
+        yield Finding("heartbeats", Level.ERROR, message, remedy)
 
 
 def _find_stuck_decisions(traffic: Traffic) -> Iterator[Finding]:

@@ -2,7 +2,8 @@
 
 import json
 import random
-from collections.abc import Mapping
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -12,9 +13,13 @@ from actors.broker.transport import Message
 from actors.demo.game import BettingTurn, Game, Turn
 from actors.demo.hand_history import MAX_SEATS
 from statecharts.base.states import Trigger
-from statecharts.base.time import to_rfc3339
-from statecharts.messages.payloads import EVENT_TYPES, Role
+from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.messages.outputs import to_cloudevent
+from statecharts.messages.payloads import EVENT_TYPES, Role, full_type
 
+HEARTBEAT_INTERVAL = 60 * SECOND
+TTL_SECONDS = 600
+"""Far longer than a real gateway's, because heartbeats are sent only along with other events."""
 NAMES = (
     "Ada", "Aki", "Amir", "Ana", "Ben", "Bao", "Cleo", "Chidi", "Dana", "Dov", "Edna", "Emre",
     "Fay", "Finn", "Gita", "Hana", "Hugo", "Ines", "Ivan", "Jude", "Kemi", "Kofi", "Lars", "Lena",
@@ -91,6 +96,39 @@ class InputEvent:
         if self.arrival != self.timestamp:
             event["arrival"] = to_rfc3339(self.arrival)
         return json.dumps(event).encode() + b"\n"
+
+
+class Heartbeats:
+    """Keeps the gateways of the open tables alive, without affecting any decision."""
+
+    def __init__(self) -> None:
+        self._due: defaultdict[str, dict[str, int]] = defaultdict(dict)
+        """When each gateway's next heartbeat is due, by table."""
+
+    def before(self, event: InputEvent) -> Iterator[Message]:
+        """Yield the heartbeats and resets to publish ahead of an event."""
+        due, source, at = self._due[event.table_id], event.cloud_event["source"], event.arrival
+        if event.trigger is Trigger.TABLE_CLOSED:
+            for gateway in self._due.pop(event.table_id):  # The service then soon forgets them.
+                yield _broadcast(Trigger.GATEWAY_HEARTBEAT, gateway, at - 1, {"ttl_seconds": 30})
+                yield _broadcast(Trigger.GATEWAY_RESET, gateway, at, {"gateway": gateway})
+            return
+        # A reset ends the sessions as of the last heartbeat, and must be followed by another.
+        is_reset = event.trigger is Trigger.GATEWAY_RESET
+        if is_reset or (event.trigger is Trigger.PLAYER_CONNECTED and source not in due):
+            due[source] = at
+        for gateway in [gateway for gateway in due if due[gateway] <= at]:
+            due[gateway] = at if is_reset else at + HEARTBEAT_INTERVAL
+            yield _broadcast(
+                Trigger.GATEWAY_HEARTBEAT, gateway, at - 1, {"ttl_seconds": TTL_SECONDS}
+            )
+
+
+def _broadcast(trigger: Trigger, source: str, at: int, data: dict[str, Any]) -> Message:
+    event = to_cloudevent(full_type(trigger), f"{trigger}-{at}", at, None, data) | {
+        "source": source
+    }
+    return Message(GATEWAY_EVENTS, BROADCAST_KEY, json.dumps(event).encode())
 
 
 def snapshot_table(table_id: str, game: Game, players: Mapping[int, Player]) -> TableSnapshot:

@@ -6,6 +6,7 @@ from collections import Counter, defaultdict, deque
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from dataclasses import dataclass, field
+from itertools import product
 from typing import Any, Protocol
 from uuid import uuid4
 
@@ -18,6 +19,7 @@ from actors.broker.transport import (
     ConnectionLostError,
     Delivery,
     Exchange,
+    Message,
     PublishResult,
     Queue,
     Topology,
@@ -25,7 +27,7 @@ from actors.broker.transport import (
     TransportError,
 )
 from actors.demo.engine import Decision, Engine
-from actors.demo.events import InputEvent, event_name
+from actors.demo.events import Heartbeats, InputEvent, event_name
 from actors.policy import simulate
 from actors.shard.shard import Shard
 from actors.worker.options import Options
@@ -131,6 +133,7 @@ class LiveRun:
     hold: Callable[[int | None], None] = lambda _: None
     """Called with the time at which the engine next advances."""
     _inbox: deque[Delivery] = field(default_factory=deque, init=False)
+    _heartbeats: Heartbeats = field(default_factory=Heartbeats, init=False)
     _wakeup: asyncio.Event = field(default_factory=asyncio.Event, init=False)
 
     async def run(self) -> None:
@@ -160,7 +163,15 @@ class LiveRun:
                 raise ConnectionLostError(self.connection.lost.result())
             if last := self._process_inbox():
                 await consumer.acknowledge(last.tag, multiple=True)
-            await asyncio.gather(*map(self._publish, self._pop_due_events()))
+            events = self._pop_due_events()
+            messages = (
+                message
+                for event in events
+                for message in (*self._heartbeats.before(event), event.message)
+            )
+            await asyncio.gather(*map(self._publish, messages))
+            for event, listener in product(events, self.listeners):
+                listener.on_input(event)
 
     def _process_inbox(self) -> Delivery | None:
         """Process pending deliveries and return the last one."""
@@ -183,18 +194,14 @@ class LiveRun:
                 due.append(event)
         return due
 
-    async def _publish(self, event: InputEvent) -> None:
+    async def _publish(self, message: Message) -> None:
         """Publish until confirmed."""
-        while (
-            result := await self.connection.publish(event.message)
-        ) is not PublishResult.CONFIRMED:
+        while (result := await self.connection.publish(message)) is not PublishResult.CONFIRMED:
             if result is PublishResult.RETURNED:
                 raise NoWorkerError(
                     "the events are unroutable: start `seatwarden run` on this broker first"
                 )
             await asyncio.sleep(RETRY_SECONDS)
-        for listener in self.listeners:
-            listener.on_input(event)
 
     def _enqueue(self, delivery: Delivery) -> None:
         self._inbox.append(delivery)

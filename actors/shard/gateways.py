@@ -10,6 +10,7 @@ is expected, and concerns only the players whose sessions it ended.
 """
 
 import math
+from collections import Counter
 from collections.abc import Iterable
 from enum import IntEnum
 from typing import NamedTuple
@@ -23,7 +24,13 @@ from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
 from statecharts.messages.payloads import GatewayHeartbeat
 from statecharts.model.clock import Interval, TurnClock
-from statecharts.model.presence import SessionReset, SessionResets
+from statecharts.model.presence import (
+    GATEWAY_FAILED,
+    Session,
+    SessionReset,
+    SessionResets,
+    SessionStatus,
+)
 from statecharts.model.stored import Stored
 
 MAX_GATEWAYS = 1024
@@ -31,6 +38,8 @@ MAX_GATEWAYS = 1024
 MAX_RESETS = 4
 """The number of resets remembered per gateway."""
 FORGET_AFTER = 300 * SECOND
+HEARTBEAT_DUE = 30 * SECOND
+"""A gateway is reported if it has no heartbeat this long after reporting a session."""
 CLOCK_STEP_EVIDENCE = 5 * SECOND
 """Outdated heartbeats that keep pace with time for this long mean that a clock was set back."""
 
@@ -239,6 +248,38 @@ class GatewayMonitor:
             detail = f"source: {MAX_GATEWAYS} gateways are already live; use one source per gateway"
             raise EventRefusedError(RefusalCode.INVALID, detail, event.identity)
         self._forget(min((self._gateways[source].seen_at, source) for source in expired)[1])
+
+
+def find_without_heartbeats(
+    sessions: Iterable[Session], gateways: Iterable[Gateway], now: int
+) -> Counter[str]:
+    """Count, by gateway, the sessions that were reported without heartbeats.
+
+    A gateway that has merely crashed or stopped is not included, because it reported its sessions
+    before its last heartbeat expired.
+
+    Args:
+        sessions: A shard's sessions.
+        gateways: The gateways whose heartbeats it remembers.
+        now: The shard's time. In a backlog, a heartbeat may still be waiting in its queue.
+    """
+    covered_until = {
+        each.source: math.inf if each.status is GatewayStatus.LIVE else each.seen_at + each.ttl
+        for each in gateways
+    }
+    return Counter(
+        session.source
+        for session in sessions
+        if covered_until.get(session.source, -math.inf) < session.latest <= now - HEARTBEAT_DUE
+        and (session.is_open or _has_just_ended(session, now))
+    )
+
+
+def _has_just_ended(session: Session, now: int) -> bool:
+    """Return whether a session ended too recently for its gateway to have been forgotten since."""
+    is_reset = session.end is not None and session.end.reason == GATEWAY_FAILED
+    is_recent = now - session.latest < FORGET_AFTER - HEARTBEAT_DUE
+    return is_recent and not is_reset and session.status is not SessionStatus.GONE
 
 
 def find_sources(gateways: Iterable[Gateway], status: GatewayStatus) -> frozenset[str]:

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable
 
 from actors.shard.allowances import describe_allowances
-from actors.shard.gateways import GatewayMonitor
+from actors.shard.gateways import GatewayMonitor, find_without_heartbeats
 from actors.shard.published import user_of
 from actors.shard.result import (
     Abandonment,
@@ -91,6 +91,11 @@ class Shard:
     def is_paused(self, table_id: str) -> bool:
         """Return whether a table is paused."""
         return self._store.table_state(table_id).paused_at is not None
+
+    def without_heartbeats(self, now: int) -> Counter[str]:
+        """Return the result of `find_without_heartbeats` for this shard."""
+        sessions = (session for actor in self._store.actors() for session in actor.seat.sessions)
+        return find_without_heartbeats(sessions, self.gateways.snapshot(), now)
 
     def gateways_at(self, table_id: str) -> tuple[str, ...]:
         """Return the gateways that hold an open session at a table, or a seat's latest session."""

@@ -244,6 +244,11 @@ class Lease:
         """The number of messages that the broker is not taking, by recipient."""
         return self._outbox.stalled
 
+    @property
+    def without_heartbeats(self) -> Mapping[str, int]:
+        """The number of sessions of each gateway that sends no heartbeats."""
+        return self._processor.reporter.without_heartbeats
+
     def receive_heartbeat(self, heartbeat: DecodedHeartbeat) -> None:
         """Queue a gateway's heartbeat behind the deliveries that have arrived."""
         self._heartbeats.put(heartbeat, self._mailbox.last_tag)

@@ -30,7 +30,7 @@ from actors.worker.telemetry.metrics import UNDECODED, Metrics, SkipReason
 from actors.worker.unapplied import DecisionMonitor
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
-from statecharts.base.time import from_seconds
+from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.batches import Batch, is_batch, split
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event, decode
@@ -38,6 +38,8 @@ from statecharts.messages.outputs import SeatChanged
 from statecharts.model.step import Outage
 from statecharts.policies.policy import Policies
 
+HEARTBEAT_CHECK_INTERVAL = 5 * SECOND
+"""How often all sessions are searched for gateways that send no heartbeats."""
 MAX_DEADLINES = 64
 """The most deadlines that a tick fires before their decisions are committed and published."""
 
@@ -105,6 +107,7 @@ class DeliveryProcessor:
         self._options = options
         self._slots = slots
         self._pending = _Pending()
+        self._heartbeats_checked = 0
 
     @property
     def event_count(self) -> int:
@@ -147,6 +150,9 @@ class DeliveryProcessor:
                 return []
             self.last_tick = sent
             self.reporter.unapplied(self._decisions.expire(sent))
+            if abs(sent - self._heartbeats_checked) >= HEARTBEAT_CHECK_INTERVAL:
+                self._heartbeats_checked = sent
+                self.reporter.missing_heartbeats(self.shard.without_heartbeats(sent))
             return self.fire(sent, now)
         if delivery.redelivered:
             self.reporter.count(self._metrics.redeliveries)

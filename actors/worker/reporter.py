@@ -5,7 +5,7 @@ processes again is not counted twice.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from prometheus_client import Counter
 from structlog.typing import FilteringBoundLogger
@@ -39,6 +39,8 @@ class Reporter:
         self._decisions: list[tuple[DecisionMade, bool]] = []
         """The uncommitted decisions, each with whether its turn is a shadow turn."""
         self._skewed_sources: set[str] = set()
+        self.without_heartbeats: Mapping[str, int] = {}
+        """The number of sessions of each gateway that sends no heartbeats."""
 
     def count(self, counter: Counter, *labels: str, amount: int = 1) -> None:
         """Increment a counter at the next commit."""
@@ -76,6 +78,16 @@ class Reporter:
                 sources.add(event.source)
                 seconds = round((event.timestamp - now) / SECOND, 1)
                 self.log.warning("publisher_clock_ahead", source=event.source, seconds=seconds)
+
+    def missing_heartbeats(self, sessions: Mapping[str, int]) -> None:
+        """Report the gateways that send no heartbeats, each with its number of sessions."""
+        for source in sorted(sessions.keys() - self.without_heartbeats.keys()):
+            self.log.error(
+                "gateway_without_heartbeats",
+                gateway=source,
+                hint="publish `gateway.heartbeat` every second, from the source of the sessions",
+            )
+        self.without_heartbeats = sessions
 
     def refusal(self, error: EventRefusedError, name: str, user: str | None, count: int) -> None:
         """Report `count` refused events of the type `name`, from a broker user."""

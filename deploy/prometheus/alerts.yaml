@@ -80,6 +80,13 @@ groups:
           summary: "{{ $labels.instance }} has logged an internal error."
           runbook: deploy/runbooks.md#internalerrors
 
+      - alert: GatewayWithoutHeartbeats
+        expr: sum by (gateway) (seatwarden_sessions_without_heartbeats) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.gateway }} reports sessions but no heartbeats, so its players can lose their grace periods."
+          runbook: deploy/runbooks.md#gatewaywithoutheartbeats
+
       - alert: OutputsStalled
         expr: sum by (recipient) (seatwarden_stalled_messages) > 0
         for: 30s

@@ -61,7 +61,8 @@ class Log:
         # A first owner that fails before its first commit leaves what a power cut would leave.
         is_empty_journal = event == "shard_data_lost" and values["since"] is None
         is_stalled = event == "outputs_stalled" and self._world.faults["leaderless-backend"]
-        if not (self._world.is_over or is_empty_journal or is_stalled):
+        is_expected = is_empty_journal or is_stalled or event == "gateway_without_heartbeats"
+        if not self._world.is_over and not is_expected:
             self._world.problems.append(problem)
 
     def _write(self, level: str, event: str, values: dict[str, Any]) -> None:

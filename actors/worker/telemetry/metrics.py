@@ -161,6 +161,9 @@ class Metrics:
         self.stalled = gauge(
             "stalled_messages", "Messages that a queue is not taking", ["recipient"]
         )
+        self.without_heartbeats = gauge(
+            "sessions_without_heartbeats", "Sessions whose gateway sends none", ["gateway"]
+        )
         self.ready = gauge("ready", "Whether the worker is ready")
         self.connected = gauge("connected", "Whether the worker is connected to the broker")
         self.blocked = gauge("blocked", "Whether the broker has blocked the connection")

@@ -155,6 +155,18 @@ tests:
       - {eval_time: 30s, alertname: OutputsStalled}
       - {eval_time: 4m, alertname: OutputsStalled}
 
+  - name: a gateway sends no heartbeats until it is fixed
+    interval: 30s
+    input_series:
+      - {series: 'seatwarden_sessions_without_heartbeats{instance="w1", gateway="other"}', values: 0x6}
+      - {series: 'seatwarden_sessions_without_heartbeats{instance="w1", gateway="/gateways/a"}', values: _ 1 2 stale}
+    promql_expr_test:
+      - expr: count by (alertname, gateway) (ALERTS{alertstate="firing", alertname=~"Gateway.*"})
+        eval_time: 30s
+        exp_samples: [{labels: '{alertname="GatewayWithoutHeartbeats", gateway="/gateways/a"}', value: 1}]
+    alert_rule_test:
+      - {eval_time: 2m, alertname: GatewayWithoutHeartbeats}
+
   - name: a gateway reports disconnects late
     interval: 1m
     input_series:

@@ -55,6 +55,9 @@ def now(harness: WorkerHarness) -> float:
 
 
 async def connect(harness: WorkerHarness, subject: str = "t1/1") -> None:
+    await harness.publish(
+        "gateway.heartbeat", {"ttl_seconds": 600}, subject="", key=BROADCAST_KEY, attributes=GATEWAY
+    )
     await harness.publish("player.connected", SESSION, subject=subject, attributes=GATEWAY)
 
 
@@ -183,7 +186,7 @@ async def test_processes_are_named_without_their_random_part(harness: WorkerHarn
             "player.disconnected", session, subject=subject, seconds=lost, attributes=gateway
         )
     await harness.advance(30)
-    findings = await diagnose(harness)
+    findings = [finding for finding in await diagnose(harness) if finding.check != "heartbeats"]
     assert [finding.check for finding in findings] == ["decisions", "late disconnects"]
     assert not any("@" in finding.message for finding in findings)
     assert {name for name, _ in +counts(harness.worker.metrics.late_disconnects)} == {"/gateway"}
