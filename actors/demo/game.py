@@ -267,14 +267,14 @@ def deal_shuffled(records: Sequence[RecordedHand], tables: int, rng: random.Rand
 
 def deal_single_turns(records: Sequence[RecordedHand]) -> Deals:
     """Give every turn its own table, so that no earlier decision can affect it."""
-    return [[Deal(record, turn)] for record in records for turn in range(_count_turns(record))]
+    return [[Deal(record, turn)] for record in records for turn in range(count_turns(record))]
 
 
 def deal_balanced(records: Sequence[RecordedHand], tables: int) -> Deals:
     """Assign all hands so that the tables finish at about the same time."""
     assignments: Deals = [[] for _ in range(min(tables, len(records)))]
     turns = [0] * len(assignments)
-    lengths = [(_count_turns(record), record) for record in records]
+    lengths = [(count_turns(record), record) for record in records]
     for length, record in sorted(lengths, key=itemgetter(0), reverse=True):
         shortest = turns.index(min(turns))
         assignments[shortest].append(Deal(record))
@@ -282,7 +282,8 @@ def deal_balanced(records: Sequence[RecordedHand], tables: int) -> Deals:
     return assignments
 
 
-def _count_turns(record: RecordedHand) -> int:
+def count_turns(record: RecordedHand) -> int:
+    """Replay a hand and return its number of turns. Simultaneous discards count as one."""
     game, length = Game(record), 0
     while turns := game.next_turns():
         for turn in turns:

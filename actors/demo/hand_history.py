@@ -27,6 +27,9 @@ VARIANTS = {
 }
 """Variant names by PHH code. Stud and razz are omitted because they have no blinds."""
 
+INVALID_HAND = (ValueError, TypeError, LookupError, ArithmeticError, AttributeError)
+"""What reading or playing an invalid hand raises. PokerKit has no error class of its own."""
+
 
 Bets = Mapping[tuple[int, int], Sequence[tuple[str, Decimal]]]
 """Betting actions and their amounts by (player, street), both numbered from 0.
@@ -73,13 +76,11 @@ def read_hands(path: Path) -> list[RecordedHand]:
     """
     try:
         hands = parse_hands(path.read_text("utf-8"), path.stem)
-        for record in hands:
-            record.history.create_state()
     except OSError as error:
         raise HandHistoryError(f"{path}: cannot be read: {error.strerror}") from None
     except UnicodeDecodeError as error:
         raise HandHistoryError(f"{path}: cannot be read: it is not UTF-8: {error.reason}") from None
-    except (ValueError, TypeError, LookupError, ArithmeticError, AttributeError) as error:
+    except INVALID_HAND as error:
         raise HandHistoryError(f"{path}: not a valid PHH file: {error}") from None
     return hands
 
@@ -102,7 +103,7 @@ def parse_hands(text: str, name: str) -> list[RecordedHand]:
 def _convert(history: HandHistory, name: str) -> RecordedHand:
     fields = history.user_defined_fields
     game = fields.get("_game")
-    return RecordedHand(
+    record = RecordedHand(
         name=name,
         variant=normalize_variant(game) if game else VARIANTS[history.variant],
         history=_separate_dead_blinds(history),
@@ -112,6 +113,23 @@ def _convert(history: HandHistory, name: str) -> RecordedHand:
         cards=tuple(map(_split_cards, fields.get("_cards", ()))),
         discards=tuple(fields.get("_discards", ())),
     )
+    if problem := _find_problem(record):
+        raise ValueError(f"hand {name.rpartition(' ')[2]}: {problem}")
+    return record
+
+
+def _find_problem(record: RecordedHand) -> str | None:
+    players = record.history.create_state().player_count
+    if players > MAX_SEATS:
+        return f"it has {players} players, and a table has {MAX_SEATS} seats"
+    if nominal_big_blind(record.history) <= 0:
+        return "blinds_or_straddles needs a positive blind"
+    if any(not 0 <= player < players for player, _ in record.bets):
+        return f"its actions must be those of the players p1 to p{players}"
+    is_complete = len(record.cards) == len(record.discards) == players and all(record.cards)
+    if record.variant == CRAZY_PINEAPPLE and not is_complete:
+        return "Crazy Pineapple needs _cards and _discards for every player"
+    return None
 
 
 def _separate_dead_blinds(history: HandHistory) -> HandHistory:
@@ -142,7 +160,7 @@ def nominal_big_blind(history: HandHistory) -> int:
 def _assign_seats(history: HandHistory) -> tuple[int, ...]:
     count = len(history.starting_stacks)
     seats = tuple(history.seats or ())
-    are_valid = len(set(seats)) == count and all(1 <= seat <= MAX_SEATS for seat in seats)
+    are_valid = len(seats) == len(set(seats) & set(range(1, MAX_SEATS + 1))) == count
     return seats if are_valid else tuple(range(1, count + 1))
 
 

@@ -3,8 +3,8 @@
 import asyncio
 import random
 import time
-from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO
@@ -26,6 +26,7 @@ from actors.demo.view import LiveView, PlainView, print_summary
 from actors.policy import load_bundled
 from actors.shard.shard import Shard
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
+from statecharts.messages.errors import EventRefusedError
 from statecharts.policies.policy import Policies
 
 START = from_rfc3339("2026-01-01T20:00:00Z")
@@ -72,9 +73,11 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
         TransportError: If the broker or the service is unavailable.
     """
     is_terminal = console.is_terminal and not console.is_dumb_terminal
-    policies, deals = load_bundled(), _deal(options)
-    console.out(f"Preparing the demo (seed {options.seed}, tables: {len(deals)})")
-    event_count, seconds = _measure(options, deals, policies)
+    policies = load_bundled()
+    with _blame_files(options.hands):
+        deals = _deal(options)
+        console.out(f"Preparing the demo (seed {options.seed}, tables: {len(deals)})")
+        event_count, seconds = _measure(options, deals, policies)
     is_real_time = bool(options.amqp or observer)
     speed = 1.0 if is_real_time else options.speed or max(1.0, seconds / TARGET_SECONDS)
     pace = "real time" if speed == 1 else f"{speed:.1f}x speed"
@@ -108,6 +111,21 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
     return succeeded
 
 
+@contextmanager
+def _blame_files(paths: Sequence[Path]) -> Iterator[None]:
+    """Report a failure to play the user's hands. Some mistakes show only when a hand is played."""
+    try:
+        yield
+    except (*hand_history.INVALID_HAND, EventRefusedError) as error:
+        if not paths:
+            raise
+        reason = error.detail if isinstance(error, EventRefusedError) else error
+        if isinstance(error, ArithmeticError):
+            reason = "an amount is not a usable number"
+        files = ", ".join(map(str, paths))
+        raise HandHistoryError(f"{files}: a hand cannot be played: {reason}") from None
+
+
 def _real_start_time() -> int:
     """Return the start time of a real-time run, rounded to a millisecond."""
     return time.time_ns() // 1_000_000 * MILLISECOND + _START_DELAY
@@ -115,8 +133,9 @@ def _real_start_time() -> int:
 
 def _deal(options: DemoOptions) -> Deals:
     hands = [record for path in options.hands for record in hand_history.read_hands(path)]
-    if options.hands and not hands:
-        raise HandHistoryError("no hand with blinds in " + ", ".join(map(str, options.hands)))
+    if options.hands and not any(map(game.count_turns, hands)):
+        files = ", ".join(map(str, options.hands))
+        raise HandHistoryError(f"no hand with blinds and a betting action in {files}")
     if options.every_turn:
         return game.deal_single_turns(hands or hand_history.load_bundled_hands())
     if hands or options.amqp:

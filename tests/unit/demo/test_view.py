@@ -186,6 +186,37 @@ def test_invalid_hand_file(text: str, message: str, tmp_path: Path) -> None:
     assert str(file) in result.stderr
 
 
+@pytest.mark.parametrize("options", [(), ("--every-turn",)])
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"actions": []},
+        {"actions": ["d dh p1 ????", "hello"]},
+        {"actions": ["p9 cc"]},
+        {"actions": ["p1 cbr nan", "p2 cbr nan"]},
+        {"actions": ["p2 cc", "p1 cc", "d db XXYYZZ", "p1 cc"]},
+        {"starting_stacks": [1, 1]},
+        {"starting_stacks": [1e60, 1e60]},
+        {"starting_stacks": 11 * [9], "antes": 11 * [0], "blinds_or_straddles": [1, 2] + 9 * [0]},
+        {"blinds_or_straddles": [0, -2]},
+        {"_game": "crazy_pineapple"},
+        {"_game": "crazy_pineapple", "_cards": 2 * ["AsAsAs"], "_discards": 2 * ["As"]},
+    ],
+)
+def test_hand_that_cannot_be_played(
+    changes: dict[str, object], options: tuple[str, ...], tmp_path: Path
+) -> None:
+    hand = {
+        "variant": "NT", "antes": [0, 0], "blinds_or_straddles": [1, 2], "min_bet": 2,
+        "starting_stacks": [9, 9],
+        "actions": ["p2 cc", "p1 cc", "d db Th8h3c", "p1 cc", "p2 cc", "d db Ad", "p1 cc"],
+    }  # fmt: skip
+    file = tmp_path / "hand.phh"
+    file.write_text("".join(f"{key} = {value!r}\n" for key, value in (hand | changes).items()))
+    result = run_demo("--hands", str(file), "--seed", "1", *options)
+    assert (result.exit_code, str(file) in result.stderr) == (2, True)
+
+
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
