@@ -70,7 +70,9 @@ class _Copy:
     message: Message
     committed_at: int
     sent_at: float = math.inf
-    """When it was first sent."""
+    """When it was first sent, or last moved up in its channel."""
+    position: int = 0
+    """Its place among the messages that the worker has sent."""
     failures: int = 0
     was_returned: bool = False
     """Whether the last attempt found no queue. It is then kept until the worker has restored it."""
@@ -99,9 +101,10 @@ class _Lane:
     Args:
         recipient: The `source` of an isolated engine or gateway, or None for a standing lane.
         window: The limit for messages that are not urgent.
+        answered: The highest position that the broker has answered on the channel.
     """
 
-    def __init__(self, recipient: str | None, window: int) -> None:
+    def __init__(self, recipient: str | None, window: int, answered: int) -> None:
         self.recipient = recipient
         self.urgent, self.others = _SendQueue(URGENT_WINDOW), _SendQueue(window)
         self.retries = _SendQueue(MAX_WINDOW)
@@ -110,6 +113,8 @@ class _Lane:
         """The messages that await their next retry."""
         self.tasks: set[asyncio.Task[None]] = set()
         self.is_stalled = False
+        self.answered = answered
+        """How far the broker had answered the channel at the last check."""
 
     def __len__(self) -> int:
         sizes = (len(queue.waiting) + len(queue.in_flight) for queue in self.queues)
@@ -133,6 +138,18 @@ class _Lane:
     def sent(self) -> Iterator[_Copy]:
         """Return the messages that have been sent at least once."""
         return chain(self.failed, self.retries.waiting, *(each.in_flight for each in self.queues))
+
+    def follow(self, answered: int, now: int) -> None:
+        """Restart the wait of the messages that are only queued behind others that are moving.
+
+        All shards share the channel, and in a storm a message can wait in it for seconds. Isolating
+        the recipients would then multiply the messages of a worker that is already behind.
+        """
+        if answered > self.answered:
+            for copy in chain(self.urgent.in_flight, self.others.in_flight):
+                if copy.position > answered:
+                    copy.sent_at = now
+        self.answered = answered
 
     def clear(self) -> list[_Copy]:
         """Stop waiting for confirms, and remove and return all messages in order."""
@@ -288,7 +305,7 @@ class Outbox:
         for name, recipient, routed in _route(message, isolate=self._is_isolating):
             if name not in self._lanes:
                 window = REFUSAL_WINDOW if name in _REFUSAL_LANES else MAX_WINDOW
-                self._lanes[name] = _Lane(recipient, window)
+                self._lanes[name] = _Lane(recipient, window, self._publisher.answered[name])
             self._lanes[name].put(_Copy(number, routed, committed_at))
             self._unconfirmed[number] += 1
         self._to_send.set()
@@ -302,6 +319,8 @@ class Outbox:
         return sum(len(self._lanes.get(name, ())) for name in names)
 
     def _check_lanes(self) -> None:
+        for name, lane in self._lanes.items():
+            lane.follow(self._publisher.answered[name], self._uptime)
         if (shared := self._lanes.get(_SHARED)) and self._is_overdue(shared):
             self._isolated_until = self._uptime + ISOLATE_FOR
             for copy in shared.clear():
@@ -387,11 +406,15 @@ class Outbox:
         """Publish one message and record its latency."""
         loop, message = asyncio.get_running_loop(), copy.message
         started, copy.sent_at = loop.time(), min(copy.sent_at, self._uptime)
+        copy.position = next(self._publisher.positions)
         if lane == AUDIT:
             result = await self._connection.publish(message)
         else:
             routed = message if lane == _SHARED else replace(message, channel=lane)
             result = await self._publisher.publish(routed)
+        self._publisher.answered[lane] = max(self._publisher.answered[lane], copy.position)
+        if result is PublishResult.CONFIRMED or _is_unroutable(message, result):
+            copy.sent_at = math.inf  # It stays in flight until the rest of its round is answered.
         if result is PublishResult.CONFIRMED:
             self._metrics.confirms.observe(loop.time() - started)
             if _is_decision(message):
@@ -407,7 +430,7 @@ class Outbox:
         An output that matches no binding is not retried, because the backend manages its own
         queues. Any other message waits until the worker has restored its destination.
         """
-        if result is PublishResult.RETURNED and message.exchange == DECISIONS:
+        if _is_unroutable(message, result):
             if _is_decision(message):
                 self._metrics.unroutable.inc(len(load_all(message.body)))
                 self._log.error(
@@ -460,6 +483,10 @@ def _standing_lane(message: Message) -> str:
     if message.exchange == DECISIONS and message.routing_key.startswith(_REFUSAL_KEY_PREFIX):
         return EventRefused.name
     return message.exchange or AUDIT
+
+
+def _is_unroutable(message: Message, result: PublishResult) -> bool:
+    return result is PublishResult.RETURNED and message.exchange == DECISIONS
 
 
 def _is_decision(message: Message) -> bool:

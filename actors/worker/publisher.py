@@ -5,6 +5,8 @@ whatever those queues do to it cannot delay a tick, a commit or an audit record.
 """
 
 import asyncio
+import itertools
+from collections import Counter
 from contextlib import suppress
 
 from structlog.typing import FilteringBoundLogger
@@ -30,6 +32,10 @@ class OutputPublisher:
     """Publishes for all of a worker's shards, and outlives both their leases and its connection."""
 
     def __init__(self, transport: Transport, clock: Clock, log: FilteringBoundLogger) -> None:
+        self.positions = itertools.count(1)
+        """Numbers the messages of all the worker's outboxes as they are sent."""
+        self.answered = Counter[str]()
+        """The highest position that the broker has answered, by lane."""
         self._transport = transport
         self._clock = clock
         self._log = log
@@ -75,6 +81,7 @@ class OutputPublisher:
 
     async def _replace(self, new: Connection) -> None:
         old, self._connection, self._connected_at = self._connection, new, self._clock.now()
+        self.answered.clear()
         self._is_requested.clear()
         self._has_connected.set()  # Wakes those that wait now. Later ones wait for the next.
         self._has_connected.clear()

@@ -54,10 +54,13 @@ def now(harness: WorkerHarness) -> float:
     return (harness.clock.now() - START) / SECOND
 
 
-async def connect(harness: WorkerHarness, subject: str = "t1/1") -> None:
+async def heartbeat(harness: WorkerHarness) -> None:
     await harness.publish(
         "gateway.heartbeat", {"ttl_seconds": 600}, subject="", key=BROADCAST_KEY, attributes=GATEWAY
     )
+
+
+async def connect(harness: WorkerHarness, subject: str = "t1/1") -> None:
     await harness.publish("player.connected", SESSION, subject=subject, attributes=GATEWAY)
 
 
@@ -143,6 +146,7 @@ async def test_players_who_act_after_their_gateway_was_reset(
 
 
 async def test_decision_that_is_held_for_a_pause_is_no_mistake(harness: WorkerHarness) -> None:
+    await heartbeat(harness)
     await connect(harness)
     await time_out(harness)
     await harness.publish("table.paused", {}, subject="t1")
@@ -157,6 +161,7 @@ async def test_decision_that_is_held_for_a_pause_is_no_mistake(harness: WorkerHa
 async def test_unapplied_decision_is_an_error_until_its_turn_closes(
     harness: WorkerHarness, closing: str
 ) -> None:
+    await heartbeat(harness)
     await connect(harness)
     await time_out(harness)
     await harness.advance(25)

@@ -2,7 +2,9 @@
 
 import asyncio
 import json
+from collections import Counter
 from collections.abc import AsyncIterator, Iterable
+from itertools import count
 from unittest.mock import Mock
 
 import pytest
@@ -29,7 +31,7 @@ class SlowBroker:
     """An outbox whose publishes are confirmed only while `confirming` is set."""
 
     def __init__(self) -> None:
-        broker = Mock(publish=self.publish)
+        broker = Mock(publish=self.publish, positions=count(1), answered=Counter())
         self.outbox = Outbox(broker, broker, Mock(), Metrics(), Mock(now=lambda: 0))
         self.confirming = asyncio.Event()
         self._published: list[Message] = []

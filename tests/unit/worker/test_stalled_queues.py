@@ -1,11 +1,15 @@
 """A queue that confirms nothing, or rejects everything, affects only its own reader."""
 
-from collections.abc import AsyncIterator
+from collections import deque
+from collections.abc import AsyncIterator, Callable
+from functools import partial
+from typing import Any
 
 import pytest
 
+from actors.broker.memory import MemoryConnection
 from actors.broker.topology import AUDIT, DEAD_LETTERS, DECISIONS
-from actors.broker.transport import Binding, Queue, Topology
+from actors.broker.transport import Binding, Message, Queue, Topology
 from actors.worker import outbox
 from statecharts.base.time import SECOND
 from statecharts.messages.batches import load_all
@@ -149,3 +153,28 @@ async def test_losing_the_output_connection_costs_no_lease(harness: WorkerHarnes
     await harness.advance(5)
     assert received(harness, "engine.a", "decision.made") == {"a"}
     assert harness.worker.counts["leases_lost"] == 0
+
+
+async def test_busy_channel_is_not_taken_for_a_stalled_one(
+    harness: WorkerHarness, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """In a storm, a message can wait for seconds behind others that are being confirmed."""
+    backlog: deque[Callable[[], None]] = deque()
+    publish = harness.broker.publish
+
+    def delay_outputs(connection: MemoryConnection, message: Message, confirm: Any) -> None:
+        if message.exchange == DECISIONS:
+            backlog.append(partial(publish, connection, message, confirm))
+        else:
+            publish(connection, message, confirm)
+
+    monkeypatch.setattr(harness.broker, "publish", delay_outputs)
+    for number in range(8):
+        await start_turn(harness, "/a", f"t{number}")
+    for _ in range(40):
+        await harness.advance(0.5)
+        if backlog:
+            backlog.popleft()()
+    assert len(received(harness, "engine.a", "decision.made")) == 8
+    ids = [message.id for message in harness.broker.messages("reader")]
+    assert len(ids) == len(set(ids))
