@@ -1,17 +1,20 @@
-"""Handovers between releases: from a recorded journal, and from one with unknown fields.
+"""Handovers between releases: from each one's recorded journal, and from one with unknown fields.
 
-`python -m tests.unit.worker.test_upgrades` records the journal again. See CONTRIBUTING.md first.
+`python -m tests.unit.worker.test_upgrades VERSION` records a release. See CONTRIBUTING.md first.
 """
 
 import asyncio
 import dataclasses
 import json
+import sys
+from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
 import pytest
 import zstandard
 from msgspec import Struct, structs
+from packaging.version import Version
 from pydantic import BaseModel
 
 from actors import policy as policies
@@ -19,12 +22,15 @@ from actors.broker.memory import MemoryTransport
 from actors.broker.slots import BROADCAST_KEY
 from actors.broker.transport import Message
 from actors.shard import snapshots
-from actors.worker.journal import records
+from actors.worker.journal import Journal, records
 from actors.worker.options import Options
+from seatwarden_client.outputs import decode_all
+from statecharts.base.states import State
 from statecharts.policies.policy import Policies
 from tests.support.workers import JOURNAL, LAYOUT, WorkerHarness, running_worker
 
-RECORDING = Path(__file__).with_name("journal.jsonl")
+JOURNALS = Path(__file__).with_name("journals")
+RECORDINGS = sorted(JOURNALS.glob("*.jsonl"), key=lambda path: Version(path.stem))
 HOUSE_RULES = """
 name: house
 grace: [{pot_below_big_blinds: 5, seconds: 9}, {seconds: 12}]
@@ -35,6 +41,9 @@ RECORDED_SECONDS = 6
 EXPECTED = {
     ("unsent", "check", "turn-timeout"),
     ("acting", "fold", "turn-timeout"),
+    ("in-time-bank", "fold", "turn-timeout"),
+    ("in-buffer", "fold", "turn-timeout"),
+    ("returned", "fold", "turn-timeout"),
     ("in-grace", "fold", "grace-expired"),
     ("house-rules", "fold", "grace-expired"),
     ("discarding", "discard", "chosen-card"),
@@ -43,14 +52,14 @@ Line = dict[str, Any]
 
 
 async def record() -> list[Line]:
-    """Return the messages of a journal whose owner crashed with turns in various states."""
+    """Return the messages of a journal whose owner crashed with seats in every state."""
     house = policies.parse(HOUSE_RULES, "house.yaml")
     loaded = Policies({**policies.load_bundled().by_name, house.name: house}, policies.DEFAULT)
     async with running_worker(Options(audit_all_turns=True), policy_set=loaded) as harness:
         publish, player = harness.publish, {"player_id": "p1", "session_id": "s1"}
         await publish("gateway.reset", {"gateway": "/gateway"}, subject="", key=BROADCAST_KEY)
         await publish("gateway.heartbeat", {"ttl_seconds": 60}, subject="", key=BROADCAST_KEY)
-        for table in ("t2", "t3"):
+        for table in ("t2", "t3", "t7"):
             await publish("player.connected", player, subject=f"{table}/1")
             await publish("player.disconnected", player, subject=f"{table}/1")
         await harness.start_turn("acting", "t1/1", TRACE)
@@ -70,8 +79,12 @@ async def record() -> list[Line]:
         await publish("seat.vacated", {"player_id": "p2"}, subject="t6/2")
         await publish("hand.ended", {"hand_id": "h0"}, subject="t6")
         await harness.start_turn("unsent", "t6/1", TRACE, turn_seconds=2.5, to_call=0)
+        await harness.start_turn("returned", "t7/1", turn_seconds=1)
+        await harness.start_turn("in-time-bank", "t8/1", turn_seconds=1, time_bank_seconds=10)
+        await harness.start_turn("in-buffer", "t9/1", turn_seconds=5)
         await harness.advance(RECORDED_SECONDS - 1)
-        harness.broker.lose_confirms()
+        await publish("player.connected", {**player, "session_id": "s2"}, subject="t7/1")
+        harness.broker.lose_leader("backend")
         await harness.advance(1)
         await harness.kill()
         harness.mark_stopped()
@@ -85,8 +98,8 @@ def _to_line(message: Message) -> Line:
     return {"kind": message.kind, "headers": message.headers, "record": body}
 
 
-async def take_over(lines: list[Line]) -> WorkerHarness:
-    """Let a worker with only the bundled policies restore a journal, and then another after it."""
+async def load(lines: list[Line]) -> WorkerHarness:
+    """Return a harness with a journal, and without a running worker."""
     harness = WorkerHarness()
     await harness.connect_backend()
     connection = await MemoryTransport(harness.broker).connect()
@@ -96,6 +109,12 @@ async def take_over(lines: list[Line]) -> WorkerHarness:
         await connection.publish(
             Message("", JOURNAL, body, kind=line["kind"], headers=line["headers"])
         )
+    return harness
+
+
+async def take_over(lines: list[Line]) -> WorkerHarness:
+    """Let a worker with only the bundled policies restore a journal, and then another after it."""
+    harness = await load(lines)
     await harness.advance(RECORDED_SECONDS)
     for seconds in (1, 55):
         harness.restart()
@@ -151,20 +170,47 @@ async def record_as_later_release() -> list[Line]:
     return [*json.loads(json.dumps(lines).replace(digest, digest[::-1]))]
 
 
-async def read_recording() -> list[Line]:
-    return [json.loads(line) for line in RECORDING.read_text().splitlines()]
+def read_recording(path: Path) -> list[Line]:
+    return [json.loads(line) for line in path.read_text().splitlines()]
 
 
-@pytest.mark.parametrize("journal", [read_recording, record_as_later_release])
-async def test_open_turns_survive_a_handover(journal: Any) -> None:
-    lines = await journal()
-    harness = await take_over(lines)
-    assert {decision[:3] for decision in harness.decisions()} == EXPECTED
+async def check_handover(lines: list[Line]) -> None:
+    """Check that every turn in a journal gets its decision, in a form that the client accepts."""
+    harness, text = await take_over(lines), json.dumps(lines)
+    expected = {decision for decision in EXPECTED if f'"{decision[0]}"' in text}
+    assert {decision[:3] for decision in harness.decisions()} == expected
     [house] = [each for each in harness.payloads("decision.made") if each["table_id"] == "t3"]
-    assert any(house["policy"]["digest"] in json.dumps(line) for line in lines)
+    assert house["policy"]["digest"] in text
+    # An unsent output is published as the previous release encoded it.
+    assert len(decode_all(json.dumps(harness.outputs).encode())) == len(harness.outputs)
+
+
+@pytest.mark.parametrize("path", RECORDINGS, ids=lambda path: path.stem)
+async def test_open_turns_survive_an_upgrade(path: Path) -> None:
+    await check_handover(read_recording(path))
+
+
+async def test_open_turns_survive_a_downgrade() -> None:
+    await check_handover(await record_as_later_release())
+
+
+def test_this_release_is_recorded() -> None:
+    assert Version(RECORDINGS[-1].stem) >= Version(version("seatwarden"))
+
+
+async def test_latest_recording_holds_every_state_and_an_unsent_decision() -> None:
+    harness = await load(read_recording(RECORDINGS[-1]))
+    journal = Journal(await MemoryTransport(harness.broker).connect(), JOURNAL, "reader")
+    restored = await journal.open(harness.policies)
+    await journal.close()
+    seats = [entry.value for entry in restored.changes.seats.values() if entry]
+    assert {seat.state for seat in seats} == set(State)
+    assert {seat.turn.turn_id for seat in seats if seat.turn} >= {turn for turn, *_ in EXPECTED}
+    assert any(seat.turn.decision for seat in seats if seat.turn)
+    assert any(entry.message.routing_key.startswith("decision.made") for entry in restored.outbox)
 
 
 if __name__ == "__main__":
-    RECORDING.write_text(
+    (JOURNALS / f"{Version(sys.argv[1])}.jsonl").write_text(
         "".join(f"{json.dumps(line, separators=(',', ':'))}\n" for line in asyncio.run(record()))
     )
