@@ -183,7 +183,7 @@ def to_batches(bodies: Sequence[tuple[bytes, bool]]) -> list[bytes]:
 
 @mock.patch("actors.worker.refusals.BYTES_PER_SEPARATE", 1)  # Report each refusal separately.
 @given(GROUPS)
-@example([Group(0, [(b"\0", True)], BROADCAST_KEY, fails_over=False)])
+@example([Group(0, [(b"\0", True)], (GATEWAY_EVENTS, BROADCAST_KEY), fails_over=False)])
 def test_batch_is_equivalent_to_single_events(groups: list[Group]) -> None:
     batched, unbatched = ShardOwner(), ShardOwner()
     batched.tick()

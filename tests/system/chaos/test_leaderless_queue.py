@@ -17,7 +17,7 @@ from actors.broker.topology import DECISIONS
 from actors.broker.transport import Connection, Message
 from seatwarden_client import Decision, Engine, Gateway, Outcome, OutputEvent, SeatChanged
 from tests.support.archiver import archiver_process, new_archive, wait_for_record
-from tests.support.clients import answer, betting_turn, until
+from tests.support.clients import betting_turn, until, watch
 from tests.support.rabbitmq.cluster import Cluster, clustered
 from tests.support.service import Service
 from tests.system.chaos.plans import POLICY
@@ -54,7 +54,7 @@ class Backend:
 
     async def time_out(self, table_id: str) -> Outcome:
         """Play the turn of a player who has disconnected."""
-        with self.gateway.watch("p1", ping=answer) as session:
+        with watch(self.gateway, "p1") as session:
             session.join(table_id, 1)
         turn = betting_turn(table_id=table_id, turn_id=uuid4().hex, turn_seconds=1)
         return await self.engine.start_turn(turn)
@@ -115,7 +115,7 @@ async def test_other_backends_and_the_archive_continue(cluster: Cluster, tmp_pat
         await check_connection_stays_usable(publisher)
 
         await asyncio.gather(*(stranded.time_out(f"b{n}") for n in range(STRANDED_TURNS)))
-        stranded.gateway.watch("p2", ping=answer).join("shared", 2)
+        watch(stranded.gateway, "p2").join("shared", 2)
         for table_id in ("shared", "own"):
             decision = await healthy.expect_decision(table_id)
             await wait_for_record(archive, decision.event_id)

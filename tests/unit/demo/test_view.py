@@ -148,6 +148,7 @@ def test_summary_and_recording_match_simulate(tmp_path: Path) -> None:
     for rule in possible_rules(POLICIES.default):
         assert f"\n{rule} " in result.output
     assert "\x1b" not in result.output
+    assert not result.stderr, "the worker has logged an error, such as missing heartbeats"
     simulated = CliRunner().invoke(app, ["simulate", str(file)])
     types = [json.loads(line)["type"] for line in simulated.output.splitlines()]
     decisions = types.count("seatwarden.decision.made.v1")
