@@ -48,6 +48,7 @@ TABLE: list[tuple[str, str, list[Any], list[Any]]] = [
     ("start_turn", "on_deadline", [None], ["show"]),
     ("act", "action", *IDS),
     ("act", "by", ["player", "engine"], ["decision", "", 7]),
+    ("act", "card", ["As", None], ["2c", "", 7, 0, False]),
     ("extend", "seconds", [0.5, 600], [0, 601, "1", True, None]),
     ("choose", "card", ["As", "", None], ["2c", 7, 0, False]),
     ("recover", "table_id", [], TABLE_IDS[1]),

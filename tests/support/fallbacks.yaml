@@ -239,6 +239,11 @@
     - [34, receive, seat.changed, {time: 20, to: time_bank, until: 30, act_by: 33}]
   shows: [[0, 20], [19, 30], [31.5, null], [34, 40]]
   ends: [40, decision, fold]
+- name: a decision that missed a pause leaves the time bank too
+  turn: {time_bank_seconds: 10}
+  steps: [[18, publish, table.paused, {}], [34, receive, decision.made, {}], [118, publish, table.resumed, {}]]
+  shows: [[0, 20], [18, null], [118, 130]]
+  ends: [130, decision, fold]
 - name: an extension that the service has announced counts once
   steps:
     - [10, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 10}]

@@ -34,7 +34,8 @@ async def test_only_the_player_of_a_dead_gateway_gets_grace(seatwarden: Seatward
         assert decision is not None
         assert decision.connected
         (seat,) = (await live.query("dead")).seats
-        assert seat.state == "disconnection_grace"
+        assert seat.act_by is not None
+        assert (seat.act_by - decision.deadline).total_seconds() > 25  # The grace period.
 
 
 @pytest.mark.parametrize("waits_for_pong", [False, True])

@@ -163,8 +163,9 @@ class OpenTurn {
   /** Keep a decision until the player's time has ended. */
   hold(decision) {
     this.decision = decision;
-    // If it has missed a move, it may have overtaken the announcement of the time bank.
-    this.#give(this.movesSeen < this.moves.length ? Math.max(this.given, this.ends) : this.given);
+    // If it has missed an event, it may have overtaken the announcement of the time bank.
+    const isOutdated = this.movesSeen < this.moves.length || this.isPaused;
+    this.#give(isOutdated ? Math.max(this.given, this.ends) : this.given);
     this.wasEarly = this.endsAt > now() + MIN_CHANGE_MS;
   }
 

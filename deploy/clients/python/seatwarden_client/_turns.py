@@ -254,8 +254,8 @@ class OpenTurn:
     def hold(self, decision: outputs.Decision) -> None:
         """Keep a decision until the player's time has ended."""
         self.decision = decision
-        # It has missed a move, and may have overtaken the announcement of the time bank.
-        is_outdated = self.moves_seen < len(self.moves)
+        # If it has missed an event, it may have overtaken the announcement of the time bank.
+        is_outdated = self.moves_seen < len(self.moves) or self.paused_at is not None
         self._give(max(self.given, self.ends) if is_outdated else self.given)
         self.was_early = self.deadline > monotonic() + JITTER_SECONDS
 
