@@ -15,7 +15,7 @@ INSTALL := .venv/bin/uv pip install --quiet --python .venv
 COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
 	--no-emit-index-url --custom-compile-command "make lock"
 
-.PHONY: help demo dev reference test test-all test-python clients deployment browser chaos sim fuzz bench lint audit lock diagrams schemas clean
+.PHONY: help demo dev reference test test-all test-python clients deployment browser chaos sim fuzz bench lint audit lock readme diagrams schemas clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-11s %s\n", $$1, $$2 }' Makefile
@@ -98,6 +98,10 @@ lock: .venv/created ## Update the lock files from pyproject.toml (ARGS=--upgrade
 	$(COMPILE) pyproject.toml --extra http --extra postgres --constraint requirements.lock \
 		--no-annotate --output-file deploy/requirements.lock
 	$(COMPILE) --group bench --no-annotate --output-file tests/bench/requirements.lock $(ARGS)
+
+readme: .venv/ready ## Play the README's disputed turn again, and update its output and picture
+	@tests/setup.sh rabbitmq browser
+	.venv/bin/python -m tests.system.browser.readme
 
 diagrams: .venv/ready ## Regenerate the statechart diagrams
 	.venv/bin/seatwarden diagram --write

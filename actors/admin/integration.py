@@ -18,7 +18,7 @@ from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection
 from actors.shard.gateways import GatewayStatus, find_without_heartbeats
 from actors.shard.shard import ENGINE_TIMEOUT, decided_at
-from actors.timeline import late_disconnects, timeline
+from actors.timeline import late_reports, timeline
 from actors.timeline.timeline import EventEntry
 from actors.worker import layout
 from actors.worker.journal import JournalError, Record
@@ -125,10 +125,10 @@ class Traffic:
             key = process_name(data["refused_source"] or "an unknown source"), data["code"]
             self.refusal_details[key] = data["detail"]
             self.refusals[key] += 1
-        elif record["type"] == late_disconnects.TYPE:
+        elif record["type"] == late_reports.DISCONNECT_TYPE:
             if data["missed"] != "nothing" and not self.is_disrupted(at, at):
                 self.late_disconnects[process_name(data["gateway"])].append(record["subject"])
-        else:
+        elif data["policy"]["digest"]:  # Without one, the start was refused and is counted above.
             self._add_turn(record["subject"], data)
 
     def add_shard(self, state: Record) -> None:
@@ -170,8 +170,8 @@ class Traffic:
         if start and "policy" not in start["payload"]:
             self.defaults.add(policy["digest"])
         ending = find_ending(entries)
-        if ending.by is None:
-            return  # A decided turn is written again when it closes.
+        if ending.by is None or ending.uncovered:
+            return  # The turn is written again when it closes, or the service did not time it.
         for event in events:
             if event["type"]:  # An undecodable message has no type or time.
                 sent, arrival = from_rfc3339(event["time"]), from_rfc3339(event["arrival"])
@@ -255,7 +255,7 @@ async def _observe(connection: Connection, context: CheckContext) -> Traffic | N
             traffic.unreadable += 1
     for state in states:
         traffic.add_disruptions(state, now)
-    types = {_REFUSAL, late_disconnects.TYPE, timeline.TYPE}
+    types = {_REFUSAL, late_reports.DISCONNECT_TYPE, timeline.TYPE}
     with suppress(StreamMissingError):  # The topology check reports it.
         async for record in topology.read_audit(
             connection, traffic.since, types, MAX_AUDIT_MESSAGES

@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from actors.audit.ending import Ending, Entry, How, find_ending
+from actors.audit.connection import UNOBSERVED, find_late_change, find_periods
+from actors.audit.ending import NOTABLE_DELAY, Ending, Entry, How, find_ending
 from actors.audit.facts import (
     count_extra_ms,
     find_earlier_disconnect,
@@ -18,21 +19,21 @@ from actors.audit.facts import (
     has_no_session,
     was_paused,
 )
-from actors.timeline.late_disconnects import ENTRY_KIND, TOO_LATE
-from actors.timeline.timeline import session_digest
+from actors.timeline.late_reports import DISCONNECT, TOO_LATE
+from actors.timeline.shadow import ComparisonResult
+from actors.timeline.timeline import REFUSED, session_digest
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day
 from statecharts.base.states import GRACE_STATES, Impairment, State, Trigger
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
 from statecharts.model.presence import Presence
-from statecharts.policies.rules import Action, Rule
+from statecharts.policies.rules import Action, Rule, is_name_of
 
 TurnData = Mapping[str, Any]
 """The `data` of a turn's audit record."""
 
 _NOTABLE_EVENT_DELAY = 10 * MILLISECOND
-_NOTABLE_DECISION_DELAY = SECOND
 _SKEW_TOLERANCE = 100 * MILLISECOND
 
 _HEADLINES: Mapping[str, str] = {
@@ -79,6 +80,10 @@ _LATE_CHANGES: Mapping[str, str] = {
     Trigger.PLAYER_CONNECTED: "A reconnect",
     Trigger.GATEWAY_HEARTBEAT: "The gateway's recovery",
 }
+_MISSED_EVENTS: Mapping[str, str] = {
+    Trigger.TURN_EXTENDED: "an extension",
+    Trigger.TABLE_PAUSED: "a pause",
+}
 _IMPAIRMENTS: Mapping[str, str] = {
     Impairment.GATEWAY_SILENT: "a gateway of the player's stopped sending heartbeats",
     Impairment.GATEWAY_RESET: "a gateway of the player's was reset or stopped",
@@ -94,7 +99,10 @@ UNCOVERED_REASONS: Mapping[str, str] = {
     "variant": "the policy does not cover this poker variant",
     "failed": "the service had an internal error",
     "expired": "the table stayed paused for more than a day without events",
+    REFUSED: "the service refused the event that started it",
 }
+NOT_COVERED = ("format", "kind", "variant")
+"""The reasons for leaving a turn to the engine that are no fault."""
 
 
 def explain_outcome(data: TurnData) -> str:
@@ -117,19 +125,20 @@ def explain_sentences(data: TurnData) -> list[str]:
     decision, late = ending.awaited_decision, [*_describe_late_disconnect(entries)]
     sentences = [*_describe_ending(entries, ending)]
     if ending.is_engine_timed:
-        sentences += _describe_engine_timer(data, ending)
+        sentences += [*_describe_engine_timer(data, ending), *_describe_comparison(data)]
     else:
         if decision:
             sentences += late or _describe_connection(data, decision)
+            sentences += _describe_late_change(data, decision, has_late_disconnect=bool(late))
             sentences += _describe_wait(data, decision)
         elif ending.decision is None:
             sentences += [*_describe_backlog(entries, ending), *late]
         sentences += _describe_postponements(data, ending)
     sentences += [*_describe_outages(entries, ending), *_describe_totals(data, ending)]
     if decision:
-        sentences += _describe_delivery(decision, ending)
-    if has_no_session(data) and (ending.decision or ending.how in {How.ENGINE, How.FALLBACK}):
-        sentences.append("No gateway had reported a connection for this player at this seat.")
+        sentences += _describe_delivery(entries, decision, ending)
+    if ending.decision or ending.how in {How.ENGINE, How.FALLBACK}:
+        sentences += _describe_unobserved(data)
     others = data.get("same_ids", ())
     sentences[1:1] = (f"Another turn with the same ids started at {start}." for start in others)
     return [escape_unprintable(sentence) for sentence in sentences]
@@ -148,7 +157,12 @@ def _describe_ending(entries: list[Entry], ending: Ending) -> Iterator[str]:
     if rule in _GRACE_RULES and not _had_grace_period(entries):
         reason = "the extra time ran out"
     if ending.how is How.APPLIED:
-        yield f"{_HEADLINES.get(action, action)}{card} at {deadline}: {reason}."
+        time = format_time_of_day(ending.at) if ending.is_held else deadline
+        if ending.has_other_card:
+            yield f"{_HEADLINES.get(action, action)} {ending.card} at {time}: time ran out."
+            yield f"The engine chose this card. The decision had named{card or ' none'}."
+        else:
+            yield f"{_HEADLINES.get(action, action)}{card} at {time}: {reason}."
     elif ending.is_shadow:
         yield _describe_closing(ending)
         yield f"The policy would have decided ({action}{card}) at {deadline} because {reason}."
@@ -166,32 +180,76 @@ def _describe_ending(entries: list[Entry], ending: Ending) -> Iterator[str]:
 
 def _describe_closing(ending: Ending) -> str:
     """State how a turn ended, unless that was by the decision."""
-    time, action = format_time_of_day(ending.at), _action_suffix(ending)
+    time, action = format_time_of_day(ending.at), format_applied(ending)
     match ending.how:
         case How.UNCOVERED:
-            reason = UNCOVERED_REASONS.get(ending.reason or "", ending.reason)
-            return f"The turn was left to the engine: {reason}."
+            return _describe_uncovered(ending)
         case How.UNCONFIRMED:
             return "The record does not show how the turn ended."
         case How.NO_ACTION:
             reason = "the next turn started" if ending.by == Trigger.TURN_STARTED else ending.reason
             return f"The turn closed at {time} without a reported action: {reason or ending.by}."
-        case How.PLAYER if ending.decision is None:
+        case How.PLAYER if ending.decision is None and not ending.uncovered:
             return f"The player acted in time{action} at {time}, so no decision was needed."
         case How.OTHER_ACTION if ending.decision is None:
             return f"The engine reported applying a decision{action} at {time}, but none was made."
-    return f"The engine applied {_ORIGINS[ending.how]}{action} at {time}."
+    is_routine = ending.how is How.FALLBACK and ending.uncovered in NOT_COVERED
+    origin = "its own timeout" if is_routine else _ORIGINS[ending.how]
+    return f"The engine applied {origin}{action} at {time}."
+
+
+def _describe_uncovered(ending: Ending) -> str:
+    reason = UNCOVERED_REASONS.get(ending.uncovered or "", ending.uncovered)
+    return f"The turn was left to the engine: {reason}."
 
 
 def _describe_engine_timer(data: TurnData, ending: Ending) -> Iterator[str]:
     """Describe a turn that the engine timed, without the deadlines that it did not use."""
-    if ending.is_shadow:
+    if ending.how is How.UNCOVERED:
+        yield "The engine has not reported how it ended."
+    elif ending.uncovered:
+        yield _describe_uncovered(ending)
+    elif ending.is_shadow:
         yield "This was a shadow turn: the engine's own timer applied, and not the policy's."
     elif ending.how is How.FALLBACK:
         yield "No decision had reached the engine, so its own timer applied, and not the policy's."
     if find_earlier_disconnect(data, ending):
         is_known = data["facts"]["presence"] == Presence.DISCONNECTED
         yield _describe_disconnect(data, data["entries"]) if is_known else _describe_silence(data)
+        change = find_late_change(data)
+        if change and change.is_return and not ending.precedes(change.time):
+            yield f"The player was connected again from {format_time_of_day(change.time)}."
+    is_discard = ending.is_action and is_name_of(ending.action or "", Action.DISCARD)
+    if is_discard and ending.card is None:
+        yield "The engine did not report which card it discarded."
+
+
+def _describe_comparison(data: TurnData) -> Iterator[str]:
+    """Describe how the policy would have treated a player whom a shadow turn's timer cut off."""
+    comparison = data.get("comparison")
+    if not comparison or comparison["result"] != ComparisonResult.CUT_OFF:
+        return
+    yield "The engine's timer cut the player off: the policy would have given them more time."
+    lost, back, deadline = (
+        comparison[name] and format_time_of_day(comparison[name])
+        for name in ("disconnected_at", "returned_at", "deadline")
+    )
+    if back:
+        lead = f"They had disconnected at {lost}, and" if lost else "They"
+        yield f"{lead} came back at {back}, within that time."
+    elif lost and deadline:
+        yield f"They had disconnected at {lost}, and were not back when it ended at {deadline}."
+
+
+def _describe_unobserved(data: TurnData) -> Iterator[str]:
+    """State when the service did not know whether the player was connected."""
+    if has_no_session(data):
+        yield "No gateway had reported a connection for this player at this seat."
+        return
+    for presence, *times in find_periods(data):
+        if presence == UNOBSERVED and elapsed(*times) >= NOTABLE_DELAY:
+            since, until = map(format_time_of_day, times)
+            yield f"It is not known whether the player was connected from {since} to {until}."
 
 
 def _describe_outages(entries: list[Entry], ending: Ending) -> Iterator[str]:
@@ -227,9 +285,16 @@ def describe_late_disconnect(entry: Entry) -> str:
     return f"{change} at {format_time_of_day(time)}, reported {delay} later, {consequence}"
 
 
+def describe_late_reconnect(entry: Entry) -> str:
+    """State when a player reconnected, and how late that was reported."""
+    time = entry["reconnected_at"]
+    delay = f"{elapsed(time, entry['at']) / SECOND:.1f} s"
+    return f"reconnected at {format_time_of_day(time)}, reported {delay} later"
+
+
 def _describe_late_disconnect(entries: list[Entry]) -> Iterator[str]:
     for entry in entries:
-        if entry["kind"] == ENTRY_KIND:
+        if entry["kind"] == DISCONNECT:
             yield f"The player {describe_late_disconnect(entry)}."
             yield f"The late disconnect ({entry['trigger']}) came from gateway {entry['gateway']}."
 
@@ -246,7 +311,7 @@ def _describe_wait(data: TurnData, decision: Entry) -> Iterator[str]:
 
 
 def _describe_connection(data: TurnData, decision: Entry) -> Iterator[str]:
-    """Describe the player's presence at the deadline, and its next change."""
+    """Describe the player's presence at the deadline."""
     entries, facts, timeout = data["entries"], data["facts"], data.get("connected_timeout")
     index, presence = entries.index(decision), facts["presence"]
     if presence == Presence.CONNECTED:
@@ -259,19 +324,22 @@ def _describe_connection(data: TurnData, decision: Entry) -> Iterator[str]:
     if facts["disconnects"] > 1:
         yield f"The service lost contact with the player {facts['disconnects']} times in this turn."
 
-    events = (entry for entry in entries[index + 1 :] if entry["kind"] == "event")
-    unchanged = None, presence, Presence.UNKNOWN
-    late = next((event for event in events if event.get("presence") not in unchanged), None)
-    if late is not None:
-        change = _LATE_CHANGES.get(late["type"], "A disconnect")
-        yield f"{change} was reported {_format_late_arrival(late['arrival'], decision)}."
-        if late["connected"] and elapsed(late["time"], decision["deadline"]) >= 0:
+
+def _describe_late_change(
+    data: TurnData, decision: Entry, *, has_late_disconnect: bool
+) -> Iterator[str]:
+    """Describe the change of the player's presence that came too late for the decision."""
+    if (late := find_late_change(data)) is None:
+        if data["facts"]["presence"] == Presence.DISCONNECTED:
+            yield "No later reconnect is recorded for this turn."
+    elif late.is_return or not has_late_disconnect:
+        change = _LATE_CHANGES.get(late.trigger, "A disconnect")
+        yield f"{change} was reported {_format_late_arrival(late.arrival, decision)}."
+        if late.is_return and late.time <= decision["deadline"]:
             yield (
-                f"The gateway dated it {format_time_of_day(late['time'])}, within the deadline,"
-                " but it was behind the timeout in the service's queue."
+                f"The gateway dated it {format_time_of_day(late.time)}, within the deadline,"
+                " but its report reached the service after the timeout."
             )
-    elif presence == Presence.DISCONNECTED:
-        yield "No later reconnect is recorded for this turn."
 
 
 def _describe_connected(data: TurnData, entries: list[Entry]) -> Iterator[str]:
@@ -325,7 +393,7 @@ def _describe_disconnect(data: TurnData, entries: list[Entry]) -> str:
     if (time := data["facts"]["disconnected_at"]) is None:
         return "The engine reported the player as disconnected when the turn started."
     if data["facts"]["lost_to_gateway"]:
-        return f"The player's gateway failed at about {_format_disconnect_time(data)}."
+        return f"The player's gateway failed or stopped at about {_format_disconnect_time(data)}."
     reports = (
         entry
         for entry in entries
@@ -387,6 +455,9 @@ def _describe_postponements(data: TurnData, ending: Ending) -> Iterator[str]:
     if extra and extra["transition_id"].endswith(_MINIMUM_TIME) and extra["until"]:
         until = format_time_of_day(extra["until"])
         yield f"A reconnect shortly before the turn ended gave the player until {until} to act."
+    for entry in entries:
+        if entry["kind"] == "cut_off" and not ending.precedes(entry["at"]):
+            yield f"The player was cut off, so the turn's clock stopped {describe_stop(entry)}."
     if was_paused(entries):
         yield "The table was paused during the turn, which stopped its clock."
 
@@ -397,6 +468,12 @@ def _describe_totals(data: TurnData, ending: Ending) -> Iterator[str]:
         yield "The turn was impaired, so it got the most time that the policy allows, uncharged."
     if extra := count_extra_ms(data, ending) * MILLISECOND:
         yield f"The report counts {format_duration(extra)} of extra time for this turn."
+
+
+def describe_stop(entry: Entry) -> str:
+    """State how long a turn's clock stops for a player who was cut off, and from when."""
+    length = format_duration(entry["stop_ms"] * MILLISECOND)
+    return f"for {length} from {format_time_of_day(entry['start'])}"
 
 
 def describe_outage(entry: Entry) -> str:
@@ -420,19 +497,29 @@ def _had_grace_period(entries: list[Entry]) -> bool:
     return not extra["transition_id"].endswith(_MINIMUM_TIME)
 
 
-def _describe_delivery(decision: Entry, ending: Ending) -> Iterator[str]:
+def _describe_delivery(entries: list[Entry], decision: Entry, ending: Ending) -> Iterator[str]:
     delay = decision["late_ms"] * MILLISECOND
-    if delay >= _NOTABLE_DECISION_DELAY:
+    if delay >= NOTABLE_DELAY:
         yield f"The service issued the decision {format_duration(delay)} late."
+    if ending.is_held:
+        wait = format_duration(elapsed(decision["deadline"], ending.at))
+        deadline = format_time_of_day(decision["deadline"])
+        yield f"The service's deadline was {deadline}, and the engine acted {wait} after it."
+        later = {e.get("type") for e in entries[entries.index(decision) :] if e["kind"] == "event"}
+        for trigger, name in _MISSED_EVENTS.items():
+            if trigger in later:
+                yield f"The engine reported {name}, which arrived after the decision."
     if ending.how is How.UNCONFIRMED:
         yield "No engine has confirmed that it applied the decision."
     elif ending.how is How.APPLIED:
         time = format_time_of_day(ending.reported_at)
-        yield f"The engine confirmed the decision{_action_suffix(ending)} at {time}."
+        yield f"The engine confirmed the decision{format_applied(ending)} at {time}."
 
 
-def _action_suffix(ending: Ending) -> str:
-    return f" ({ending.action})" if ending.action else ""
+def format_applied(ending: Ending) -> str:
+    """Format the action and the card that the engine reported, as a suffix in parentheses."""
+    words = " ".join(filter(None, (ending.action, ending.card)))
+    return f" ({words})" if words else ""
 
 
 def _format_arrival(event: Entry) -> str:

@@ -10,7 +10,9 @@ from enum import StrEnum
 from itertools import pairwise
 from typing import Any, NamedTuple
 
-from statecharts.base.states import State, Trigger
+from statecharts.admission import Admission
+from statecharts.base.states import Signal, State, Trigger
+from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.policies.rules import is_name_of
 
 Entry = Mapping[str, Any]
@@ -19,6 +21,9 @@ ACKNOWLEDGED = ("decision", "player", "engine", "fallback")
 """The values of `Ending.by` for which the engine has reported an action."""
 REPLACED = ("player", "engine", "fallback", Trigger.TURN_CANCELLED.value)
 """The values of `Ending.by` that show that a decision was not applied."""
+NOTABLE_DELAY = SECOND
+"""A decision that is issued and applied within this time is dated at its deadline."""
+_CLOSINGS = {item.id for item in Admission if item.signal in {Signal.CLOSE, Signal.START}}
 
 
 class How(StrEnum):
@@ -34,7 +39,7 @@ class How(StrEnum):
     NO_ACTION = "no_action"
     """The turn closed without a report of an action, for example because the hand ended."""
     UNCOVERED = "uncovered"
-    """The service left the turn to the engine."""
+    """The service left the turn to the engine, which has not reported how it ended."""
     UNCONFIRMED = "unconfirmed"
     """The record stops before the turn closed."""
 
@@ -54,7 +59,11 @@ class Ending(NamedTuple):
     action: str | None = None
     """The engine's name for its action, if it gave one."""
     reason: str | None = None
-    """Why the turn closed without an action, or was left to the engine."""
+    """Why the turn closed without an action."""
+    card: str | None = None
+    """The card that the engine discarded, if it named one."""
+    uncovered: str | None = None
+    """Why the service left the turn to the engine, if it did."""
 
     @property
     def is_action(self) -> bool:
@@ -64,7 +73,7 @@ class Ending(NamedTuple):
     @property
     def is_engine_timed(self) -> bool:
         """Whether the engine's timer was in charge, so the service's clock meant nothing."""
-        return self.is_shadow or self.how in {How.ENGINE, How.FALLBACK}
+        return self.is_shadow or bool(self.uncovered) or self.how in {How.ENGINE, How.FALLBACK}
 
     @property
     def is_before_decision(self) -> bool:
@@ -75,6 +84,21 @@ class Ending(NamedTuple):
     def awaited_decision(self) -> Entry | None:
         """The decision, if the table waited for it. Otherwise its deadline and rule are false."""
         return None if self.is_engine_timed or self.is_before_decision else self.decision
+
+    @property
+    def is_held(self) -> bool:
+        """Whether the engine applied the decision so late that the deadline misdates the action.
+
+        A client waits until the deadline that it last showed to the player.
+        """
+        if self.decision is None or self.how is not How.APPLIED:
+            return False
+        return from_rfc3339(self.at) - from_rfc3339(self.decision["deadline"]) >= NOTABLE_DELAY
+
+    @property
+    def has_other_card(self) -> bool:
+        """Whether the engine discarded another card than the decision's."""
+        return self.decision is not None and self.card not in {None, self.decision.get("card")}
 
     def precedes(self, time: str) -> bool:
         """Return whether the turn had already ended at the table at an RFC 3339 time."""
@@ -93,28 +117,35 @@ def find_decision(entries: Sequence[Entry]) -> Entry | None:
     return next((entry for entry in entries if entry["kind"] == "decision"), None)
 
 
+def find_uncovered(entries: Sequence[Entry]) -> Entry | None:
+    """Return the entry with which the service left a turn to the engine, if it did."""
+    return next((entry for entry in entries if entry["kind"] == "uncovered"), None)
+
+
 def find_ending(entries: Sequence[Entry]) -> Ending:
     """Return how a turn ended, given the entries of its timeline."""
     decision, opening = find_decision(entries), find_opening(entries)
     is_shadow = bool(opening and opening["payload"].get("shadow"))
     ending = Ending(How.UNCONFIRMED, decision, is_shadow)
+    if decision is None and (notice := find_uncovered(entries)):
+        ending = ending._replace(how=How.UNCOVERED, uncovered=notice["reason"])
+        events = (entry for entry in entries[entries.index(notice) :] if entry["kind"] == "event")
+        closing = next((event for event in events if event["transition_id"] in _CLOSINGS), None)
+        return _close(ending, closing) if closing else ending
     for cause, entry in pairwise([{}, *entries]):
         if entry["kind"] == "transition" and entry["to"] == State.IDLE:
-            ending = _close(ending, entry, cause if cause.get("type") == entry["trigger"] else None)
-            break
-    uncovered = next((entry for entry in entries if entry["kind"] == "uncovered"), None)
-    if uncovered and decision is None:
-        return ending._replace(how=How.UNCOVERED, reason=uncovered["reason"])
+            if cause.get("type") == entry["trigger"]:
+                return _close(ending, cause)
+            ending = ending._replace(at=entry["at"], reported_at=entry["at"])
+            return ending._replace(how=How.NO_ACTION, by=entry["trigger"], reason=entry["reason"])
     return ending
 
 
-def _close(ending: Ending, transition: Entry, event: Entry | None) -> Ending:
-    """Add the transition that closed a turn, and the event that caused it, if any."""
-    at = event["effective_time"] if event else transition["at"]
-    ending = ending._replace(at=at, reported_at=transition["at"])
-    if event is None or event["type"] != Trigger.TURN_ACTED:
-        by, reason = transition["trigger"], (event or transition)["reason"]
-        return ending._replace(how=How.NO_ACTION, by=by, reason=reason)
+def _close(ending: Ending, event: Entry) -> Ending:
+    """Add the event that closed a turn."""
+    ending = ending._replace(at=event["effective_time"], reported_at=event["arrival"])
+    if event["type"] != Trigger.TURN_ACTED:
+        return ending._replace(how=How.NO_ACTION, by=event["type"], reason=event["reason"])
     by, action, decision = event["payload"]["by"], event["payload"].get("action"), ending.decision
     if by != "decision":
         how = How(by)
@@ -123,4 +154,6 @@ def _close(ending: Ending, transition: Entry, event: Entry | None) -> Ending:
     else:
         is_same = action is None or is_name_of(action, decision["action"])
         how = How.APPLIED if is_same else How.OTHER_ACTION
-    return ending._replace(how=how, by=by, action=action)
+        # The engine's clock may be behind, but a response follows the decision.
+        ending = ending._replace(at=max(ending.at, decision["deadline"]))
+    return ending._replace(how=how, by=by, action=action, card=event["payload"].get("card"))

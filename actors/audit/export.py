@@ -18,7 +18,7 @@ from statecharts.base.time import to_rfc3339
 
 _COLUMNS = [column.name for column in records.c if column.name not in {"turn_key", "prev_hash"}]
 _FIELDS = ["player_id" if name == "player_ref" else name for name in _COLUMNS]
-_TIMES = ("time", "started_at", "decided_at", "pruned_before")
+_TIMES = ("time", "started_at", "decided_at", "disconnected_at", "returned_at", "pruned_before")
 _FORMULA_PREFIXES = tuple("=+-@'\uff1d\uff0b\uff0d\uff20")
 """Includes the full-width forms, and the apostrophe so that escaping can be reversed."""
 

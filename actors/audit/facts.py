@@ -14,6 +14,9 @@ from statecharts.model.presence import Presence
 from statecharts.policies.rules import Action
 
 Event = Mapping[str, Any]
+HIDDEN_CARD = "[hidden until the hand ends]"
+HIDDEN_OTHER_CARD = "[another card, hidden until the hand ends]"
+"""Stands for a discarded card that is not the decision's."""
 
 
 class Decision(NamedTuple):
@@ -34,6 +37,16 @@ def find_start(data: Event) -> str:
     """Return when a turn started at the table. If reported late, its clock started afterwards."""
     opening = find_opening(data["entries"])
     return str(min(data["started_at"], opening["time"]) if opening else data["started_at"])
+
+
+def find_time(data: Event) -> str:
+    """Return when the last thing in a timeline happened: its closing, its decision or its start.
+
+    The record's own time is when the service learned of that, which can be an outage later.
+    """
+    ending = find_ending(data["entries"])
+    time = ending.at or (ending.decision["deadline"] if ending.decision else "")
+    return max(time, find_start(data))
 
 
 def find_earlier_disconnect(data: Event, ending: Ending) -> str | None:
@@ -86,7 +99,7 @@ def has_no_session(data: Event) -> bool:
 
 
 def extract_facts(event: Event) -> dict[str, Any]:
-    """Return the derived columns for a timeline, decision, late disconnect or state change.
+    """Return the derived columns for a timeline, decision, late report or state change.
 
     A malformed record raises `LookupError`, `TypeError` or `ValueError`.
     """
@@ -95,7 +108,7 @@ def extract_facts(event: Event) -> dict[str, Any]:
     ending = find_ending(entries)
     decision = ending.decision or data
     choice = {} if ending.is_before_decision else decision
-    facts = data.get("facts") or {}  # only the timeline of a covered turn has them
+    facts = {} if ending.uncovered else data.get("facts") or {}  # The report judges the policy.
     presence, extra_ms = facts.get("presence"), count_extra_ms(data, ending)
     is_protected = (
         choice.get("action") == Action.ALL_IN
@@ -115,6 +128,7 @@ def extract_facts(event: Event) -> dict[str, Any]:
         "decided_at": from_rfc3339(decision["deadline"]) if "deadline" in decision else None,
         "ended_by": ending.by,
         "shadow": int(ending.is_shadow),
+        "uncovered": ending.uncovered,
         "rule": choice.get("rule"),
         "action": choice.get("action"),
         "gateway": process_name(data["gateway"]) if "gateway" in data else None,

@@ -14,15 +14,18 @@ from actors.audit.answer import (
     UNCOVERED_REASONS,
     TurnData,
     describe_late_disconnect,
+    describe_late_reconnect,
     describe_outage,
+    describe_stop,
     elapsed,
     explain_sentences,
+    format_applied,
     session_name,
 )
 from actors.audit.ending import Ending, Entry, How, find_ending
-from actors.audit.facts import Decision, Event, find_start
+from actors.audit.facts import Decision, Event, find_start, find_time
 from actors.audit.reply import write_reply
-from actors.timeline import late_disconnects
+from actors.timeline import late_reports
 from actors.timeline.timeline import Payload
 from statecharts.base.formatting import (
     escape_unprintable,
@@ -108,8 +111,9 @@ def _summary_fields(record: Event, *, verbose: bool) -> Iterator[tuple[str, str]
     data = record["data"]
     policy = data["policy"]["name"]
     yield "Player", f"{data['player_id']} at table {data['table_id']}, seat {data['seat']}"
-    yield "Turn", f"{data['turn_id']} of hand {data['hand_id']}, {record['time'][:10]}"
-    yield "Policy", f"{policy} (digest {data['policy']['digest']})" if verbose else policy
+    yield "Turn", f"{data['turn_id']} of hand {data['hand_id']}, {find_time(data)[:10]}"
+    if digest := data["policy"]["digest"]:  # A refused turn has none.
+        yield "Policy", f"{policy} (digest {digest})" if verbose else policy
     if decision := find_ending(data["entries"]).awaited_decision:
         yield "Rule", _format_rule(decision)
     if reply := write_reply(data):
@@ -148,7 +152,7 @@ def _format_timeline(record: Event, *, verbose: bool) -> Iterator[Line]:
         yield Line(text.rstrip(), row.style, _DETAILS_COLUMN)
         if verbose:
             yield from _format_raw_fields(entry)
-    if find_ending(entries).is_engine_timed:
+    if find_ending(entries).is_engine_timed and any(entry.get("until") for entry in entries):
         yield Line("These timers are the service's. They did not apply at the table.", "dim")
     ignored = sum(entry.get("verdict") == "ignored" for entry in entries)
     if ignored and not verbose:
@@ -186,15 +190,26 @@ def _build_row(entry: Entry, data: TurnData) -> _Row | None:
             label = "Shadow decision" if find_ending(data["entries"]).is_shadow else "Decision"
             row = _Row(label, _add_allowances(_format_action(entry), entry), "bold red")
         case "outage":
-            details = f"{describe_outage(entry)}, {_format_new_deadline(entry['until'])}"
-            row = _Row("Clock adjusted", details, "magenta")
+            row = _outage_row(entry, data)
+        case "cut_off":
+            row = _Row("Player cut off", f"the clock stops {describe_stop(entry)}", "magenta")
         case "advice":
             row = _Row("Advice to engine", _format_advice(entry))
         case "uncovered":
             row = _Row("Left to engine", UNCOVERED_REASONS.get(entry["reason"], entry["reason"]))
-        case late_disconnects.ENTRY_KIND:
+        case late_reports.DISCONNECT:
             row = _Row("Late disconnect", describe_late_disconnect(entry), "yellow")
+        case late_reports.RECONNECT:
+            row = _Row("Late reconnect", describe_late_reconnect(entry), "yellow")
     return row
+
+
+def _outage_row(entry: Entry, data: TurnData) -> _Row:
+    if find_ending(data["entries"]).uncovered and entry["until"] is None:  # There was no clock.
+        start, end = (format_time_of_day(entry[name]) for name in ("start", "end"))
+        return _Row("Outage or handover", f"from {start} to {end}", "magenta")
+    details = f"{describe_outage(entry)}, {_format_new_deadline(entry['until'])}"
+    return _Row("Clock adjusted", details, "magenta")
 
 
 def _event_row(entry: Entry, data: TurnData) -> _Row:
@@ -296,11 +311,11 @@ def format_decision(decision: Decision) -> str:
 
 
 def _format_response(ending: Ending) -> str:
-    action = f" ({ending.action})" if ending.action else ""
+    action = format_applied(ending)
     time, unapplied = format_time_of_day(ending.at), "shadow" if ending.is_shadow else "unapplied"
     match ending.how:
         case How.APPLIED:
-            return f"applied at {format_time_of_day(ending.reported_at)}"
+            return f"applied{action if ending.has_other_card else ''} at {time}"
         case How.OTHER_ACTION:
             return f"answered with an action{action} at {time}"
         case How.PLAYER | How.ENGINE | How.FALLBACK:

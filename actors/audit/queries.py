@@ -16,11 +16,11 @@ import sqlalchemy as sa
 
 from actors.audit.database import skipped_records
 from actors.audit.ending import ACKNOWLEDGED, find_decision, find_ending
-from actors.audit.facts import Decision, Event
+from actors.audit.facts import HIDDEN_CARD, HIDDEN_OTHER_CARD, Decision, Event
 from actors.audit.records import MALFORMED, Row, invalid_record, load_records, skip
 from actors.audit.schema import Kind, players, records, state
 from actors.audit.turns import check_explainable, load_turns
-from actors.timeline.late_disconnects import ENTRY_KIND
+from actors.timeline.late_reports import DISCONNECT
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339, to_rfc3339
@@ -30,7 +30,6 @@ T = TypeVar("T")
 
 Condition = sa.ColumnElement[bool]
 _ID_FIELDS = ("turn", "hand", "player", "table")
-HIDDEN_CARD = "[hidden until the hand ends]"
 _MAX_GAPS_SHOWN = 10
 _MAX_EVENTS_SHOWN = 5
 _other = records.alias("other")
@@ -48,13 +47,15 @@ def _rank(table: sa.FromClause) -> sa.Tuple:
 
 _SKIPPED = sa.bindparam("skipped", type_=sa.BigInteger, expanding=True, literal_execute=True)
 _SIBLING = _SAME_TURN & (_other.c.kind == records.c.kind)
-_IS_FIRST_RECORD = ~sa.exists().where(
-    _SIBLING, _other.c.seq < records.c.seq, _other.c.seq.not_in(_SKIPPED)
-)
+_EARLIER_SIBLING = _SIBLING & (_other.c.seq < records.c.seq) & _other.c.seq.not_in(_SKIPPED)
 IS_BEST_RECORD = ~sa.exists().where(_SIBLING, _rank(_other) > _rank(records))
 """Selects one record of each kind per turn: the most complete, and then the first written."""
 IS_LIVE = ~sa.exists().where(
-    _SAME_IDS, _other.c.shadow > 0, records.c.time.between(_other.c.started_at, _other.c.time)
+    _SAME_IDS,
+    _other.c.shadow > 0,
+    _other.c.started_at <= records.c.time,
+    # An outage can move a deadline after the engine has ended the turn, but before it is reported.
+    (records.c.time <= _other.c.time) | (records.c.seq < _other.c.seq),
 )
 """Leaves out the decisions and moved deadlines of shadow turns, which only a timeline marks."""
 
@@ -170,12 +171,12 @@ def find_turns(
 
     Args:
         db: The transaction.
-        turns: The filter. It applies to a turn's first timeline, which no later record can change.
-            Its time is that of the decision or, without one, of the turn's end.
+        turns: The filter. Its time range may hold the turn's decision, or its end at the table. A
+            turn that was left to the engine at its start is also found by that time.
         limit: The page size.
         before: The `next` cursor of the previous page.
     """
-    query = _select(Kind.TURN).where(_IS_FIRST_RECORD)
+    query = _select(Kind.TURN).where(_represents_turn(turns))
     if before is not None:
         query = query.where(sa.tuple_(records.c.time, records.c.seq) < tuple(before))
     found = {
@@ -190,6 +191,19 @@ def find_turns(
     for turn in combined:
         hide_cards(db, turn["data"])
     return Page(combined, page[-1] if len(found) > limit else None)
+
+
+def _represents_turn(turns: TurnFilter) -> Condition:
+    """Select a turn's first record in a time range, so that each turn is listed once.
+
+    A later record must not date a turn that has ended, nor link it to an erased or another player.
+    """
+    since, until, time = turns.since, turns.until, _other.c.time
+    is_in_range = sa.and_(
+        sa.true() if since is None else time >= since, sa.true() if until is None else time < until
+    )
+    is_final = _other.c.ended_by.is_not(None) | (_other.c.player_ref != records.c.player_ref)
+    return ~sa.exists().where(_EARLIER_SIBLING, is_in_range | is_final)
 
 
 @_repeat_after_skips
@@ -212,11 +226,15 @@ def find_decisions(
     stored = _read(db, query.where(*turns.conditions()).limit(limit))
     loaded, decisions = load_turns(db, {row["turn_key"] for row, _ in stored}), []
     for row, event in stored:
-        timelines = (turn["data"]["entries"] for turn in loaded[row["turn_key"]].values())
+        timelines = (turn["data"] for turn in loaded[row["turn_key"]].values())
         deadline = event["data"]["deadline"]
-        own = (t for t in timelines if (find_decision(t) or {}).get("deadline") == deadline)
-        entries: list[Event] = next(own, [])
-        late = next((entry for entry in entries if entry["kind"] == ENTRY_KIND), None)
+        own = (
+            t for t in timelines if (find_decision(t["entries"]) or {}).get("deadline") == deadline
+        )
+        timeline: dict[str, Any] = next(own, {"entries": []})
+        hide_cards(db, timeline)
+        entries = timeline["entries"]
+        late = next((entry for entry in entries if entry["kind"] == DISCONNECT), None)
         hide_cards(db, event["data"])
         decisions.append(Decision(event, find_ending(entries), late))
     return decisions
@@ -229,7 +247,7 @@ def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> li
 
 @_repeat_after_skips
 def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
-    """Describe the latest refused events. A turn whose start was refused has no other record."""
+    """Describe the latest refused events. A refused start has no timeline until its turn ends."""
     query = _select(Kind.REFUSAL).limit(_MAX_EVENTS_SHOWN)
     found = {
         Cursor(row["time"], row["seq"]): event
@@ -311,5 +329,8 @@ def hide_cards(db: sa.Connection, data: dict[str, Any]) -> None:
     since = from_rfc3339(data.get("started_at") or data["deadline"])
     hand = TurnFilter(table=data["table_id"], hand=data["hand_id"], since=since)
     if not _load(db, Kind.HAND_END, *hand.conditions(), limit=1):
+        # An answer must not give the decision's reason for a card that it did not name.
+        ending = find_ending(data.get("entries", ()))
         for item, key in places:
-            item[key] = HIDDEN_CARD
+            is_other = ending.has_other_card and "by" in item
+            item[key] = HIDDEN_OTHER_CARD if is_other else HIDDEN_CARD

@@ -19,9 +19,9 @@ import yaml
 
 from actors.audit.chain import Record, decompress, find_players, load_bodies, record_hash
 from actors.audit.database import ArchiveError, skipped_records
-from actors.audit.facts import Event, extract_facts
+from actors.audit.facts import Event, extract_facts, find_time
 from actors.audit.schema import BOUNDS, Kind, records
-from actors.timeline import audit_messages, gaps, hands, late_disconnects, shadow, timeline
+from actors.timeline import audit_messages, gaps, hands, late_reports, shadow, timeline
 from statecharts.base.digests import digest128
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
@@ -34,7 +34,8 @@ Row = Mapping[Any, Any]
 
 _KINDS = {
     timeline.TYPE: Kind.TURN,
-    late_disconnects.TYPE: Kind.LATE_DISCONNECT,
+    late_reports.DISCONNECT_TYPE: Kind.LATE_DISCONNECT,
+    late_reports.RECONNECT_TYPE: Kind.LATE_RECONNECT,
     shadow.TYPE: Kind.COMPARISON,
     gaps.TYPE: Kind.GAP,
     hands.HAND_END: Kind.HAND_END,
@@ -71,6 +72,7 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
         "disconnected_at": str,
         "missed": str,
     },
+    Kind.LATE_RECONNECT: {**_IDS, "started_at": str, "gateway": str, "reconnected_at": str},
     Kind.COMPARISON: {**_IDS, "policy": dict, "result": str, "returned": bool, "revision": int},
     Kind.MOVED_DEADLINE: {**_IDS, "to": str, "until": object},
     Kind.REFUSAL: {"turn_id": str, "code": str, "detail": str},
@@ -253,11 +255,15 @@ def _own_columns(kind: Kind, data: Event) -> dict[str, Any]:
         if _find_digest(data["text"]) != data["digest"]:
             raise ValueError("the policy's text does not match its digest")
         row["id"] = data["digest"]
+    if kind is Kind.TURN:
+        row["time"] = from_rfc3339(find_time(data))
     if kind is Kind.DECISION:
         row |= {"time": from_rfc3339(data["deadline"]), "late_ms": data["late_ms"]}
     if kind is Kind.COMPARISON:
         row |= {"comparison": data["result"], "engine_action": data["engine_action"]}
         row |= {"returned": int(data["returned"]), "entry_count": data["revision"]}
+        for name in ("disconnected_at", "returned_at"):
+            row[name] = data.get(name) and from_rfc3339(data[name])
         pot = data["pot_big_blinds"]
         row |= {"shadow": 1, "wait_ms": data["wait_ms"]}
         row["pot"] = None if pot is None else round((Decimal(pot) * 100).min(_MAX_POT).max(0))

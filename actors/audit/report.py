@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 import sqlalchemy as sa
 
+from actors.audit.answer import NOT_COVERED
 from actors.audit.chain import ERASED
 from actors.audit.ending import REPLACED
 from actors.audit.queries import IS_BEST_RECORD, Condition, TurnFilter, coverage
@@ -25,7 +26,11 @@ _PLAYER = sa.func.coalesce(players.c.player_id, ERASED).label("player_id")
 _WITH_PLAYERS = records.outerjoin(players, players.c.ref == _COLUMN.player_ref)
 _IS_LIVE = (_COLUMN.kind == Kind.TURN) & (_COLUMN.shadow == 0)
 _IS_SHADOW = (_COLUMN.kind == Kind.TURN) & (_COLUMN.shadow > 0)
-_IS_UNCOVERED = _COLUMN.ended_by.is_(None) & _COLUMN.decided_at.is_(None)
+_IS_UNCOVERED = _COLUMN.uncovered.is_not(None)
+_IS_FALLBACK = (_COLUMN.ended_by == "fallback") & sa.func.coalesce(_COLUMN.uncovered, "").not_in(
+    NOT_COVERED
+)
+"""A client also reports a fallback for every timeout of a turn that the policy does not cover."""
 _IS_TIMEOUT = _COLUMN.kind == Kind.COMPARISON
 _IS_AUTOMATIC = _COLUMN.rule.is_not(None) & sa.func.coalesce(_COLUMN.ended_by, "").not_in(REPLACED)
 _timeline = records.alias("timeline")
@@ -56,7 +61,8 @@ class ShadowReport:
             decision, or until the player was back.
         longest_wait_ms: The longest of those waits.
         acted_late: The turns that a player played after the policy's decision.
-        examples: The ids, `started_at`, `pot`, `returned` and `wait_ms` of turns among `cut_off`.
+        examples: The ids, `started_at`, `pot`, `returned` and `wait_ms` of turns among `cut_off`,
+            with the times `disconnected_at`, `cut_off_at` and `returned_at` where they are known.
             Players who were back in time come first, and then the largest pots.
         actions: The `count` of timeouts by `comparison`, `engine_action`, and the policy's `action`
             and `rule`, most frequent first. Each of the last three may be None.
@@ -98,7 +104,8 @@ class Report:
         extra_time: The `turns` with extra time, `returned` and `extra_ms` by `player_id`, most
             time first. This and `protection` leave out impaired turns.
         protection: The `count` of turns with all-in protection by `player_id`, most first.
-        fallbacks: The turns that an engine ended with its fallback, because no decision reached it.
+        fallbacks: The turns that an engine ended with its fallback, because no decision reached it,
+            other than those that the policy does not cover.
         shadow: The comparison with the engines' own timeouts, if there were shadow turns.
     """
 
@@ -177,7 +184,7 @@ def build_report(
         late_disconnects=period.count_by(is_late, _COLUMN.gateway),
         extra_time=period.rank_players(has_extra, top, turns, returned, _sum(_COLUMN.extra_ms)),
         protection=period.rank_players(_IS_LIVE & (_COLUMN.protected > 0), top, _COUNT),
-        fallbacks=period.count(_IS_LIVE & (_COLUMN.ended_by == "fallback")),
+        fallbacks=period.count(_IS_LIVE & _IS_FALLBACK),
         shadow=_compare_timeouts(period, top),
     )
 
@@ -216,15 +223,17 @@ def _compare_timeouts(period: _Period, top: int) -> ShadowReport | None:
 
 def _find_examples(period: _Period, top: int) -> Iterator[dict[str, Any]]:
     ids = _COLUMN.table_id, _COLUMN.hand_id, _COLUMN.turn_id, _PLAYER
+    cut_off_at = _COLUMN.time.label("cut_off_at")
+    times = _COLUMN.started_at, _COLUMN.disconnected_at, cut_off_at, _COLUMN.returned_at
     query = (
-        sa.select(*ids, _COLUMN.started_at, _COLUMN.pot, _COLUMN.returned, _COLUMN.wait_ms)
+        sa.select(*ids, *times, _COLUMN.pot, _COLUMN.returned, _COLUMN.wait_ms)
         .select_from(_WITH_PLAYERS)
         .where(_IS_TIMEOUT, _COLUMN.comparison == ComparisonResult.CUT_OFF)
         .order_by(_COLUMN.returned.desc(), _COLUMN.pot.desc().nulls_last(), _COLUMN.seq)
     )
     for row in period.fetch(query.limit(top)):
-        start, pot = to_rfc3339(row["started_at"]), _format_pot(row["pot"])
-        yield {**row, "started_at": start, "pot": pot, "returned": bool(row["returned"])}
+        dates = {time.name: row[time.name] and to_rfc3339(row[time.name]) for time in times}
+        yield {**row, **dates, "pot": _format_pot(row["pot"]), "returned": bool(row["returned"])}
 
 
 def _summarize(shadow: ShadowReport) -> Iterator[str]:

@@ -13,11 +13,12 @@ REVISION = "0001"
 
 
 class Kind(StrEnum):
-    """The kinds of record. The first six concern one turn."""
+    """The kinds of record. The first seven concern one turn."""
 
     TURN = "turn"
     DECISION = "decision"
     LATE_DISCONNECT = "late_disconnect"
+    LATE_RECONNECT = "late_reconnect"
     COMPARISON = "comparison"
     MOVED_DEADLINE = "moved_deadline"
     REFUSAL = "refusal"
@@ -46,6 +47,7 @@ _TIMES = 0, 221_845_392_000_000_000  # the years 1970 to 8999
 _AMOUNTS = -(10**12), 10**12
 BOUNDS = {
     **dict.fromkeys(("time", "started_at", "decided_at", "pruned_before"), _TIMES),
+    **dict.fromkeys(("disconnected_at", "returned_at"), _TIMES),
     **dict.fromkeys(("late_ms", "extra_ms", "pot", "wait_ms"), _AMOUNTS),
 }
 """Limits that the database enforces, or one row could overflow the report's dates and sums."""
@@ -75,6 +77,7 @@ records = sa.Table(
     sa.Column("rule", EscapedText),
     sa.Column("ended_by", EscapedText),
     sa.Column("shadow", sa.Integer),  # 1 if the engine's own timer was in charge
+    sa.Column("uncovered", EscapedText),  # why the turn was left to the engine
     sa.Column("disconnects", sa.Integer),
     sa.Column("returned", sa.Integer),  # 1 if the player came back in time
     sa.Column("late_ms", sa.BigInteger),
@@ -86,6 +89,8 @@ records = sa.Table(
     sa.Column("engine_action", EscapedText),
     sa.Column("pot", sa.BigInteger),  # in hundredths of a big blind
     sa.Column("wait_ms", sa.BigInteger),  # how much longer the policy would have waited
+    sa.Column("disconnected_at", sa.BigInteger),  # of a player whom a shadow turn cut off
+    sa.Column("returned_at", sa.BigInteger),
     sa.Column("pruned_before", sa.BigInteger),
     sa.Column("body", sa.LargeBinary, nullable=False),
     sa.Column("prev_hash", sa.LargeBinary, nullable=False),

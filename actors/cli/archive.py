@@ -55,7 +55,7 @@ from actors.worker.tasks import run_unless_stopped
 from actors.worker.telemetry.endpoint import listen, parse_address
 from actors.worker.telemetry.logs import create_logger
 from statecharts.base.digests import digest128
-from statecharts.base.formatting import escape_unprintable
+from statecharts.base.formatting import escape_unprintable, format_time_of_day
 
 DEFAULT_ARCHIVE = "seatwarden-archive.db"
 PROGRESS_SECONDS = 5
@@ -93,6 +93,9 @@ UserOption = Annotated[
     str | None,
     typer.Option(metavar="NAME", help="Your name, for the audit record. Default: your login name."),
 ]
+
+_UNLIMITED_WIDTH = 10_000
+"""Wrapping a table in a file would split its ids and times."""
 
 archive_app = typer.Typer(help="Keep audit records in a database.", no_args_is_help=True)
 
@@ -229,12 +232,23 @@ def _print_shadow(shadow: ShadowReport) -> None:
     examples = [
         {
             **{name: row[name] for name in ("table_id", "turn_id", "player_id", "pot")},
-            "returned": "yes" if row["returned"] else "no",
+            "lost": row["disconnected_at"] and format_time_of_day(row["disconnected_at"]),
+            "cut_off": f"{row['cut_off_at'][:10]} {format_time_of_day(row['cut_off_at'])}",
+            "returned": format_time_of_day(row["returned_at"]) if row["returned_at"] else "no",
             "wait": format_wait(row["wait_ms"]),
         }
         for row in shadow.examples
     ]
-    headers = "TABLE", "TURN", "PLAYER", "POT (BB)", "BACK IN TIME", "WAIT"
+    headers = (
+        "TABLE",
+        "TURN",
+        "PLAYER",
+        "POT (BB)",
+        "DISCONNECTED",
+        "CUT OFF (UTC)",
+        "BACK IN TIME",
+        "WAIT",
+    )
     _print_table("Examples of players cut off, for `seatwarden explain --turn`", headers, examples)
     _print_table(
         "Timeouts by action", ("RESULT", "ENGINE", "POLICY", "RULE", "COUNT"), shadow.actions
@@ -262,7 +276,10 @@ def _print_table(title: str, headers: tuple[str, ...], rows: Rows) -> None:
     for row in rows:
         table.add_row(*("-" if cell is None else escape_unprintable(cell) for cell in row.values()))
     if rows:
-        Console(markup=False, emoji=False).print(table)
+        console = Console(markup=False, emoji=False)
+        if not console.is_terminal:
+            console.width = _UNLIMITED_WIDTH
+        console.print(table)
     typer.echo()
 
 

@@ -103,7 +103,7 @@ def explain(
 def _find_turns(db: sa.Connection, turns: TurnFilter, limit: int, subject: str) -> list[Event]:
     missing = (
         f"no record found for {escape_unprintable(subject)}. Use the ids exactly as the engine sent"
-        " them. A turn has no timeline until it is decided or closed, or if its start was refused"
+        " them. A turn has no timeline until it is decided or closed"
     )
     found = queries.find_turns(db, turns, limit + 1).turns
     if len(found) <= limit:  # Otherwise this could scan years of a table's records.
@@ -143,6 +143,9 @@ def _latest(db: sa.Connection, newest_first: list[T], limit: int, missing: str) 
 
 def _print_policies(db: sa.Connection, found: list[Event], *, as_json: bool) -> None:
     for digest in dict.fromkeys(record["data"]["policy"]["digest"] for record in found):
+        if not digest:
+            typer.echo("A turn whose start was refused has no policy.", err=True)
+            continue
         if (text := queries.policy_text(db, digest)) is None:
             exit_with_error(f"the archive has no text for the policy {digest!r}", EXIT_FAILURE)
         lines = map(escape_unprintable, [f"--- # digest {digest}", *text.splitlines()])

@@ -13,7 +13,7 @@ from actors.console.views import Json
 from actors.policy import PolicyError, documents, scenarios
 from actors.policy.scenarios import Scenario
 from actors.shard.shard import Shard
-from actors.timeline.late_disconnects import LateDisconnect, merge
+from actors.timeline.late_reports import LateReport, merge
 from actors.timeline.recorder import AuditRecord, Recorder
 from actors.timeline.timeline import Timeline, entry_count
 from statecharts.base.states import Trigger
@@ -238,7 +238,7 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
 def _select_record(audit: list[AuditRecord], turn_id: str | None) -> Json | None:
     """Return the most complete record of a turn, by default of the one that closed last."""
     timelines = [item for item in audit if isinstance(item, Timeline)]
-    reports = [item.as_json() for item in audit if isinstance(item, LateDisconnect)]
+    reports = [item.as_json() for item in audit if isinstance(item, LateReport)]
     turn_id = turn_id or (timelines[-1].turn_id if timelines else None)
     records = [timeline.as_json() for timeline in timelines if timeline.turn_id == turn_id]
     return max((merge(record, reports) for record in records), key=entry_count, default=None)

@@ -8,8 +8,9 @@ import sqlalchemy as sa
 
 from actors.audit import queries
 from actors.audit.answer import explain_sentences, session_ids
+from actors.audit.connection import find_periods
 from actors.audit.ending import How, find_decision, find_ending
-from actors.audit.facts import Event, find_start
+from actors.audit.facts import Event, find_start, find_time
 from actors.audit.queries import Cursor, TurnFilter
 from actors.audit.records import MALFORMED, describe_skipped
 from actors.audit.reply import write_reply
@@ -24,6 +25,7 @@ NO_RECORD: Json = {
     "record": None,
     "started_at": None,
     "ending": None,
+    "connection": [],
     "explanation": [],
     "reply": None,
     "path": [],
@@ -88,7 +90,7 @@ def summarize_record(record: Event) -> Json:
         **{name: data[name] for name in (*ID_FIELDS, "seat")},
         "ending": _describe_ending(data),
         "late_ms": decision.get("late_ms"),
-        "at": decision.get("deadline", record["time"]),
+        "at": decision.get("deadline") or find_time(data),
         "open": False,
     }
 
@@ -102,8 +104,10 @@ def _describe_ending(data: Event) -> Json:
         "how": ending.how.value,
         "shadow": ending.is_shadow,
         "action": decision["action"] if decision else ending.action,
-        "rule": decision and decision["rule"],
-        "at": decision["deadline"] if decision else ending.at or None,
+        "card": ending.card or (decision and decision.get("card")),
+        "rule": decision["rule"] if decision and not ending.has_other_card else None,
+        "at": decision["deadline"] if decision and not ending.is_held else ending.at or None,
+        "uncovered": ending.uncovered,
     }
 
 
@@ -116,6 +120,7 @@ def describe_record(data: Event) -> Json:
         return description | {
             "started_at": find_start(data),
             "ending": _describe_ending(data),
+            "connection": [period._asdict() for period in find_periods(data)],
             "explanation": explain_sentences(data),
             "reply": write_reply(data),
             "rule_source": decision and describe_rule_source(decision["basis"], decision["clause"]),

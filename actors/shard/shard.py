@@ -240,12 +240,12 @@ class Shard:
 
     def _dispatch(self, event: Event, arrival: int, result: Result) -> Admission | None:
         """Apply an event to the state that seats share, and then to the actors that it affects."""
-        policy = self._resolve_policy(event)
         actors = self._store.register_arrival(event, arrival)
         if event.table_id:  # Whatever follows, the time of the last arrival has changed.
             result.changed.append(event.table_id)
         if event.seat is not None:
             result.changed.append((event.table_id, event.seat))
+        policy = self._resolve_policy(event)
         if not self._update_shared_state(event, arrival):
             result.steps += (self._ignore(actor.seat, event, arrival) for actor in actors)
             return Admission.DUPLICATE

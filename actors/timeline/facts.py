@@ -1,16 +1,31 @@
 """Work out a turn's `Facts`. They come from the seat, because a timeline may omit entries."""
 
-from actors.timeline.timeline import Facts
+from actors.timeline.timeline import EventEntry, Facts, Timeline
+from statecharts.base.digests import digest64
 from statecharts.base.time import MILLISECOND, Reading, to_rfc3339
 from statecharts.machine import Outcome
 from statecharts.model.presence import (
     Presence,
     Session,
+    Sessions,
     SessionStatus,
+    find_presence,
     last_ended_session,
 )
 from statecharts.model.seat import Seat
 from statecharts.model.step import Step
+
+_NO_FACTS = Facts(
+    presence=Presence.CONNECTED.value,
+    disconnects=0,
+    reconnects=0,
+    disconnected_at=None,
+    lost_to_gateway=False,
+    turn_time_ms=0,
+    elapsed_ms=0,
+    extra_time_ms=0,
+    impairment=None,
+)
 
 
 def find_facts(seat: Seat, used: Reading) -> Facts:
@@ -23,7 +38,7 @@ def find_facts(seat: Seat, used: Reading) -> Facts:
         counted = min(max(used, grace.extended_until), grace.end)
         if not turn.impairment and counted >= grace.start + grace.extension:
             extra_time = max(0, counted - turn_time)
-    session = _find_loss(seat) if turn.disconnects else None
+    session = _find_loss(seat.sessions, seat.player, seat.presence()) if turn.disconnects else None
     return Facts(
         presence=seat.presence().value,
         disconnects=turn.disconnects,
@@ -37,6 +52,20 @@ def find_facts(seat: Seat, used: Reading) -> Facts:
     )
 
 
+def find_uncovered_facts(seat: Seat, timeline: Timeline) -> Facts:
+    """Return the facts of a turn that was left to the engine. Only its connection is followed."""
+    start, player = timeline.entries[0], digest64(timeline.player_id)
+    engine_connected = start.payload.get("connected") if isinstance(start, EventEntry) else None
+    presence = find_presence(seat.sessions, player, engine_connected)
+    is_lost = presence is not Presence.CONNECTED
+    session = _find_loss(seat.sessions, player, presence) if is_lost else None
+    facts = (timeline.facts or _NO_FACTS).copy()
+    facts["presence"] = presence.value
+    facts["disconnected_at"] = to_rfc3339(session.since) if session else None
+    facts["lost_to_gateway"] = session is not None and _has_failed(session)
+    return facts
+
+
 def used_time(outcome: Outcome) -> Reading:
     """Return the reading at which a step ended the turn, without an action's time in transit."""
     seat, context = outcome.before, outcome.context
@@ -46,12 +75,11 @@ def used_time(outcome: Outcome) -> Reading:
     ).used
 
 
-def _find_loss(seat: Seat) -> Session | None:
+def _find_loss(sessions: Sessions, player: int, presence: Presence) -> Session | None:
     """Return the session that ended last, preferring one on a silent gateway."""
-    sessions = seat.sessions
-    if seat.presence() is Presence.UNKNOWN:
+    if presence is Presence.UNKNOWN:
         sessions = tuple(item for item in sessions if item.status is SessionStatus.SUSPENDED)
-    return last_ended_session(sessions, seat.player)
+    return last_ended_session(sessions, player)
 
 
 def _has_failed(session: Session) -> bool:

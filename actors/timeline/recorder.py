@@ -14,15 +14,16 @@ from actors.shard.snapshots import Key, SeatKey, ShardSnapshot
 from actors.timeline import turns
 from actors.timeline.gaps import Gap
 from actors.timeline.hands import DiscardHand, HandEnd, follow_hand
-from actors.timeline.late_disconnects import LateDisconnect
+from actors.timeline.late_reports import LateReport
 from actors.timeline.shadow import Comparison
 from actors.timeline.timeline import Timeline, empty_timeline
 from actors.timeline.turns import SeatRecording
 from statecharts.admission import Admission
 from statecharts.machine import Outcome
 from statecharts.messages.events import Event
+from statecharts.messages.payloads import DiscardTurn
 
-AuditRecord = Timeline | LateDisconnect | Comparison | HandEnd | Gap
+AuditRecord = Timeline | LateReport | Comparison | HandEnd | Gap
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,9 +66,8 @@ class Recorder:
                     self._record_outcome(step, recorded)
                 case TableEvent():
                     recorded.records.extend(self._follow_hand(step.event, step.at, step.date))
-                case Refusal() if (key := step.key) in self._seats and self._seats[key].timeline:
-                    turns.record_refusal(self._seats[key], step)
-                    recorded.changed.append(key)
+                case Refusal() if key := step.key:
+                    self._record_refusal(key, step, recorded)
                 case Abandonment() if recording := self._seats.get(step.key):
                     recorded.records.extend(turns.record_abandonment(recording, step))
                 case Eviction():
@@ -96,16 +96,31 @@ class Recorder:
         if (recording := self._seats.get(key)) is None:
             recording = self._seats[key] = SeatRecording()
         # A step that leaves the seat as it was still adds to these.
-        if recording.timeline or recording.timeouts or recording.shadows:
+        if recording.timeline or recording.uncovered or recording.timeouts or recording.shadows:
             recorded.changed.append(key)
         try:
             records = [*turns.record_step(recording, outcome, skip_uneventful=not self._all_turns)]
         except Exception as error:  # noqa: BLE001 - recording must never prevent a decision
-            recording.timeline, recording.shadows, records = None, (), []
+            recording.timeline = recording.uncovered = None
+            recording.shadows, records = (), []
             recorded.errors.append(error)
         recorded.records.extend(records)
         if outcome.admission is Admission.TURN_STARTED and isinstance(outcome.cause, Event):
             recorded.records.extend(self._follow_hand(outcome.cause, outcome.at, outcome.date))
+
+    def _record_refusal(self, key: SeatKey, step: Refusal, recorded: Recorded) -> None:
+        # A message that never reached the shard has created no seat, whose eviction frees this.
+        if step.event and key not in self._seats:
+            self._seats[key] = SeatRecording()
+        if (recording := self._seats.get(key)) is None:
+            return
+        turns.record_refusal(recording, step)
+        if recording.timeline or recording.uncovered:
+            recorded.changed.append(key)
+        if (event := step.event) and isinstance(event.data, DiscardTurn):
+            recorded.records.extend(
+                self._follow_hand(event, step.at, min(event.timestamp, step.at))
+            )
 
     def _follow_hand(self, event: Event, at: int, date: int) -> Iterator[HandEnd]:
         """Update the hand of an event's table, which the shard has already marked as changed."""

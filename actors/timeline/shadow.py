@@ -25,7 +25,7 @@ from statecharts.messages.outputs import to_cloudevent
 from statecharts.messages.payloads import TurnActed
 from statecharts.model import seat as seats
 from statecharts.model.context import ShardContext
-from statecharts.model.presence import Presence
+from statecharts.model.presence import Presence, last_ended_session
 from statecharts.model.seat import Seat
 from statecharts.model.step import TimerFired
 from statecharts.model.stored import Stored
@@ -60,6 +60,8 @@ class Finding(Stored, frozen=True):
     """When the policy would have decided."""
     returned_at: int | None = None
     """When a player who was cut off reconnected in time, if so. They then need no decision."""
+    disconnected_at: int | None = None
+    """When the last session of a player who was cut off had ended, if that was reported."""
 
 
 class Shadow(Stored, frozen=True):
@@ -73,6 +75,8 @@ class Shadow(Stored, frozen=True):
     finding: Finding | None = None
     """The finding of the latest record."""
     revision: int = 0
+    timed_out_at: int | None = None
+    """When the engine acted. `closed_at` is when its report arrived."""
 
 
 class Comparison(NamedTuple):
@@ -100,12 +104,15 @@ class Comparison(NamedTuple):
             "engine_action": shadow.engine_action,
             "result": finding.result.value,
             "returned": finding.returned_at is not None,
+            "disconnected_at": finding.disconnected_at and to_rfc3339(finding.disconnected_at),
+            "returned_at": finding.returned_at and to_rfc3339(finding.returned_at),
             "pot_big_blinds": in_big_blinds(turn.stakes.pot, turn.stakes.big_blind),
             "wait_ms": max(0, waited_until - shadow.closed_at) // MILLISECOND,
             **_encode_decision(finding),
         }
         id_ = digest128(TYPE, *identity)
-        return to_cloudevent(TYPE, id_, shadow.closed_at, f"{table_id}/{number}", data)
+        time = max(shadow.timed_out_at or shadow.closed_at, turn.date)
+        return to_cloudevent(TYPE, id_, time, f"{table_id}/{number}", data)
 
 
 def _encode_decision(finding: Finding) -> dict[str, Any]:
@@ -169,7 +176,8 @@ def _step_all(shadows: tuple[Shadow, ...], outcome: Outcome) -> Iterator[tuple[S
             yield shadow, False
     if is_engine_timeout(outcome):
         seat = replace(outcome.before, closed_turns=())
-        yield Shadow(seat, outcome.at, event.payload(TurnActed).action), True
+        action = event.payload(TurnActed).action
+        yield Shadow(seat, outcome.at, action, timed_out_at=outcome.date), True
 
 
 def _advance(shadow: Shadow, before: float, context: ShardContext) -> Shadow:
@@ -189,16 +197,27 @@ def _judge(shadow: Shadow, outcome: Outcome) -> Finding:
     decision = end.seat.turn and end.seat.turn.decision
     if is_paused or end.time_ended > shadow.closed_at + TOLERANCE:
         was_lost = seat.state is State.RETURNED or (seat.turn and seat.turn.disconnects)
+        lost = last_ended_session(seat.sessions, seat.player)
+        # Without a reported disconnect in this turn, that session may have ended long ago.
+        lost_at = lost.since if lost and seat.turn and seat.turn.disconnects else None
+        finding = Finding(ComparisonResult.CUT_OFF, disconnected_at=lost_at)
         if was_lost and seat.presence() is Presence.CONNECTED:
-            return Finding(ComparisonResult.CUT_OFF, returned_at=outcome.date)
-        result = ComparisonResult.CUT_OFF
+            return replace(finding, returned_at=_find_return(seat, outcome))
     elif not decision or is_name_of(shadow.engine_action or "", decision.action):
         # Without a decision, the policy leaves it to the engine.
-        result = ComparisonResult.SAME_ACTION
+        finding = Finding(ComparisonResult.SAME_ACTION)
     else:
-        result = ComparisonResult.OTHER_ACTION
+        finding = Finding(ComparisonResult.OTHER_ACTION)
     if not decision:
-        return Finding(result)
-    return Finding(
-        result, action=decision.action.value, rule=decision.rule.value, deadline=decision.at
-    )
+        return finding
+    action, rule = decision.action.value, decision.rule.value
+    return replace(finding, action=action, rule=rule, deadline=decision.at)
+
+
+def _find_return(seat: Seat, outcome: Outcome) -> int:
+    """Return when a connected player came back, which may be before the engine's timeout."""
+    own = (item for item in seat.sessions if item.player == seat.player and item.is_live)
+    latest = max((session.since for session in own), default=0)
+    # The session is older if the player is back because its gateway has recovered.
+    is_new = seat.turn is not None and latest > seat.turn.date
+    return latest if is_new and outcome.trigger is not Trigger.GATEWAY_HEARTBEAT else outcome.date

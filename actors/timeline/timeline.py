@@ -4,8 +4,8 @@ The recorder holds the timeline of each open turn. The journal stores it, so it 
 failover. Most timelines are discarded, so what every turn has is stored compactly, with times in
 microseconds since the Unix epoch. The rest is stored as it appears in the audit record.
 
-A decided turn is written to the audit stream twice: at the decision, and again when the engine
-closes it. The second record may only add to the first, which `actors.audit.turns` checks.
+A turn is written to the audit stream when it is decided or left to the engine, and again when the
+engine closes it. The second record may only add to the first, which `actors.audit.turns` checks.
 """
 
 from __future__ import annotations
@@ -33,6 +33,10 @@ TYPE = f"seatwarden.{NAME}.v1"
 MAX_ENTRIES = 64
 PROTECTED_ENTRIES = MAX_ENTRIES // 2
 """The number of leading entries that are never dropped."""
+REFUSED = "refused"
+"""The reason in the `uncovered` entry of a turn whose start was refused."""
+NO_POLICY = ("", "")
+"""The policy of such a turn."""
 
 Payload = Mapping[str, Any]
 """The recorded fields of an event's `data`, as JSON types."""
@@ -132,7 +136,7 @@ class TransitionEntry(_Entry, frozen=True):
 
 
 class JsonEntry(_Entry, frozen=True):
-    """An `outage`, a `decision`, `advice`, or a notice that the turn is `uncovered`."""
+    """An `outage`, `cut_off`, `decision` or `advice`, or a notice that the turn is `uncovered`."""
 
     kind: str
     fields: dict[str, Any]
@@ -169,7 +173,10 @@ class SessionSummary(Stored, frozen=True):
 
 
 class Facts(TypedDict):
-    """Totals for a turn up to its decision or closing. They hold even if entries were dropped."""
+    """Totals for a turn up to its decision or closing. They hold even if entries were dropped.
+
+    Counts and durations stop when a turn is left to the engine.
+    """
 
     presence: str
     disconnects: int
@@ -207,7 +214,7 @@ class Timeline(Stored, frozen=True):
     """If the player counted as connected when their time ran out: `at`, and their `sessions`."""
     facts: Facts | None = None
     at: int = 0
-    """When the turn was decided or closed, once it is."""
+    """When the turn was decided, abandoned or closed, once it is."""
 
     @property
     def id(self) -> str:

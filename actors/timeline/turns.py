@@ -1,4 +1,4 @@
-"""Derive one seat's timelines, late disconnects and shadow comparisons from its steps."""
+"""Derive one seat's timelines, late reports and shadow comparisons from its steps."""
 
 from __future__ import annotations
 
@@ -10,17 +10,13 @@ from msgspec.structs import replace
 
 from actors.shard.published import user_of
 from actors.shard.result import Abandonment, Refusal
-from actors.timeline import shadow
+from actors.timeline import late_reports, shadow
 from actors.timeline import timeline as timelines
-from actors.timeline.facts import find_facts, used_time
-from actors.timeline.late_disconnects import (
-    MAX_TIMEOUTS,
-    RETENTION,
-    LateDisconnect,
-    Timeout,
-    find_timeout,
-)
+from actors.timeline.facts import find_facts, find_uncovered_facts, used_time
+from actors.timeline.late_reports import MAX_TIMEOUTS, RETENTION, LateReport, Timeout, find_timeout
 from actors.timeline.timeline import (
+    NO_POLICY,
+    REFUSED,
     Entry,
     EventEntry,
     JsonEntry,
@@ -35,11 +31,20 @@ from actors.timeline.timeline import (
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.states import OPEN_STATES, PRESENCE_TRIGGERS, TURN_TIME_STATES, State, Trigger
-from statecharts.base.time import Instant, to_rfc3339
+from statecharts.base.time import MILLISECOND, Instant, to_rfc3339
 from statecharts.machine import ABANDONED, Outcome
+from statecharts.messages.errors import RefusalCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, SeatAdvice, TurnOutput, TurnUncovered
-from statecharts.messages.payloads import CardChosen, SessionPayload, TurnActed, TurnStarted
+from statecharts.messages.payloads import (
+    CardChosen,
+    HandEnded,
+    SeatVacated,
+    SessionPayload,
+    TurnActed,
+    TurnCancelled,
+    TurnStarted,
+)
 from statecharts.model.presence import Presence
 from statecharts.model.seat import Seat
 from statecharts.model.step import Change, Outage, TimerFired
@@ -57,22 +62,25 @@ class SeatRecording(Struct, array_like=True, gc=False):
     timeline: Timeline | None = None
     """The timeline of the current turn."""
     timeouts: tuple[Timeout, ...] = ()
-    """Recent timeouts for which a disconnect may still be reported."""
+    """Recent timeouts for which a disconnect or reconnect may still be reported."""
     shadows: tuple[shadow.Shadow, ...] = ()
     """Recent turns that the engine timed out, and that would still be open under the policy."""
     users: SessionUsers = ()
+    uncovered: Timeline | None = None
+    """The timeline of a turn that was left to the engine, which has not yet reported its end."""
 
 
 def load(values: Sequence[Any], policies: Mapping[str, Policy]) -> SeatRecording:
     """Restore a recording from decoded JSON. The arguments and errors are those of `seat.load`."""
     timeline, timeouts, shadows, *others = values
+    others[1:2] = map(timelines.load, others[1:2])
     restored = [shadow.load(item, policies) for item in shadows]
     return convert([timelines.load(timeline), timeouts, restored, *others], SeatRecording)
 
 
 def record_step(
     recording: SeatRecording, outcome: Outcome, *, skip_uneventful: bool
-) -> Iterator[Timeline | LateDisconnect | shadow.Comparison]:
+) -> Iterator[Timeline | LateReport | shadow.Comparison]:
     """Add a step to its seat's timeline, and yield the audit records that it completes.
 
     Args:
@@ -83,7 +91,10 @@ def record_step(
     if isinstance(event := outcome.cause, Event) and isinstance(event.data, SessionPayload):
         _remember_user(recording, outcome.seat, digest64(event.data.session_id), user_of(event))
     if recording.timeouts and outcome.trigger in PRESENCE_TRIGGERS:
-        yield from _find_late_disconnects(recording, outcome)
+        recording.timeouts, reports = late_reports.follow(recording.timeouts, outcome)
+        yield from reports
+    if recording.uncovered and isinstance(event, Event):
+        yield from _follow_uncovered(recording, recording.uncovered, event, outcome)
     if isinstance(outcome.cause, TimerFired):
         _remember_timeout(recording, outcome)
     if recording.timeline and skip_uneventful and _ends_uneventfully(recording.timeline, outcome):
@@ -98,25 +109,17 @@ def record_step(
 
 
 def record_refusal(recording: SeatRecording, step: Refusal) -> None:
-    """Add a refused message to its seat's timeline, if any."""
-    if (timeline := recording.timeline) is None:
-        return
-    refusal, at, event = step.error, step.at, step.event
-    identity, code = refusal.identity, refusal.code.value
-    if event is None:
-        ids = {name: getattr(identity, name) for name in _ID_FIELDS}
-        payload: Payload = {name: value for name, value in ids.items() if value is not None}
-        header = None, identity.id or "?", identity.source or "?", None, at, at
-        entry = EventEntry(*header, "refused", None, refusal.detail, code, None, payload)
-    else:
-        payload = _recorded_payload(event, timeline, ())
-        known = _header(event, at, min(event.timestamp, at))
-        entry = EventEntry(*known, "refused", None, refusal.detail, code, None, payload)
-    recording.timeline = timeline.add(replace(entry, user=step.user))
+    """Add a refused message to its seat's timelines. A refused start begins one of its own."""
+    if timeline := recording.timeline:
+        recording.timeline = timeline.add(_refusal_entry(step, timeline))
+    if refused := _new_refused_timeline(recording, step):
+        recording.uncovered = refused
+    elif timeline := recording.uncovered:
+        recording.uncovered = timeline.add(_refusal_entry(step, timeline))
 
 
 def record_abandonment(recording: SeatRecording, step: Abandonment) -> Iterator[Timeline]:
-    """Close the timeline of a turn that the service has given up, and yield its record."""
+    """Yield the record of a turn that the service has given up, and wait for its end."""
     before, notice = step.before, step.notice
     timeline, recording.timeline, at = recording.timeline, None, notice.at
     if timeline is None:
@@ -126,7 +129,8 @@ def record_abandonment(recording: SeatRecording, step: Abandonment) -> Iterator[
     if before.turn:
         facts = find_facts(before, before.turn.clock.reading(Instant(at)))
         timeline = replace(timeline, facts=facts)
-    yield replace(timeline, at=at)
+    recording.uncovered = replace(timeline, at=at)
+    yield recording.uncovered
 
 
 def _new_timeline(recording: SeatRecording, outcome: Outcome) -> Timeline:
@@ -148,14 +152,15 @@ def _append(recording: SeatRecording, timeline: Timeline, outcome: Outcome) -> I
     entries: list[Entry] = []
     if isinstance(outcome.cause, Event):
         entries.append(_event_entry(outcome.cause, outcome, timeline))
-    is_closed = is_complete = False
+    entries += _cut_off_entries(outcome, timeline)
+    is_closed = is_complete = is_uncovered = False
     for effect in outcome.effects:
         if (effect.turn if isinstance(effect, Change) else effect).turn_id != timeline.turn_id:
             continue
         if not outcome.is_forecast(effect):
             entries += _effect_entries(effect, outcome)
         if isinstance(effect, TurnUncovered):
-            is_closed = is_complete = True
+            is_closed = is_complete = is_uncovered = True
         elif isinstance(effect, Change) and effect.target not in OPEN_STATES:
             is_closed, is_complete = effect.target is State.IDLE, True
             facts = timeline.facts or find_facts(outcome.before, used_time(outcome))
@@ -165,6 +170,8 @@ def _append(recording: SeatRecording, timeline: Timeline, outcome: Outcome) -> I
             during = (outage for outage in outages if outage[1] > started)
             entries += (_outage_entry(outcome.at, *outage, effect.until) for outage in during)
     timeline = timeline.add(*entries)
+    if is_uncovered:
+        recording.uncovered = timeline
     recording.timeline = None if is_closed else timeline
     if is_complete:
         yield replace(timeline, at=outcome.at)
@@ -195,7 +202,7 @@ def _is_uneventful(entry: Entry) -> bool:
     )
 
 
-# -- Late disconnects
+# -- Late reports
 
 
 def _remember_timeout(recording: SeatRecording, outcome: Outcome) -> None:
@@ -203,29 +210,94 @@ def _remember_timeout(recording: SeatRecording, outcome: Outcome) -> None:
         return
     recent = (item for item in recording.timeouts if outcome.at <= item.ended_at + RETENTION)
     recording.timeouts = (*recent, timeout)[-MAX_TIMEOUTS:]
-    if recording.timeline is not None:
+    if recording.timeline is not None and timeout.is_connected:
         sessions = _summarize_sessions(outcome.before, recording.users, timeout.player_id)
         fields = {"at": to_rfc3339(timeout.ended_at), "sessions": [s.as_json() for s in sessions]}
         recording.timeline = replace(recording.timeline, connected_timeout=fields)
 
 
-def _find_late_disconnects(recording: SeatRecording, outcome: Outcome) -> Iterator[LateDisconnect]:
-    """Yield a report for each timeout that a presence event shows to have been a disconnect."""
-    event, seat, remaining = outcome.cause, outcome.seat, []
-    assert isinstance(event, Event)  # noqa: S101 - presence is reported by events
-    for timeout in recording.timeouts:
-        if outcome.at > timeout.ended_at + RETENTION:
-            continue
-        end = timeout.find_disconnect(seat.sessions) if outcome.date <= timeout.ended_at else None
-        if end is None:
-            remaining.append(timeout)
-            continue
-        report = outcome.at, timeout, event.name.value, event.gateway, end.date, timeout.missed(end)
-        yield LateDisconnect(seat.table_id, seat.number, *report, user_of(event))
-    recording.timeouts = tuple(remaining)
+# -- Turns that are left to the engine
+#
+# The seat forgets a turn that is uncovered, refused or abandoned. The engine still ends it, often
+# with a fold that the player disputes, so its timeline continues until the engine reports that.
+
+
+def _new_refused_timeline(recording: SeatRecording, step: Refusal) -> Timeline | None:
+    """Return the timeline of the turn that a refused message would have started, if any."""
+    ids, event = step.error.identity, step.event
+    if not (step.key and ids.turn_id and ids.hand_id and ids.player_id):
+        return None  # Only a start has all these ids.
+    if ids.turn_id in {item.turn_id for item in (recording.timeline, recording.uncovered) if item}:
+        return None
+    # Even a gateway can send a message that is never decoded, so that must displace no real turn.
+    is_forbidden = step.error.code is RefusalCode.FORBIDDEN_PUBLISHER
+    if event is None and (is_forbidden or recording.uncovered):
+        return None
+    if event and not isinstance(event.data, TurnStarted):
+        return None
+    started = min(event.timestamp, step.at) if event else step.at
+    timeline = Timeline(*step.key, ids.turn_id, ids.hand_id, ids.player_id, started, NO_POLICY)
+    notice = JsonEntry("uncovered", {"at": to_rfc3339(step.at), "reason": REFUSED})
+    return timeline.add(_refusal_entry(step, timeline), notice)
+
+
+def _follow_uncovered(
+    recording: SeatRecording, timeline: Timeline, event: Event, outcome: Outcome
+) -> Iterator[Timeline]:
+    """Add an event to the timeline of a turn that was left to the engine. Yield it once it ends."""
+    if timeline.facts is None:  # This is the first event since the start.
+        sessions = _summarize_sessions(outcome.before, recording.users, timeline.player_id)
+        timeline = replace(timeline, sessions=sessions)
+    facts = find_uncovered_facts(outcome.seat, timeline)
+    timeline, entry = replace(timeline, facts=facts), _event_entry(event, outcome, timeline)
+    if event.name in PRESENCE_TRIGGERS:
+        entry = replace(entry, presence=Presence(facts["presence"]))
+    if (closing := _find_closing(timeline, event, outcome.admission)) is None:
+        recording.uncovered = timeline.add(entry)
+        return
+    recording.uncovered = None
+    # A refused start may have been a duplicate or a forgery, or may now have been corrected. Only
+    # an engine's report on that very turn shows that it was played without the service.
+    if timeline.policy == NO_POLICY and closing not in {Admission.ACTED, Admission.CANCELLED}:
+        return
+    since = max(timeline.started_at, timeline.at)
+    outages = (_outage_entry(outcome.at, *o, None) for o in outcome.context.outages if o[1] > since)
+    entry = replace(entry, verdict="applied", transition=closing.id)
+    yield replace(timeline.add(*outages, entry), at=outcome.at)
+
+
+def _find_closing(timeline: Timeline, event: Event, admission: Admission) -> Admission | None:
+    """Return how an event would have closed a turn, had the seat kept it open."""
+    match event.data:
+        case TurnActed(turn_id=timeline.turn_id):
+            return Admission.ACTED
+        case TurnCancelled(turn_id=timeline.turn_id):
+            return Admission.CANCELLED
+        case HandEnded(hand_id=timeline.hand_id):
+            return Admission.HAND_OVER
+        case SeatVacated(player_id=timeline.player_id) if not admission.is_ignored:
+            return Admission.PLAYER_LEFT
+    if event.name is Trigger.TABLE_CLOSED and not admission.is_ignored:
+        return Admission.TABLE_CLOSED
+    return admission if admission is Admission.TURN_STARTED else None
 
 
 # -- Entries
+
+
+def _refusal_entry(step: Refusal, timeline: Timeline) -> EventEntry:
+    refusal, at, event = step.error, step.at, step.event
+    identity, code = refusal.identity, refusal.code.value
+    if event is None:
+        ids = {name: getattr(identity, name) for name in _ID_FIELDS}
+        payload: Payload = {name: value for name, value in ids.items() if value is not None}
+        header = None, identity.id or "?", identity.source or "?", None, at, at
+        entry = EventEntry(*header, "refused", None, refusal.detail, code, None, payload)
+    else:
+        payload = _recorded_payload(event, timeline, ())
+        known = _header(event, at, min(event.timestamp, at))
+        entry = EventEntry(*known, "refused", None, refusal.detail, code, None, payload)
+    return replace(entry, user=step.user)
 
 
 def _remember_user(recording: SeatRecording, seat: Seat, session: int, user: str | None) -> None:
@@ -303,6 +375,18 @@ def _effect_entries(effect: Change | TurnOutput, outcome: Outcome) -> Iterator[E
     if not isinstance(cause, Outage) or effect.source is not effect.target:
         change = at, effect.source, effect.target, outcome.trigger, effect.until, effect.transition
         yield TransitionEntry(*change, effect.presence, fired_at, effect.budget_left_ms)
+
+
+def _cut_off_entries(outcome: Outcome, timeline: Timeline) -> Iterator[JsonEntry]:
+    """Yield an entry if a step stopped the turn's clock because the player was cut off."""
+    old, new = outcome.before.turn, outcome.seat.turn
+    if new is None or new.turn_id != timeline.turn_id or new.cut_off_at is None:
+        return
+    if not (old and old.is_cut_off and old.turn_id == new.turn_id):
+        times = {"at": to_rfc3339(outcome.at), "start": to_rfc3339(new.cut_off_at)}
+        yield JsonEntry(
+            "cut_off", {**times, "stop_ms": outcome.context.cut_off_stop // MILLISECOND}
+        )
 
 
 def _outage_entry(at: int, start: int, end: int, until: int | None) -> JsonEntry:

@@ -12,7 +12,7 @@ from structlog.typing import FilteringBoundLogger
 
 from actors.shard.result import Disposition, GatewayExpiry, Result
 from actors.timeline.gaps import Gap
-from actors.timeline.late_disconnects import LateDisconnect
+from actors.timeline.late_reports import LateReport
 from actors.timeline.recorder import Recorded
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.time import SECOND, to_rfc3339
@@ -61,7 +61,7 @@ class Reporter:
             if isinstance(output, TurnUncovered):
                 self.count(metrics.uncovered, output.reason)
         for record in recorded.records:
-            if isinstance(record, LateDisconnect):
+            if isinstance(record, LateReport) and record.missed:
                 gateway = metrics.gateway_label(record.gateway)
                 self.count(metrics.late_disconnects, gateway, record.missed)
 

@@ -37,7 +37,8 @@ POLICY = to_record(audit_messages.decode(MESSAGE.body)[0], now=1) or {}
 
 def turn(time: int, player: str = "bob", **changes: object) -> chain.Record:
     data = {**TIMELINE["data"], "turn_id": f"u{time}", "player_id": player, **changes}
-    text = json.dumps({**TIMELINE, "id": f"r{time}", "time": to_rfc3339(time), "data": data})
+    text = json.dumps({**TIMELINE, "id": f"r{time}", "data": data})
+    text = re.sub(r"2026-03-01T[\d:.]+Z", to_rfc3339(time), text)
     return to_record(json.loads(text.replace('"p9"', json.dumps(player)))) or {}
 
 

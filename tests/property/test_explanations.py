@@ -5,6 +5,7 @@ A sentence for which `check_sentence` has no case fails the test.
 
 from __future__ import annotations
 
+import math
 import re
 from collections import Counter
 from dataclasses import asdict
@@ -17,12 +18,14 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from actors.audit.answer import explain_sentences
+from actors.audit.connection import UNOBSERVED, find_periods
+from actors.audit.facts import HIDDEN_CARD
 from actors.audit.formatting import format_decision, format_turn
-from actors.audit.queries import HIDDEN_CARD, TurnFilter, find_decisions, find_turns
+from actors.audit.queries import TurnFilter, find_decisions, find_turns
 from actors.audit.reply import write_reply
 from actors.audit.report import build_report
 from actors.console.turns import summarize_record
-from tests.property.turns import SCRIPTS, Script, Table, Truth, reconnects, to_time
+from tests.property.turns import SCRIPTS, STOP, Script, Table, Truth, reconnects, to_time
 from tests.support.audit import archived
 
 PAST_TENSES = {
@@ -61,7 +64,7 @@ def parse(sentence: str) -> tuple[str, list[Any]]:
 
 def end_of_turn(truth: Truth) -> int:
     end = truth.turn_time
-    for start, stop in sorted(truth.outages + truth.pauses):
+    for start, stop in truth.stops:
         end += stop - start if start < end else 0
     return end
 
@@ -98,7 +101,7 @@ def check_outcome(text: str, values: list[Any], table: Table) -> bool | None:
     head, _, reason = text.removesuffix(fate).replace(" because ", ": ").partition(": ")
     infinitive = action.replace("all_in", "treat the player as all-in")
     decisions = {
-        f"{PAST_TENSES.get(action)} at _": truth.is_applied and values == [ended],
+        f"{PAST_TENSES.get(action)} at _": truth.is_applied and values == [truth.acted],
         f"Decided to {infinitive} at _": not (by or is_shadow) and values == [ended],
         "The decision (_) was made at _": not is_shadow and values == [action, ended],
         "The policy would have decided (_) at _": is_shadow and values == [action, ended],
@@ -123,6 +126,15 @@ def check_outcome(text: str, values: list[Any], table: Table) -> bool | None:
         "The record does not show how the turn ended": by is None,
         "No engine has confirmed that it applied the decision": not (by or is_shadow),
         "The engine confirmed the decision (_) at _": truth.is_applied and is_closing,
+        "The service's deadline was _, and the engine acted _ after it": (
+            truth.is_applied and values == [ended, closed - ended]
+        ),
+        "The engine reported an extension, which arrived after the decision": (
+            "extend" in truth.late_moves
+        ),
+        "The engine reported a pause, which arrived after the decision": "pause"
+        in truth.late_moves,
+        "The engine did not report which card it discarded": table.script.is_discard,
         "The player acted in time (_) at _, so no decision was needed": (
             truth.decision is None and by == "player" and is_closing
         ),
@@ -151,7 +163,7 @@ def check_connection(text: str, values: list[Any], table: Table) -> bool | None:
         "The player disconnected at _": (
             (truth.presence, cause, values) == ("gone", "drop", [lost_at])
         ),
-        "The player's gateway failed at about _": (
+        "The player's gateway failed or stopped at about _": (
             (truth.presence, cause, values) == ("gone", "crash", [lost_at])
         ),
         "The player's gateway sent no heartbeats after _, so it is not known whether they were"
@@ -170,9 +182,12 @@ def check_connection(text: str, values: list[Any], table: Table) -> bool | None:
             move == "recover" and is_late_change
         ),
         "A disconnect was reported at _, _ after the deadline": (
-            move in {"drop", "crash"} and is_late_change
+            move in {"drop", "crash", "restart"} and is_late_change
         ),
-        "No later reconnect is recorded for this turn": move is None or truth.closing is None,
+        "No later reconnect is recorded for this turn": move is None,
+        "The player was connected again from _": move in {"connect", "recover"}
+        and values == [changed],
+        "It is not known whether the player was connected from _ to _": True,  # `check_periods`
         "Session _ disconnected at _, but the player had another session open": any(
             values[1:] == [session.ended] for session in table.sessions
         ),
@@ -218,6 +233,9 @@ def check_time(text: str, values: list[Any], table: Table) -> bool | None:
         ),
         "The deadline moved to _, because a service outage or handover stopped the turn's clock"
         " from _ to _": tuple(values[1:]) in truth.outages and values[0] in truth.deadlines,
+        "The player was cut off, so the turn's clock stopped for _ from _": (
+            values == [STOP, truth.cut_off]
+        ),
         "The table was paused during the turn, which stopped its clock": bool(truth.pauses),
     }.get(text)
 
@@ -251,24 +269,28 @@ def expect_reply(table: Table) -> list[tuple[str, list[Any]]]:
         "protection": "too late for all-in protection",
         None: "after the turn had timed out",
     }[find_missed(table)]
+    is_held = truth.is_applied and truth.acted != ended
+    returns = [time for move, time in truth.late_changes[:1] if move == "connect"]
     sentences: list[tuple[object, str, list[Any]]] = [
         (True, "Your turn in hand h77 started at _ UTC on 2026-03-01", [truth.started]),
         (
-            is_timed and truth.started,
+            is_timed and not is_held and truth.started,
             "Because of a delay on our side, your clock started only at _",
             [0],
         ),
         (
-            is_timed and wait,
+            is_timed and not is_held and wait,
             "You had _ to act, and we waited another _, until _",
             [truth.turn_time, wait, ended],
         ),
         (
-            is_timed and not wait,
+            is_timed and not is_held and not wait,
             "You had _ to act, and your turn ended at _",
             [truth.turn_time, ended],
         ),
         (cause and truth.presence != "connected", loss, [lost_at]),
+        (returns, "You reconnected at _", returns),
+        (is_held, "The game did this at _", [closed]),
         (applied and not truth.is_applied, f"The game {did} (_) at _", [applied, closed]),
         (
             not applied,
@@ -279,6 +301,11 @@ def expect_reply(table: Table) -> list[tuple[str, list[Any]]]:
             is_timed and truth.outages,
             "An outage on our side stopped your clock, so that time did not count",
             [],
+        ),
+        (
+            is_timed and truth.cut_off is not None,
+            "We had cut your connection, so we stopped your clock for _ from _",
+            [STOP, truth.cut_off],
         ),
         (
             is_timed and truth.impairment,
@@ -312,7 +339,7 @@ def check_reply(reply: str | None, table: Table, *, is_shortened: bool) -> None:
     fault = " That was our fault, not yours."
     assert (fault in reply) == (is_timed and bool(find_missed(table)))
     pause = " The table was paused, and that time did not count."
-    was_paused = is_timed and bool(truth.pauses)
+    was_paused = is_timed and bool(truth.pauses) and truth.acted in (None, truth.ended)
     assert (pause in reply) == was_paused or (is_shortened and pause not in reply)
     sentences = [parse(item) for item in reply.replace(fault, "").replace(pause, "").split(". ")]
     assert [sentence for sentence in sentences if sentence in expected] == expected
@@ -322,12 +349,12 @@ def check_reply(reply: str | None, table: Table, *, is_shortened: bool) -> None:
     words = {
         "fold": "was folded",
         "check": "you checked",
-        "all_in": "All-in protection",
+        "all_in": "ll-in protection",
         "discard": "was discarded",
     }
     assert [name for name, text in words.items() if text in rule] == ([action] if action else [])
     assert "You were disconnected" not in rule
-    if "lost contact" in rule and action != "all_in":
+    if "lost contact" in rule:
         assert truth.presence != "connected"
 
 
@@ -337,12 +364,33 @@ def check_row(row: dict[str, Any], table: Table) -> None:
     by, applied, time = truth.closing or (None, None, None)
     how = {None: "unconfirmed", "hand.ended": "no_action", "decision": "other_action"}.get(by, by)
     expected = {"how": how, "shadow": is_shadow, "action": applied, "rule": None}
+    assert row["ending"].pop("card") in (None, HIDDEN_CARD)
+    assert row["ending"].pop("uncovered") is None
     if truth.decision and (truth.is_applied or not (by or is_shadow)):
         expected |= {name: truth.decision[name] for name in ("action", "rule")}
         expected["how"] = "applied" if by else how
-        time = truth.ended
+        time = truth.acted or truth.ended
     at = row["ending"].pop("at")
     assert (row["ending"], at and to_time(at)) == (expected, time)
+
+
+def check_periods(data: Any, table: Table) -> None:
+    """Check the console's Connection bar against the player's sessions."""
+    truth, periods = table.truth, find_periods(data)
+    assert to_time(periods[0].since) == truth.started
+    for presence, *times in periods:
+        since, until = map(to_time, times)
+        middle, died = (since + until) / 2, truth.late_disconnect and truth.late_disconnect[1]
+        is_open = any(s.opened <= middle < (s.ended or died or math.inf) for s in table.sessions)
+        is_hidden = (
+            since < 0 or data["omitted_entries"] or any(s <= since < e for s, e in truth.outages)
+        )
+        assert {
+            "connected": is_open and not any(s < middle < e for s, e in truth.outages),
+            "disconnected": not is_open or "recover" in truth.moves,
+            "unknown": "silence" in truth.moves or "switch" in truth.moves,
+            UNOBSERVED: is_hidden,
+        }[presence], (presence, since, until)
 
 
 def check_explanation(record: Any, table: Table) -> None:
@@ -365,6 +413,7 @@ def check_explanation(record: Any, table: Table) -> None:
         write_reply(record["data"]), table, is_shortened=record["data"]["omitted_entries"] > 0
     )
     check_row(summarize_record(record), table)
+    check_periods(record["data"], table)
 
 
 def expect_report(tables: list[Table]) -> dict[str, Any]:

@@ -12,6 +12,7 @@ from typing import Any
 from hypothesis import strategies as st
 
 from statecharts.base.time import MILLISECOND, from_rfc3339
+from statecharts.model.clock import union
 from statecharts.model.context import MAX_CLOCK_LAG
 from statecharts.model.step import Outage
 from statecharts.policies.policy import Policies, Policy
@@ -23,6 +24,7 @@ TURN_TIME = 20_000
 EXTENSION = 4000
 LATE_START = -4000, MAX_CLOCK_LAG // MILLISECOND
 """When a turn that is reported late started, and when that report arrives."""
+STOP = 15_000
 DETECTION = 20
 """How long after its last heartbeat a gateway is reset or expires."""
 GRACE: dict[str, Any] = {"name": "house", "grace": [{"seconds": 25}]}
@@ -73,7 +75,7 @@ def reconnects(count: int) -> list[tuple[int, str]]:
 _WAITS = (100, 900, 2000, 6000, 18_000, 21_000)
 _MOVES = (
     *("drop", "drop", "connect", "connect", "crash", "silence", "switch", "recover"),
-    *("outage", "pause", "extend"),
+    *("outage", "pause", "extend", "restart"),
 )
 _EPISODES = [
     *([(wait, move)] for wait in _WAITS for move in _MOVES),
@@ -157,9 +159,32 @@ class Truth:
     late_disconnect: tuple[str, int, int] | None = None
     """The gateway, and when the disconnect happened and was reported."""
 
+    cut_off: int | None = None
+    """When the service learned that a gateway had taken a live session away."""
+    moves: list[str] = field(default_factory=list)
+    late_moves: list[str] = field(default_factory=list)
+    """The moves that were made after the decision."""
+
+    @property
+    def acted(self) -> int | None:
+        """The time that dates an applied decision: its deadline, unless the engine was 1 s late."""
+        if not (self.is_applied and self.closing and self.ended):
+            return None
+        return self.closing[2] if self.closing[2] - self.ended >= 1000 else self.ended
+
+    @property
+    def stops(self) -> tuple[tuple[int, int], ...]:
+        """The periods in which the turn's clock stood still."""
+        if self.cut_off is None:
+            return union(self.outages + self.pauses)
+        end = self.cut_off + STOP
+        for start, stop in self.outages:
+            end += stop - start if self.cut_off <= start < end else 0
+        return union([*self.outages, *self.pauses, (max(0, self.cut_off), end)])
+
     def reading(self, time: int) -> int:
         """Return how long the turn's clock had run at a time."""
-        return time - sum(end - start for start, end in self.outages + self.pauses if end <= time)
+        return time - sum(min(end, time) - start for start, end in self.stops if start < time)
 
     @property
     def extra_time(self) -> int:
@@ -200,13 +225,18 @@ class Table:
             self._send_heartbeat(session, 600)
             self.now += DETECTION
             self._send("gateway.reset", {"gateway": session.gateway}, "", session.gateway)
-            self._impair("gateway-reset")
+            self._cut_off(self.now, "gateway-reset")
+
+    def restart(self) -> None:
+        if session := self._end_oldest("crash"):
+            self._send_session("player.disconnected", session, self.now, reason="server-restart")
+            self._cut_off(self.now, "gateway-reset")
 
     def silence(self) -> None:
         if session := self._end_oldest("silence"):
             self._send_heartbeat(session, DETECTION / 1000)
-            self.now += DETECTION + 1
-            self._impair("gateway-silent")
+            self._wait(DETECTION + 1)
+            self._cut_off(self.now - 1, "gateway-silent")
 
     def switch(self) -> None:
         """Move from a gateway that has died to another, before its heartbeat expires."""
@@ -281,6 +311,8 @@ class Table:
         start |= {"player_id": script.player, "shadow": script.is_shadow}
         self._send("turn.started", start, time=truth.started)
         self._observe_presence("start")
+        if truth.cut_off is not None:  # The turn gets the rest of the stop.
+            self._impair("gateway-reset")
         self.now += 10  # Events never coincide with a deadline.
         for wait, move in script.moves:
             if truth.closing is None:
@@ -296,6 +328,9 @@ class Table:
     def _move(self, wait: int, move: str) -> None:
         self._wait(wait)
         start = self.now
+        self.truth.moves.append(move)
+        if self.truth.ended is not None:
+            self.truth.late_moves.append(move)
         getattr(self, move)()
         self._wait(0)
         if start > 0:
@@ -406,6 +441,11 @@ class Table:
         if self._is_open:
             self.truth.impairment = self.truth.impairment or cause
 
+    def _cut_off(self, time: int, cause: str) -> None:
+        self._impair(cause)
+        if self.truth.ended is None and self.truth.cut_off is None:
+            self.truth.cut_off = time
+
     def _end_oldest(self, cause: str) -> Session | None:
         session = next((item for item in self.sessions if item.cause is None), None)
         if session:
@@ -426,7 +466,7 @@ class Table:
         date, arrival = (self.now if time is None else time) / 1000, self.now / 1000
         self.driver.send(TimedEvent(name, date, data, arrival, "", source, subject))
 
-    def _send_session(self, name: str, session: Session, time: int, **more: bool) -> None:
+    def _send_session(self, name: str, session: Session, time: int, **more: object) -> None:
         data = {"player_id": self.script.player, "session_id": session.id, **more}
         source, subject = session.gateway, f"{self.id}/4"
         self.driver.send(TimedEvent(name, time / 1000, data, self.now / 1000, "", source, subject))

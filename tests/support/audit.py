@@ -24,7 +24,7 @@ from tests.support.timelines import ShardDriver
 async def publish(connection: Connection, driver: ShardDriver) -> None:
     """Write outputs and timelines to the audit stream, as a worker does."""
     outputs = [output.cloudevent() for output in driver.outputs]
-    records = [*outputs, *driver.records, *driver.late_disconnects]
+    records = [*outputs, *driver.records, *driver.late_reports]
     for message in audit_messages.encode(records, driver.shard.policies.by_digest):
         await connection.publish(message)
 

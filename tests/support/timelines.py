@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from actors import policy as policies
-from actors.timeline.late_disconnects import LateDisconnect
+from actors.timeline.late_reports import LateReport
 from actors.timeline.timeline import Timeline
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
 from statecharts.messages.events import decode
@@ -112,8 +112,8 @@ class ShardDriver:
         return [json.loads(json.dumps(timeline.as_json())) for timeline in timelines]
 
     @property
-    def late_disconnects(self) -> list[dict[str, Any]]:
-        return [item.as_json() for item in self.shard.records if isinstance(item, LateDisconnect)]
+    def late_reports(self) -> list[dict[str, Any]]:
+        return [item.as_json() for item in self.shard.records if isinstance(item, LateReport)]
 
     @property
     def entries(self) -> list[dict[str, Any]]:

@@ -36,6 +36,7 @@ export function renderDecision({ action, card, rule }) {
 }
 
 const ENDINGS = {
+  applied: "on the decision",
   other_action: "reported by the engine",
   player: "by the player",
   engine: "by the engine",
@@ -46,12 +47,13 @@ const ENDINGS = {
 };
 
 /** Render how a turn ended. Only a decision that stands has a rule. */
-export function renderEnding({ how, action, rule, shadow }) {
+export function renderEnding({ how, action, card, rule, shadow, uncovered }) {
   const chip = (text) => [" ", el("span", { class: "chip" }, text)];
   return [
     rule
-      ? [renderDecision({ action, rule }), how === "unconfirmed" && chip(ENDINGS[how])]
-      : [action && [el("strong", {}, renderId(action)), " "], ENDINGS[how]],
+      ? [renderDecision({ action, card, rule }), how === "unconfirmed" && chip(ENDINGS[how])]
+      : [action && [el("strong", {}, renderId(action), card && ` ${printable(card)}`), " "], ENDINGS[how]],
+    uncovered && how !== "uncovered" && chip(ENDINGS.uncovered),
     shadow && chip("Shadow"),
   ];
 }

@@ -43,9 +43,10 @@ export const humanize = (name) => printable(name).replaceAll("_", " ");
 export const formatState = (state) =>
   state === "disconnection_grace" ? "grace period" : humanize(state);
 
-/** Presence is unknown while the player's gateway sends no heartbeats. */
-export const formatPresence = (presence) =>
-  presence === "unknown" ? "gateway silent" : printable(presence);
+/** Presence is unknown while the player's gateway sends no heartbeats. It is unobserved during an
+    outage, and before any gateway has reported the player. */
+const PRESENCES = { unknown: "gateway silent", unobserved: "not known" };
+export const formatPresence = (presence) => PRESENCES[presence] ?? printable(presence);
 
 /** Format an RFC 3339 timestamp as "2026-03-01 20:16:03.250". */
 export const formatDateTime = (timestamp) => formatTimestamp(timestamp, 0, 23);

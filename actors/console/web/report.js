@@ -11,7 +11,16 @@ import {
 } from "./components.js";
 import { HEIGHT, MARGIN, drawAxis } from "./decisions.js";
 import { byId, el, observeWidth, setChildren, svg } from "./dom.js";
-import { ERASED, NO_VALUE, formatDuration, formatNumber, pluralize, sum } from "./format.js";
+import {
+  ERASED,
+  NO_VALUE,
+  formatDateTime,
+  formatDuration,
+  formatNumber,
+  formatPreciseTime,
+  pluralize,
+  sum,
+} from "./format.js";
 import { announce, initPage, reportErrors, showPeriod } from "./page.js";
 
 const DAY_MS = 86_400_000;
@@ -84,12 +93,17 @@ function renderShadow(shadow) {
   const examples = [
     {
       label: "Turn",
-      render: (row) => renderTurnLink({ ...row, at: row.started_at }, row.turn_id),
+      render: (row) => renderTurnLink({ ...row, at: row.cut_off_at }, row.turn_id),
     },
     { label: "Table", render: (row) => renderId(row.table_id) },
     { label: "Player", render: renderPlayerLink },
     { label: "Pot", render: (row) => (row.pot ? `${row.pot} BB` : NO_VALUE) },
-    { label: "Back in time", render: (row) => (row.returned ? "Yes" : "No") },
+    { label: "Disconnected", render: (row) => formatPreciseTime(row.disconnected_at) },
+    { label: "Cut off", render: (row) => formatDateTime(row.cut_off_at) },
+    {
+      label: "Back in time",
+      render: (row) => (row.returned_at ? formatPreciseTime(row.returned_at) : "No"),
+    },
     { label: "Wait", render: (row) => formatDuration(row.wait_ms) },
   ];
   const columns = [

@@ -12,15 +12,17 @@ const ROW_HEIGHT = 20;
 const CHARACTER_WIDTH = 7; // An estimate, which avoids measuring text.
 const MAX_LABEL_LENGTH = 24;
 const MIN_TICK_SPACING = 70;
+const LATE_REPORTS = { late_disconnect: "late disconnect", late_reconnect: "late reconnect" };
 const TICK_SECONDS = [0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600];
 
 /** Return the timestamp of a timeline entry. For an event this is its arrival time. */
 export const getEntryTime = (entry) => entry.arrival ?? entry.at ?? entry.deadline ?? null;
 
 /** Render a turn's timeline entries, each of which must have a `number` to display.
-    `start` is the turn's start in milliseconds since 1970. */
-export function renderTimeline(entries, start) {
-  const model = buildModel(entries, start);
+    `connection` lists the periods of the player's presence. `start` is the turn's start in
+    milliseconds since 1970. */
+export function renderTimeline(entries, connection, start) {
+  const model = buildModel(entries, connection, start);
   const container = el("div", { class: "plot timeline" });
   observeWidth(container, (width) =>
     setChildren(container, draw(model, Math.max(MIN_WIDTH, width))),
@@ -31,7 +33,7 @@ export function renderTimeline(entries, start) {
 
 // Model
 
-function buildModel(entries, start) {
+function buildModel(entries, connection, start) {
   const toElapsed = (timestamp) => (timestamp ? Date.parse(timestamp) - start : null);
   const timed = entries.map((entry) => {
     const at = toElapsed(getEntryTime(entry));
@@ -39,15 +41,16 @@ function buildModel(entries, start) {
       ...entry,
       at,
       until: toElapsed(entry.until),
-      eventTime: toElapsed(entry.time ?? entry.disconnected_at) ?? at,
+      eventTime: toElapsed(entry.time ?? entry.disconnected_at ?? entry.reconnected_at) ?? at,
       start: toElapsed(entry.start) ?? at,
       end: toElapsed(entry.end) ?? at,
     };
   });
   const model = {
-    events: timed.filter((entry) => entry.kind === "event"),
+    events: timed.filter(({ kind }) => kind === "event" || kind in LATE_REPORTS),
     transitions: timed.filter((entry) => entry.kind === "transition"),
     outages: timed.filter(({ kind, start, end }) => kind === "outage" && start < end),
+    stops: timed.filter((entry) => entry.kind === "cut_off"),
     decision: timed.find((entry) => entry.kind === "decision"),
   };
   const range = chooseRange(model);
@@ -55,7 +58,13 @@ function buildModel(entries, start) {
     ...model,
     range,
     states: findStateIntervals(model.transitions, range.end),
-    connections: findConnectionIntervals(timed, range.end),
+    connections: connection
+      .map(({ presence, since, until }) => ({
+        presence,
+        start: toElapsed(since),
+        end: toElapsed(until),
+      }))
+      .filter((period) => period.start < range.end),
   };
 }
 
@@ -64,6 +73,7 @@ function chooseRange({ events, transitions, outages, decision }) {
   const turnTimes = [
     0,
     ...transitions.filter(({ from }) => from !== "auto_action").map(({ at }) => at),
+    ...events.filter(({ type }) => type === "turn.acted").map(({ eventTime }) => eventTime),
     ...outages.flatMap(({ start, end }) => [start, end]),
     decision ? decision.at + decision.late_ms : 0,
   ];
@@ -89,32 +99,6 @@ function findStateIntervals(transitions, end) {
     intervals.push({ state, start: at, end });
   }
   return intervals.filter(({ state }) => state !== "idle");
-}
-
-/** Return the player's presence over time, by arrival time, corrected by any late disconnect. */
-function findConnectionIntervals(entries, end) {
-  const intervals = [];
-  for (const { kind, presence, at } of entries) {
-    if (!presence) continue;
-    const previous = intervals.at(-1);
-    const start = Math.max(0, at);
-    if (!previous) {
-      intervals.push({ presence, start: kind === "transition" ? 0 : start, end });
-    } else if (kind === "event" && previous.presence !== presence) {
-      previous.end = start;
-      intervals.push({ presence, start, end });
-    }
-  }
-  const late = entries.find((entry) => entry.kind === "late_disconnect");
-  const lostAt = late && Math.max(0, late.eventTime);
-  const stale =
-    late && intervals.find(({ presence, end }) => presence === "connected" && end > lostAt);
-  if (stale) {
-    const presence = late.trigger === "gateway.expired" ? "unknown" : "disconnected";
-    intervals.push({ presence, start: Math.max(lostAt, stale.start), end: stale.end });
-    stale.end = lostAt;
-  }
-  return intervals.filter((interval) => interval.end >= interval.start);
 }
 
 const clamp = (value, minimum, maximum) => Math.min(Math.max(value, minimum), maximum);
@@ -177,11 +161,14 @@ function drawAxis({ start, end }, toX, width, height) {
   return ticks;
 }
 
-function drawStates({ states, outages }, toX) {
+function drawStates({ states, stops, outages }, toX) {
   const top = LANE_TOP.state;
   return [
     states.map(({ state, start, end }) =>
       drawBand(formatState(state), `state-${state}`, toX(start), toX(end), top),
+    ),
+    stops.map(({ start, stop_ms: length }) =>
+      drawBand("clock stopped", "outage", toX(start), toX(start + length), top, true),
     ),
     outages.map(({ start, end }) => drawBand("outage", "outage", toX(start), toX(end), top, true)),
   ];
@@ -201,7 +188,7 @@ function drawBand(label, className, left, right, top, isStriped = false) {
 }
 
 function labelEvent(event) {
-  const type = printable(event.type ?? "malformed");
+  const type = LATE_REPORTS[event.kind] ?? printable(event.type ?? "malformed");
   const label = type.length > MAX_LABEL_LENGTH ? `${type.slice(0, MAX_LABEL_LENGTH)}…` : type;
   return { ...event, label };
 }

@@ -50,6 +50,7 @@ export function renderTurn(turn, headingTag = "h2") {
   const decision = entries.find((entry) => entry.kind === "decision");
   const [headline, ...reasons] = turn.explanation;
   const start = turn.started_at ?? record.started_at;
+  const atDeadline = decision && turn.connection.findLast(({ since }) => since < decision.deadline);
   const severity = decision?.late_ms > LATE_MS ? "error" : "info";
   const diagramContainer = el("div", {
     class: "diagram",
@@ -66,18 +67,18 @@ export function renderTurn(turn, headingTag = "h2") {
       Hand: renderId(record.hand_id),
       Turn: renderId(record.turn_id),
       Started: formatDateTime(start),
-      Policy: renderId(record.policy?.name),
+      Policy: record.policy?.name ? renderId(record.policy.name) : null,
       Outcome: turn.ending && renderEnding(turn.ending),
       Decision: decision && !turn.ending?.rule ? renderDecision(decision) : null,
       "Rule source": turn.rule_source && printable(turn.rule_source),
-      Connection: decision && record.facts && formatPresence(record.facts.presence),
+      "At the deadline": atDeadline && formatPresence(atDeadline.presence),
       Delay: decision && renderDelay(decision.late_ms),
     }),
     sessions.length > 0 && renderSessions(sessions),
     turn.reply && el(headingTag, {}, "Reply to the player"),
     turn.reply && el("p", { class: "reply" }, printable(turn.reply)),
     el(headingTag, {}, "Timeline"),
-    renderTimeline(entries, Date.parse(start)),
+    renderTimeline(entries, turn.connection, Date.parse(start)),
     el(headingTag, {}, "Events"),
     renderEntries(entries, Date.parse(start)),
     record.omitted_entries > 0 &&
@@ -144,10 +145,17 @@ function describeEntry(entry) {
       return describeDecision(entry);
     case "outage":
       return describeOutage(entry);
+    case "cut_off":
+      return {
+        title: `Player cut off: the clock stops for ${formatDuration(entry.stop_ms)}`,
+        properties: { Start: formatPreciseTime(entry.start) },
+      };
     case "advice":
       return { title: `Advice: ${humanize(entry.advice)}`, properties: formatValues(fields) };
     case "late_disconnect":
       return { title: "Disconnect reported late", properties: formatValues(fields) };
+    case "late_reconnect":
+      return { title: "Reconnect reported late", properties: formatValues(fields) };
     case "uncovered":
       return { title: "Left to the game engine", properties: formatValues(fields) };
     default:

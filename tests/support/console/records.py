@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from actors.console.views import Json
 from actors.policy import parse, with_default
-from actors.timeline.late_disconnects import merge
+from actors.timeline.late_reports import merge
 from tests.support import timelines
 from tests.support.recorded import RecordedShard
 
@@ -22,5 +22,5 @@ def record_turn(*events: timelines.TimedEvent, policy: str | None = None) -> Jso
         policies = with_default(parse(policy, "custom.yaml"))
         driver = timelines.ShardDriver(RecordedShard(policies))
     driver.send(*events).finish()
-    data: Json = merge(driver.records[-1], driver.late_disconnects)["data"]
+    data: Json = merge(driver.records[-1], driver.late_reports)["data"]
     return data

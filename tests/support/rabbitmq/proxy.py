@@ -6,6 +6,7 @@ import socket
 import ssl
 import struct
 from collections import deque
+from collections.abc import Iterator
 from typing import Self
 
 from actors.broker.node import LOCALHOST, free_ports
@@ -56,6 +57,18 @@ class Proxy:
         """Hold back the traffic of the open connections for a while, and then deliver it."""
         for side in self._sides:
             side.stall(seconds)
+
+    @contextlib.contextmanager
+    def stalled(self) -> Iterator[None]:
+        """Hold back the traffic of the open connections until the block ends."""
+        sides = [*self._sides]
+        for side in sides:
+            side.transport.pause_reading()
+        try:
+            yield
+        finally:
+            for side in sides:
+                side.transport.resume_reading()
 
     async def refuse(self) -> None:
         """Reset all connections and stop listening."""

@@ -112,7 +112,8 @@ class Dataset:
             )
         ]
         turn = {"table_id": "t1", "hand_id": "h77", "turn_id": "h77-12"}
-        turn["started_at"] = self.record["started_at"]
+        times = "started_at", "disconnected_at", "cut_off_at", "returned_at"
+        turn |= dict.fromkeys(times, str(self.record["started_at"]))
         examples = [
             {**turn, "player_id": player, "pot": "96.5", "returned": True, "wait_ms": 6200}
             for player in players[:3]

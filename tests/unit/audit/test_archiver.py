@@ -16,7 +16,7 @@ from actors.audit.schema import records, unreadable
 from actors.broker.memory import MemoryTransport
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Message, Queue, Topology
-from actors.timeline import audit_messages, late_disconnects
+from actors.timeline import audit_messages, late_reports
 from actors.timeline.gaps import Gap, GapReason
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.broker import FaultyBroker
@@ -26,9 +26,9 @@ from tests.support.postgres import Postgres
 
 def report(number: int, **changes: Any) -> dict[str, Any]:
     time = to_rfc3339(number * SECOND)
-    data = dict.fromkeys((*late_disconnects.ID_FIELDS, "trigger", "gateway"), "x")
+    data = dict.fromkeys((*late_reports.ID_FIELDS, "trigger", "gateway"), "x")
     fields = {**data, "seat": 1, "missed": "grace", "disconnected_at": time, **changes}
-    return {"id": str(number), "type": late_disconnects.TYPE, "time": time, "data": fields}
+    return {"id": str(number), "type": late_reports.DISCONNECT_TYPE, "time": time, "data": fields}
 
 
 async def until(condition: Callable[[], object]) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 from io import StringIO
-from pathlib import Path
 
 import pytest
 from rich.console import Console
@@ -14,6 +13,7 @@ from actors.audit.formatting import format_turn
 from actors.cli.explain import print_turns
 from statecharts.chart import TRANSITIONS
 from statecharts.policies.rules import Action, Rule, explain_to_player
+from tests.support.readme import render_documents
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,
@@ -71,16 +71,9 @@ def test_names_the_gateway_that_expired_and_recovered() -> None:
     ]
 
 
-def test_documented_example_is_current() -> None:
-    page = (Path(__file__).parents[3] / "deploy" / "explain.md").read_text("utf-8")
-    assert print_on_terminal(play(*FOLDED), 100) in page
-
-
-def test_readme_excerpt_is_current() -> None:
-    readme = (Path(__file__).parents[3] / "README.md").read_text("utf-8")
-    [excerpt] = re.findall(r"\$ seatwarden explain .*?\n(.*?)```", readme, re.DOTALL)
-    pattern = ".*".join(map(re.escape, excerpt.split("...\n")))
-    assert re.fullmatch(pattern, print_on_terminal(play(*FOLDED), 100), re.DOTALL)
+def test_documented_examples_are_current() -> None:
+    for path, text in render_documents().items():
+        assert path.read_text("utf-8") == text, "run `make readme`"
 
 
 @pytest.mark.parametrize("width", [60, 80])
@@ -136,7 +129,7 @@ def test_reply_names_the_action_taken(to_call: int, action: Action) -> None:
 def test_no_reply_for_replaced_decision() -> None:
     raised = TimedEvent("turn.acted", 49, {**DECISION_APPLIED, "action": "raise", "by": "player"})
     reply = explain_to_player(Rule.GRACE_EXPIRED, Action.FOLD)
-    assert reply in render(play(*FOLDED))
+    assert reply in render(play(*FOLDED[:3], FOLDED[-1]))
     assert reply not in render(play(*FOLDED[:3], raised), verbose=True)
 
 

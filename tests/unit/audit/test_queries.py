@@ -67,7 +67,7 @@ def decision_lines(url: str | Path, *drivers: ShardDriver) -> list[str]:
 
 
 FOLD = (
-    "2026-03-01 20:15:48.250  t1/4  fold (grace-expired)  applied at 20:15:49.300"
+    "2026-03-01 20:15:48.250  t1/4  fold (grace-expired)  applied at 20:15:49.000"
     "  turn h77-12, hand h77, player p9, policy adda52, decided 3 ms late"
 )
 CHECK = (
@@ -80,7 +80,7 @@ CHECK = (
     ("last", "response"),
     [
         ([], "unapplied"),
-        ([FOLDED[-1]], "applied at 20:15:49.300"),
+        ([FOLDED[-1]], "applied at 20:15:49.000"),
         (
             [TimedEvent("turn.acted", 49, {**DECISION_APPLIED, "by": "engine"})],
             "replaced by the engine's action (fold) at 20:15:49.000",

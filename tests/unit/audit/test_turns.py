@@ -45,10 +45,10 @@ LATE = (*FOLDED[:2], TimedEvent("player.disconnected", 19.5, SESSION, 24, source
 
 def records_of(driver: ShardDriver) -> list[Json]:
     decisions = [item.cloudevent() for item in driver.outputs if item.name == "decision.made"]
-    return [*decisions, *driver.records, *driver.late_disconnects]
+    return [*decisions, *driver.records, *driver.late_reports]
 
 
-DECISION, DECIDED, CLOSED = records_of(play(*FOLDED))
+DECISION, DECIDED, CLOSED, _ = records_of(play(*FOLDED))
 [ACTED] = play(*FOLDED[:2], CALLED).records
 [POLICY, _] = audit_messages.decode(audit_messages.encode([DECIDED], POLICIES.by_digest)[0].body)
 

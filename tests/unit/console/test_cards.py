@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from actors.audit.queries import HIDDEN_CARD
+from actors.audit.facts import HIDDEN_CARD
 from actors.console.dead_letters import WITHHELD
 from tests.support.cli import invoke
 from tests.support.console.client import Client

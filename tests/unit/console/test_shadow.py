@@ -17,7 +17,8 @@ from actors.admin.findings import CheckContext, Level
 from actors.admin.integration import check_integration
 from actors.broker.memory import MemoryTransport
 from actors.console.archive import read_statistics
-from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.base.formatting import format_time_of_day
+from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from tests.support.cli import invoke
 from tests.support.console.client import Client, in_state
 from tests.support.telemetry import counts as count_by_label
@@ -135,9 +136,15 @@ async def test_counts_equal_the_bots_record(
     assert (Decimal(shadow["pots"]), Decimal(shadow["largest_pot"])) == (sum(pots), pots[0])
     assert [Decimal(row["pot"]) for row in shadow["examples"]] == pots[:10]
     for row in shadow["examples"]:
-        assert row["wait_ms"] == 1000 * BOTS[int(row["table_id"][1:])].wait
-        query = urlencode({"table": row["table_id"], "turn": "u1", "at": row["started_at"]})
-        ending = (await console.get(f"/api/turn?{query}")).json["ending"]
+        bot, start = BOTS[int(row["table_id"][1:])], from_rfc3339(row["started_at"])
+        assert row["wait_ms"] == 1000 * bot.wait
+        times = [row[name] for name in ("disconnected_at", "cut_off_at", "returned_at")]
+        seconds = [(from_rfc3339(time) - start) / SECOND for time in times]
+        assert seconds == pytest.approx([bot.lost_at, bot.folded_at, bot.back_at])
+        query = urlencode({"table": row["table_id"], "turn": "u1", "at": row["cut_off_at"]})
+        page = (await console.get(f"/api/turn?{query}")).json
+        assert all(format_time_of_day(time) in " ".join(page["explanation"]) for time in times)
+        ending = page["ending"]
         assert (ending["how"], ending["shadow"], ending["action"]) == ("engine", True, "fold")
 
     assert console.monitor.archive
@@ -145,6 +152,7 @@ async def test_counts_equal_the_bots_record(
     assert json.loads(invoke(*command, "--json").stdout)["shadow"] == shadow
     lines = invoke(*command).stdout.splitlines()
     assert [line.removeprefix("- ") for line in lines[1:7]] == shadow["summary"]
+    assert any(all(format_time_of_day(time) in line for time in times) for line in lines)
     figures = (re.findall(r"(\d+) \(\d+%\) of (\d+)", line)[0] for line in lines[1:4])
     counts = [str(shadow[name]) for name in ("turns", "timeouts", "cut_off", "back_in_time")]
     assert [(whole, part) for part, whole in figures] == [*pairwise(counts)]

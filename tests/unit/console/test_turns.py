@@ -9,7 +9,7 @@ import pytest
 
 from actors.audit.answer import explain_sentences
 from actors.console.turns import UNSUPPORTED_RECORD, describe_record
-from actors.timeline.late_disconnects import TOO_LATE
+from actors.timeline.late_reports import TOO_LATE
 from statecharts.chart import TRANSITIONS
 from tests.support import timelines
 from tests.support.console.client import Client
@@ -53,7 +53,7 @@ async def test_finds_a_turn_by_any_id(harness: WorkerHarness, console: Client, i
         "at": "2026-03-01T12:00:01.000000Z", "late_ms": turn["late_ms"], "open": False,
         "ending": {
             "how": "applied", "shadow": False, "action": "check", "rule": "check-available",
-            "at": turn["at"],
+            "at": "2026-03-01T12:00:05.000000Z", "card": None, "uncovered": None,
         },
     }  # fmt: skip
 

@@ -242,9 +242,8 @@ def test_uncovered_turn_is_written_at_start(second_turn: bool) -> None:
         driver.send(TimedEvent("turn.started", 9, {**tournament, "turn_id": "h77-13"}))
     notices = [output for output in driver.outputs if isinstance(output, TurnUncovered)]
     assert len(notices) == 1 + second_turn
-    assert [record["data"]["turn_id"] for record in driver.records] == ["h77-12", "h77-13"][
-        : 1 + second_turn
-    ]
+    expected = ["h77-12", "h77-12", "h77-13"] if second_turn else ["h77-12"]
+    assert [record["data"]["turn_id"] for record in driver.records] == expected
     assert [entry["kind"] for entry in driver.records[0]["data"]["entries"]] == [
         "event",
         "uncovered",

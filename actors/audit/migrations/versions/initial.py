@@ -71,6 +71,7 @@ def upgrade() -> None:
         sa.Column("rule", sa.Text),
         sa.Column("ended_by", sa.Text),
         sa.Column("shadow", sa.Integer),
+        sa.Column("uncovered", sa.Text),
         sa.Column("disconnects", sa.Integer),
         sa.Column("returned", sa.Integer),
         sa.Column("late_ms", sa.BigInteger),
@@ -82,6 +83,8 @@ def upgrade() -> None:
         sa.Column("engine_action", sa.Text),
         sa.Column("pot", sa.BigInteger),
         sa.Column("wait_ms", sa.BigInteger),
+        sa.Column("disconnected_at", sa.BigInteger),
+        sa.Column("returned_at", sa.BigInteger),
         sa.Column("pruned_before", sa.BigInteger),
         sa.Column("body", sa.LargeBinary, nullable=False),
         sa.Column("prev_hash", sa.LargeBinary, nullable=False),
@@ -91,7 +94,15 @@ def upgrade() -> None:
             for name in ("turn_key", "turn_id", "hand_id", "table_id", "player_ref")
         ),
         sa.Index("records_by_kind", "kind", "time"),
-        *_check(_IS_TIME, "time", "started_at", "decided_at", "pruned_before"),
+        *_check(
+            _IS_TIME,
+            "time",
+            "started_at",
+            "decided_at",
+            "disconnected_at",
+            "returned_at",
+            "pruned_before",
+        ),
         *_check(_IS_AMOUNT, "late_ms", "extra_ms", "pot", "wait_ms"),
     )
     op.create_table(

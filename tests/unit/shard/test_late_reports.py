@@ -1,4 +1,4 @@
-"""Disconnects that are reported after the turn has timed out."""
+"""Disconnects and reconnects that are reported after the turn has timed out."""
 
 from __future__ import annotations
 
@@ -10,11 +10,15 @@ import pytest
 
 from actors.audit.formatting import format_decision, format_turn
 from actors.audit.queries import TurnFilter, find_decisions, find_turns
+from actors.audit.reply import write_reply
+from statecharts.base.time import SECOND, from_rfc3339
+from statecharts.policies.rules import Action, Rule, explain_to_player
 from tests.support.audit import archived
 from tests.support.timelines import (
     DECISION_APPLIED,
     NEW_SESSION,
     SESSION,
+    START,
     TURN,
     ShardDriver,
     TimedEvent,
@@ -32,7 +36,7 @@ HEARTBEAT = TimedEvent("gateway.heartbeat", 19, {"ttl_seconds": 5}, source="/gw"
 
 
 def missed(driver: ShardDriver) -> list[str]:
-    return [report["data"]["missed"] for report in driver.late_disconnects]
+    return [item["data"]["missed"] for item in driver.late_reports if "missed" in item["data"]]
 
 
 @pytest.mark.parametrize("report", [LATE, RESET])
@@ -51,7 +55,7 @@ def test_late_disconnect_is_explained_once(
 ) -> None:
     driver = ShardDriver().send(CONNECTED, STARTED, meanwhile)
     driver.fail_over().send(report).fail_over().send(LATE, RESET).finish()
-    assert [report["data"]["gateway"] for report in driver.late_disconnects] == ["/gw"]
+    assert [report["data"]["gateway"] for report in driver.late_reports] == ["/gw"]
     with archived(tmp_path / "archive.db", driver, driver) as db:
         [record] = find_turns(db, TurnFilter("h77-12"), 10).turns
         [decision] = find_decisions(db, TurnFilter("h77-12"), 10)
@@ -103,3 +107,59 @@ def test_which_reports_count(case: str) -> None:
 def test_what_the_player_missed(keys: dict[str, Any], disconnected_at: int, expected: str) -> None:
     late = replace(LATE, seconds=disconnected_at)
     assert missed(play_with_policy(keys, CONNECTED, STARTED, late)) == [expected]
+
+
+DROPPED = replace(LATE, seconds=7, arrives=None)
+APPLIED = TimedEvent("turn.acted", 48.01, DECISION_APPLIED)
+
+
+def back(seconds: float, arrives: float, session: str = "s-32") -> TimedEvent:
+    return TimedEvent("player.connected", seconds, {**SESSION, "session_id": session}, arrives)
+
+
+RECONNECTS: dict[str, tuple[list[TimedEvent], list[float]]] = {
+    "in time": ([back(47.5, 48.6)], [47.5]),
+    "after the deadline": ([back(50, 50), back(60, 60, "s-33")], [50]),
+    "duplicate": ([back(47.5, 48.6), back(47.5, 49)], [47.5]),
+    "overtaken by a later one": ([back(50, 50), back(47.5, 51, "s-33")], [50, 47.5]),
+    "before the turn": ([back(-1, 49)], [-1]),
+    "during the next turn": ([replace(NEXT_TURN, seconds=48.2), back(47.5, 48.6)], [47.5]),
+    "another player": ([replace(back(47, 49), data={**NEW_SESSION, "player_id": "p2"})], []),
+    "a connect of the lost session": ([back(-5, 49, "s-31")], []),
+    "too old": ([back(47.5, 949)], []),
+}
+
+
+@pytest.mark.parametrize("case", RECONNECTS)
+def test_which_reconnects_count(tmp_path: Path, case: str) -> None:
+    events, expected = RECONNECTS[case]
+    driver = ShardDriver().send(CONNECTED, STARTED, DROPPED, APPLIED)
+    for event in events:
+        driver.fail_over().send(event)
+    times = [report["data"]["reconnected_at"] for report in driver.late_reports]
+    assert [(from_rfc3339(time) - START) / SECOND for time in times] == expected
+    with archived(tmp_path / "archive.db", driver) as db:
+        [record] = find_turns(db, TurnFilter("h77-12"), 10).turns
+    shown = [entry for entry in record["data"]["entries"] if entry["kind"] == "late_reconnect"]
+    assert [entry["reconnected_at"] for entry in shown] == times[-1:]
+    reply, is_in_time = write_reply(record["data"]) or "", any(time < 48 for time in expected)
+    assert (explain_to_player(Rule.GRACE_EXPIRED, Action.FOLD) in reply) != is_in_time
+    for entry in shown:
+        assert entry["reconnected_at"][11:23] in reply
+        assert not is_in_time or entry["at"][11:23] in reply
+
+
+@pytest.mark.parametrize(
+    ("events", "kinds"),
+    [
+        ([back(22, 24)], ["reconnect"]),
+        ([back(23.5, 24)], []),
+        ([LATE, back(30, 30)], ["disconnect", "reconnect"]),
+        ([back(22, 23.5), LATE], ["reconnect", "disconnect"]),
+    ],
+)
+def test_reconnect_of_a_player_who_appeared_connected(
+    events: list[TimedEvent], kinds: list[str]
+) -> None:
+    reports = play(CONNECTED, STARTED, *events).late_reports
+    assert [item["type"] for item in reports] == [f"seatwarden.turn.late_{k}.v1" for k in kinds]

@@ -1,0 +1,254 @@
+"""Detect disconnects and reconnects that are reported after a turn has timed out.
+
+An engine closes a turn as soon as it is decided, so such a report misses the turn's timeline. A
+seat therefore remembers its recent timeouts. A report that concerns one gets its own audit record,
+which readers merge into the turn's. Decisions never depend on this. Times are microseconds since
+the Unix epoch.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Literal, NamedTuple
+
+from msgspec.structs import replace
+
+from actors.shard.published import user_of
+from statecharts.base.digests import digest64, digest128
+from statecharts.base.states import OPEN_STATES, Trigger
+from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.machine import Outcome
+from statecharts.messages.events import Event
+from statecharts.messages.outputs import to_cloudevent
+from statecharts.messages.payloads import PlayerConnected
+from statecharts.model import entitlements
+from statecharts.model.presence import (
+    Presence,
+    Session,
+    SessionEnd,
+    Sessions,
+    find_presence,
+    last_ended_session,
+)
+from statecharts.model.step import Step
+from statecharts.model.stored import Stored
+
+DISCONNECT, RECONNECT = "late_disconnect", "late_reconnect"
+"""The kinds of the entries that `merge` adds."""
+DISCONNECT_TYPE = f"seatwarden.turn.{DISCONNECT}.v1"
+RECONNECT_TYPE = f"seatwarden.turn.{RECONNECT}.v1"
+ID_FIELDS = ("table_id", "seat", "hand_id", "turn_id", "player_id")
+_ENTRY_FIELDS = {
+    DISCONNECT: ("trigger", "gateway", "disconnected_at", "missed", "by_operator", "user"),
+    RECONNECT: ("trigger", "gateway", "reconnected_at", "user"),
+}
+MAX_TIMEOUTS = 8
+"""The number of timeouts remembered per seat."""
+RETENTION = 900 * SECOND
+"""How long a timeout is remembered."""
+
+Record = Mapping[str, Any]
+Missed = Literal["grace", "protection", "nothing"]
+"""What the player would have received if the report had arrived in time."""
+
+TOO_LATE: Mapping[str, str] = {
+    "grace": "too late for a grace period",
+    "protection": "too late for all-in protection",
+    "nothing": "after the turn had timed out",
+}
+
+
+class Timeout(Stored, frozen=True):
+    """A turn that timed out."""
+
+    hand_id: str
+    turn_id: str
+    player_id: str
+    started_at: int
+    ended_at: int
+    """When the player's time ran out."""
+    grace_after: int | None = None
+    """A disconnect after this time would have earned a grace period. None if none would."""
+    unprotected_reasons: tuple[str, ...] | None = None
+    """The disconnect reasons that all-in protection excludes. None if it was not available."""
+    is_connected: bool = True
+    """Whether the player appeared connected at `ended_at`, and no report has corrected that."""
+    decided_at: int = 0
+    """The decision's deadline."""
+    lost_at: int = 0
+    """When the service last lost contact with the player, if it has."""
+    reconnected_at: int | None = None
+    """The date of the latest reconnect that was recorded, if there has been one."""
+
+    def is_reconnect(self, session: Session, date: int) -> bool:
+        """Return whether a session's connect is the player's return, and should be recorded."""
+        if session.player != digest64(self.player_id):
+            return False
+        if not session.is_live and date <= self.lost_at:  # Its disconnect has overtaken it.
+            return False
+        if self.reconnected_at is None:
+            # A player who appeared connected may have left a dead socket that nobody had noticed.
+            return not self.is_connected or self.started_at < date <= self.decided_at
+        # A player who gave up on a stalled gateway is reported by the next one first.
+        return date <= self.decided_at < self.reconnected_at
+
+    def find_disconnect(self, sessions: Sessions) -> SessionEnd | None:
+        """Return the end of the last session, if all had ended when the player's time ran out."""
+        player = digest64(self.player_id)
+        earlier = [item for item in sessions if (item.connected_at or 0) <= self.ended_at]
+        if find_presence(earlier, player, None, self.ended_at) is Presence.CONNECTED:
+            return None
+        session = last_ended_session(earlier, player)
+        return session.end if session else None
+
+    def missed(self, end: SessionEnd) -> Missed:
+        """Return what this disconnect entitled the player to."""
+        if self.grace_after is not None and end.date > self.grace_after:
+            return "grace"
+        excluded = self.unprotected_reasons
+        return "nothing" if excluded is None or end.reason in excluded else "protection"
+
+
+class LateReport(NamedTuple):
+    """A report that arrived at `at`, of a disconnect or reconnect that a timeout did not count."""
+
+    table_id: str
+    seat: int
+    at: int
+    timeout: Timeout
+    trigger: str
+    gateway: str
+    user: str | None
+    """The broker user that published the report, if known."""
+    date: int
+    """When the player's last session ended, or when their new one began."""
+    missed: Missed | None = None
+    """What a disconnect cost the player. None for a reconnect."""
+    by_operator: bool = False
+    """Whether a gateway's failure or restart caused the disconnect."""
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the CloudEvent, as JSON types."""
+        timeout, date = self.timeout, to_rfc3339(self.date)
+        type_ = DISCONNECT_TYPE
+        fields = {"disconnected_at": date, "missed": self.missed, "by_operator": self.by_operator}
+        if self.missed is None:
+            type_, fields = RECONNECT_TYPE, {"reconnected_at": date}
+        data = {
+            "table_id": self.table_id,
+            "seat": self.seat,
+            "hand_id": timeout.hand_id,
+            "turn_id": timeout.turn_id,
+            "player_id": timeout.player_id,
+            "started_at": to_rfc3339(timeout.started_at),
+            "trigger": self.trigger,
+            "gateway": self.gateway,
+            **fields,
+            **({} if self.user is None else {"user": self.user}),
+        }
+        # A turn has at most one disconnect, one reconnect in time and one after its deadline.
+        is_in_time = self.missed is None and self.date <= timeout.decided_at
+        identity = self.table_id, self.seat, timeout.turn_id, timeout.ended_at, is_in_time
+        id_ = digest128(type_, *identity)
+        return to_cloudevent(type_, id_, self.at, f"{self.table_id}/{self.seat}", data)
+
+
+def find_timeout(outcome: Outcome) -> Timeout | None:
+    """Describe the turn that a step timed out, if it did."""
+    seat, turn, context = outcome.before, outcome.before.turn, outcome.context
+    if turn is None or outcome.trigger is not Trigger.DEADLINE or outcome.seat.state in OPEN_STATES:
+        return None
+    if turn.is_shadow:  # The engine's timer is in charge, so the player misses nothing.
+        return None
+    ended_at = outcome.at if turn.grace else turn.clock.instant(turn.end)
+    lost = last_ended_session(seat.sessions, seat.player)
+    timeout = Timeout(
+        *(turn.hand_id, turn.turn_id, turn.player_id, turn.clock.started, ended_at),
+        decided_at=outcome.at,
+        lost_at=lost.since if lost else 0,
+    )
+    step = Step(seat, outcome.cause, outcome.at, outcome.at, turn.policy, context, context.table)
+    presence = seat.presence() if turn.grace else entitlements.presence_at_end(step)
+    if presence is not Presence.CONNECTED:
+        return replace(timeout, is_connected=False)
+    protection, excluded, grace_after = turn.policy.all_in_protection, None, None
+    if protection and entitlements.has_protection(step):
+        excluded = tuple(protection.not_for_reasons)
+    if not turn.grace and (length := entitlements.grace_length(step)):
+        grace_after = 0 if turn.policy.disconnected_before_turn == "same" else turn.clock.started
+        if turn.policy.grace_starts_at == "disconnect":
+            grace_after = max(grace_after, ended_at - length)
+    return replace(timeout, grace_after=grace_after, unprotected_reasons=excluded)
+
+
+def follow(
+    timeouts: tuple[Timeout, ...], outcome: Outcome
+) -> tuple[tuple[Timeout, ...], list[LateReport]]:
+    """Apply a presence event to a seat's timeouts.
+
+    Returns:
+        The timeouts to remember, and the audit records to write.
+    """
+    event, seat, remaining, reports = outcome.cause, outcome.seat, [], []
+    assert isinstance(event, Event)  # noqa: S101 - presence is reported by events
+    opened = _find_opened(outcome, event)
+    for known in (item for item in timeouts if outcome.at <= item.ended_at + RETENTION):
+        timeout, sender = known, (event.name.value, event.gateway, user_of(event))
+        report = LateReport(seat.table_id, seat.number, outcome.at, known, *sender, outcome.date)
+        is_earlier = known.is_connected and outcome.date <= known.ended_at
+        if is_earlier and (end := known.find_disconnect(seat.sessions)):
+            timeout = replace(known, is_connected=False, lost_at=end.date)
+            report = report._replace(date=end.date, missed=known.missed(end))
+            by_operator = end.is_by_operator or event.name is Trigger.GATEWAY_EXPIRED
+            reports.append(report._replace(by_operator=by_operator))
+        elif opened and known.is_reconnect(opened, outcome.date):
+            timeout = replace(known, reconnected_at=outcome.date)
+            reports.append(report)
+        remaining.append(timeout)
+    return tuple(remaining), reports
+
+
+def _find_opened(outcome: Outcome, event: Event) -> Session | None:
+    """Return the session that a step's connect opened. A repeated connect opens none."""
+    if not isinstance(event.data, PlayerConnected) or outcome.admission.is_ignored:
+        return None
+    key = digest64(event.data.session_id), digest64(event.data.player_id)
+    if any((item.id, item.player) == key and item.is_live for item in outcome.before.sessions):
+        return None
+    return next((item for item in outcome.seat.sessions if (item.id, item.player) == key), None)
+
+
+def merge(turn: Record, reports: Iterable[Record]) -> dict[str, Any]:
+    """Return a turn's record with its late disconnect and its late reconnect as further entries.
+
+    The archiver's database role can forge a report. So a report adds only its own fields, and only
+    to a turn that timed out, and a disconnect only if the player appeared connected.
+    """
+    data = turn["data"]
+    # The player is not compared, because one of the records may have been erased.
+    names = *ID_FIELDS[:-1], "started_at"
+    own = [item for item in reports if all(item["data"][name] == data[name] for name in names)]
+    late = sorted(_select_entries(data, own), key=lambda entry: entry["at"])
+    return {**turn, "data": {**data, "entries": [*data["entries"], *late]}}
+
+
+def _select_entries(data: Record, reports: list[Record]) -> Iterator[dict[str, Any]]:
+    """Yield the first disconnect, and the first reconnect in time or else the first one.
+
+    A reconnect that arrived before the turn closed is left out if the timeline shows it as one.
+    """
+    disconnects = [item for item in reports if item["type"] == DISCONNECT_TYPE]
+    if disconnects and "connected_timeout" in data:
+        yield _to_entry(DISCONNECT, disconnects[0])
+    reconnects = [item for item in reports if item["type"] == RECONNECT_TYPE]
+    decision = next((entry for entry in data["entries"] if entry["kind"] == "decision"), None)
+    if reconnects and decision:
+        first = min(reconnects, key=lambda r: r["data"]["reconnected_at"] > decision["deadline"])
+        is_shown = any(entry.get("arrival") == first["time"] for entry in data["entries"])
+        if not is_shown or "connected_timeout" in data:
+            yield _to_entry(RECONNECT, first)
+
+
+def _to_entry(kind: str, report: Record) -> dict[str, Any]:
+    fields = {name: item for name, item in report["data"].items() if name in _ENTRY_FIELDS[kind]}
+    return {"kind": kind, "at": report["time"], **fields}

@@ -1,0 +1,42 @@
+"""The disputed turn that the README and the support guide show. `make readme` plays it."""
+
+import json
+import re
+from io import StringIO
+from pathlib import Path
+from typing import Any
+
+from rich.console import Console
+
+from actors.cli.explain import print_turns
+
+ROOT = Path(__file__).parents[2]
+RECORD = Path(__file__).with_name("readme_turn.json")
+"""The turn's timeline, as `explain --json` returned it."""
+_BLOCK = re.compile(r"\$ seatwarden explain .*?```", re.DOTALL)
+_WIDTH = 100
+
+
+def search_arguments(minute: str) -> list[str]:
+    """Return the options of `explain` that find the turn, given the RFC 3339 minute of its fold."""
+    return ["--player", "p9", "--since", f"{minute}:00Z"]
+
+
+def render_documents() -> dict[Path, str]:
+    """Return each document's text, with its example replaced by the output for `RECORD`."""
+    record: Any = json.loads(RECORD.read_text("utf-8"))
+    [decision] = (entry for entry in record["data"]["entries"] if entry["kind"] == "decision")
+    command = " ".join(["$ seatwarden explain", *search_arguments(decision["deadline"][:16])])
+    output = StringIO()
+    console = Console(file=output, force_terminal=True, color_system=None, width=_WIDTH, height=25)
+    print_turns([record], console)
+    answer, _, timeline = output.getvalue().split("\n\n")
+    rows = timeline[timeline.rindex("\n", 0, timeline.index("Player disconnected")) + 1 :]
+    examples = {
+        ROOT / "README.md": f"{answer.splitlines()[0]}\n...\n{rows}",
+        ROOT / "deploy" / "explain.md": output.getvalue(),
+    }
+    return {
+        path: _BLOCK.sub(f"{command}\n{example}```", path.read_text("utf-8"), count=1)
+        for path, example in examples.items()
+    }
