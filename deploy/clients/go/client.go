@@ -1,56 +1,262 @@
 package main
 
 import (
-	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"log"
+	"net"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// client identifies an engine or a gateway.
-type client struct {
-	url, user string
-	role      string // "engine" or "gateway".
-	source    string // New for each process.
+const (
+	brokerTimeout = 5 * time.Second
+	retryDelay    = 500 * time.Millisecond
+	outputs       = "seatwarden.decisions"
+	replies       = "amq.rabbitmq.reply-to"
+)
+
+type fields = map[string]any
+
+// event is an input. Its subject is "<table>/<seat>", "<table>", or empty for a whole gateway.
+type event struct {
+	name, subject string
+	data          fields
+	time          time.Time // Zero for now.
 }
 
-func newClient(url, role, name string) (client, error) {
+// client is what engines and gateways share: one connection, and one ordered queue of events.
+type client struct {
+	role, source string
+	link         atomic.Pointer[link] // Nil while there is no connection.
+	hasWorked    bool
+
+	mu       sync.Mutex
+	lastJob  chan struct{}
+	lastTime time.Time
+}
+
+type link struct {
+	socket   net.Conn
+	user     string
+	channel  *amqp.Channel
+	confirms chan amqp.Confirmation
+	returns  chan amqp.Return
+	closed   chan *amqp.Error
+	mu       sync.Mutex // Allows one message in flight.
+}
+
+func newClient(role, name string) *client {
+	source := "/" + role + "s/" + name + "@" + newID()[:12] // Duty 1.
+	c := &client{role: role, source: source, lastJob: make(chan struct{})}
+	close(c.lastJob)
+	return c
+}
+
+// run stays connected to one of the comma-separated URLs, and passes on every output (duty 5).
+func (c *client) run(urls string, handle func(output)) {
+	nodes := strings.Split(urls, ",")
+	for attempt := 0; ; attempt++ {
+		err := c.serve(nodes[attempt%len(nodes)], handle)
+		var cause *amqp.Error
+		if !c.hasWorked && errors.As(err, &cause) && cause.Code == amqp.AccessRefused {
+			log.Fatal(err)
+		}
+		log.Printf("%s is reconnecting: %v", c.source, err)
+		time.Sleep(retryDelay)
+	}
+}
+
+func (c *client) serve(url string, handle func(output)) error {
 	uri, err := amqp.ParseURI(url)
 	if err != nil { // The parser's message could contain the password.
-		return client{}, errors.New("the URL must have the form amqp://user:password@host/vhost")
+		log.Fatal("a URL must have the form amqp://user:password@host/vhost")
 	}
-	source := "/" + role + "s/" + name + "@" + newID()[:12]
-	return client{url, uri.Username, role, source}, nil
-}
-
-func (c client) dial() (*amqp.Connection, error) {
-	return amqp.DialConfig(c.url, amqp.Config{Heartbeat: 5 * time.Second})
-}
-
-// hasStarted is set once the credentials have worked. A node with a full disk refuses those too.
-var hasStarted atomic.Bool
-
-// isDenied reports an authentication or permission error at start-up, which a retry cannot fix.
-func isDenied(err error) bool {
-	var cause *amqp.Error
-	return !hasStarted.Load() && errors.As(err, &cause) && cause.Code == amqp.AccessRefused
-}
-
-// retry repeats an operation until it succeeds, is denied, or ctx is cancelled.
-func retry(ctx context.Context, name string, operation func() error) error {
+	socket, err := net.DialTimeout("tcp", net.JoinHostPort(uri.Host, fmt.Sprint(uri.Port)), brokerTimeout)
+	if err != nil {
+		return err
+	}
+	defer socket.Close() // AMQP's closing handshake would hang on a stalled link.
+	watchdog := time.AfterFunc(2*brokerTimeout, func() { socket.Close() })
+	dial := func(string, string) (net.Conn, error) { return socket, nil }
+	connection, err := amqp.DialConfig(url, amqp.Config{Heartbeat: brokerTimeout, Dial: dial})
+	if err != nil {
+		return err
+	}
+	deliveries, err := c.subscribe(connection)
+	if err != nil {
+		return err
+	}
+	l := &link{socket: socket, user: uri.Username}
+	answers, err := l.open(connection)
+	if err != nil {
+		return err
+	}
+	watchdog.Stop()
+	c.hasWorked = true
+	c.link.Store(l)
+	defer c.link.Store(nil)
 	for {
-		err := operation()
-		if err == nil || isDenied(err) {
-			return err
-		}
-		log.Printf("retrying %s: %v", name, err)
+		var delivery amqp.Delivery
+		var isOpen bool
 		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(500 * time.Millisecond):
+		case delivery, isOpen = <-answers:
+		case delivery, isOpen = <-deliveries:
+			delivery.Ack(false) // If this fails, the channel closes and the next read reports it.
 		}
+		if !isOpen {
+			return errors.New("the connection was lost, or the queue was deleted")
+		}
+		var o output
+		if delivery.Exchange != outputs && delivery.Exchange != "" { // Duty 6.
+			log.Printf("discarding a forged message from %q", delivery.Exchange)
+		} else if err := json.Unmarshal(delivery.Body, &o); err != nil {
+			log.Println("discarding a malformed message:", err)
+		} else {
+			if o.Type == "seatwarden.event.refused.v1" {
+				log.Printf("event refused (%s): %s", o.Data.Code, o.Data.Detail)
+			}
+			handle(o)
+		}
+	}
+}
+
+// subscribe declares and consumes the process's own queue, which may have expired (duty 2).
+func (c *client) subscribe(connection *amqp.Connection) (<-chan amqp.Delivery, error) {
+	channel, err := connection.Channel()
+	if err != nil {
+		return nil, err
+	}
+	queue := queueName(c.role, c.source)
+	properties := amqp.Table{"x-queue-type": "quorum", "x-expires": 300_000}
+	if _, err := channel.QueueDeclare(queue, true, false, false, false, properties); err != nil {
+		return nil, err
+	}
+	if err := channel.QueueBind(queue, bindingKey(c.role, c.source), outputs, false, nil); err != nil {
+		return nil, err
+	}
+	if err := channel.Qos(256, 0, false); err != nil {
+		return nil, err
+	}
+	priority := amqp.Table{"x-priority": time.Now().UnixMilli()}
+	return channel.Consume(queue, "", false, false, false, false, priority)
+}
+
+// open creates the channel for publishing, and returns the replies to its queries.
+func (l *link) open(connection *amqp.Connection) (answers <-chan amqp.Delivery, err error) {
+	if l.channel, err = connection.Channel(); err != nil {
+		return nil, err
+	}
+	if err = l.channel.Confirm(false); err != nil {
+		return nil, err
+	}
+	l.confirms = l.channel.NotifyPublish(make(chan amqp.Confirmation, 1))
+	l.returns = l.channel.NotifyReturn(make(chan amqp.Return, 1))
+	l.closed = l.channel.NotifyClose(make(chan *amqp.Error, 1))
+	return l.channel.Consume(replies, "", true, false, false, false, nil)
+}
+
+// publish returns at once. The event is sent after the earlier ones, until it is confirmed (duty 3).
+func (c *client) publish(e event) (id string) {
+	key, message := c.encode(e)
+	c.enqueue(func() {
+		for !c.send(c.link.Load(), key, message) {
+			time.Sleep(retryDelay)
+		}
+	})
+	return message.MessageId
+}
+
+// query asks once for a table's state, after the earlier events. The reply is an output.
+func (c *client) query(table string) {
+	key, message := c.encode(event{name: "table.query", subject: table, data: fields{}})
+	message.ReplyTo, message.CorrelationId = replies, message.MessageId
+	c.enqueue(func() { c.send(c.link.Load(), key, message) })
+}
+
+// enqueue runs a job after all earlier ones, and returns a channel that closes when it is done.
+func (c *client) enqueue(job func()) <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	previous, done := c.lastJob, make(chan struct{})
+	c.lastJob = done
+	go func() { <-previous; job(); close(done) }()
+	return done
+}
+
+// flushed returns a channel that closes once the events that are queued now are confirmed.
+func (c *client) flushed() <-chan struct{} { return c.enqueue(func() {}) }
+
+// drain waits a while for the confirms before the process exits (duty 7).
+func (c *client) drain() {
+	select {
+	case <-c.flushed():
+	case <-time.After(brokerTimeout):
+		log.Println(c.source, "is exiting with unconfirmed events")
+	}
+}
+
+// now returns increasing times, unless the clock has been set back by over a second (duty 4).
+func (c *client) now() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now().Truncate(time.Microsecond)
+	if !now.After(c.lastTime) && c.lastTime.Sub(now) < time.Second {
+		now = c.lastTime.Add(time.Microsecond)
+	}
+	c.lastTime = now
+	return now
+}
+
+func (c *client) encode(e event) (key string, message amqp.Publishing) {
+	if e.time.IsZero() {
+		e.time = c.now()
+	}
+	key, id := "all", newID()
+	envelope := fields{
+		"specversion": "1.0", "id": id, "source": c.source, "type": "seatwarden." + e.name + ".v1",
+		"time": e.time.UTC().Format(time.RFC3339Nano), "data": e.data,
+	}
+	if e.subject != "" {
+		key, envelope["subject"] = fmt.Sprint(slotOf(tableOf(e.subject))), e.subject
+	}
+	body, err := json.Marshal(envelope)
+	if err != nil {
+		panic(err)
+	}
+	return key, amqp.Publishing{
+		ContentType: "application/cloudevents+json", DeliveryMode: amqp.Persistent, MessageId: id, Body: body,
+	}
+}
+
+// send makes one attempt, and reports whether the message was routed and confirmed.
+func (c *client) send(l *link, key string, message amqp.Publishing) bool {
+	if l == nil {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	defer time.AfterFunc(brokerTimeout, func() { l.socket.Close() }).Stop() // Duty 5.
+	message.UserId = l.user
+	if err := l.channel.Publish("seatwarden.events."+c.role, key, true, false, message); err != nil {
+		l.socket.Close()
+		return false
+	}
+	confirmation, isOpen := <-l.confirms
+	if !isOpen {
+		log.Println("cannot publish:", <-l.closed)
+		return false
+	}
+	select {
+	case <-l.returns: // A return always precedes the confirm.
+		log.Println("a message was unroutable: has the service been started?")
+		return false
+	default:
+		return confirmation.Ack
 	}
 }

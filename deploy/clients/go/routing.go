@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"hash/crc32"
@@ -16,6 +17,11 @@ var (
 // slotOf returns the table's slot, which is the routing key of its events.
 func slotOf(tableID string) uint32 {
 	return crc32.ChecksumIEEE([]byte(tableID)) % 256
+}
+
+func tableOf(subject string) string {
+	table, _, _ := strings.Cut(subject, "/")
+	return table
 }
 
 // tokenOf returns a table id or source as it appears in the routing keys of outputs.
@@ -43,4 +49,12 @@ func bindingKey(role, source string) string {
 func digest(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:16])
+}
+
+func newID() string {
+	bytes := make([]byte, 16)
+	if _, err := rand.Read(bytes); err != nil {
+		panic(err)
+	}
+	return hex.EncodeToString(bytes)
 }

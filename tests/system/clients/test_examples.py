@@ -1,24 +1,39 @@
 """The Python and Go examples, against the real service."""
 
+import asyncio
+import json
 import os
+import re
 import shutil
 import subprocess
 import sys
-from collections.abc import AsyncIterator, Iterator
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
+from uuid import uuid4
 
 import pytest
 
 from actors.broker.node import Installation
 from seatwarden_client.testing import Seatwarden
+from statecharts.base.time import SECOND
+from statecharts.policies.policy import CUT_OFF_STOP
 from tests.support.cli import invoke
 from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, run
+from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
+from tests.support.workers import TURN
 from tests.system.deployment.broker import DeployedBroker, deploy
 
 DEBIAN_GOPATH = Path("/usr/share/gocode")
 # A stall on a busy machine must not count as an outage, which would move deadlines.
 SETTINGS = {"SEATWARDEN_OUTAGE_THRESHOLD_SECONDS": "60", "SEATWARDEN_SHARDS": "5"}
+SHORT_POLICY = "name: short\nbuffer_seconds: 3\ngrace: [{seconds: 2}]\n"
+TURN_SECONDS = 4
+STOP_SECONDS = CUT_OFF_STOP / SECOND
 
 pytestmark = pytest.mark.seatwarden(time_scale=1)
 
@@ -29,13 +44,29 @@ def report_missing(requirement: str) -> None:
 
 
 @pytest.fixture
-def go_binary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+def go_sources(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Provide a copy of the Go example, in an environment that can build it."""
     if not (shutil.which("go") and (DEBIAN_GOPATH / "src/github.com/rabbitmq").is_dir()):
         report_missing("Debian's golang-go and golang-github-rabbitmq-amqp091-go-dev")
     monkeypatch.setenv("GO111MODULE", "off")
     monkeypatch.setenv("GOPATH", str(DEBIAN_GOPATH))
-    run("go", "build", "-o", tmp_path / "backend", ".", cwd=CLIENTS / "go")
-    return tmp_path / "backend"
+    return Path(shutil.copytree(CLIENTS / "go", tmp_path / "go"))
+
+
+def build(sources: Path) -> Path:
+    run("go", "build", "-o", "backend", ".", cwd=sources)
+    return sources / "backend"
+
+
+@pytest.fixture
+def go_binary(go_sources: Path) -> Path:
+    return build(go_sources)
+
+
+@pytest.fixture
+def go_driver(go_sources: Path) -> Path:
+    shutil.copy(Path(__file__).with_name("go_driver") / "main.go", go_sources)
+    return build(go_sources)
 
 
 @pytest.fixture
@@ -80,3 +111,172 @@ def test_go_example_with_the_bundled_users(go_binary: Path, deployed: DeployedBr
         result = subprocess.run([go_binary, denied], capture_output=True, timeout=60, check=False)
         assert result.returncode == 1
         assert b"(403)" in result.stderr
+
+
+def test_go_example_cites_every_duty() -> None:
+    duties = re.findall(r"^(\d+)\. \*\*", (CLIENTS / "protocol.md").read_text(), re.MULTILINE)
+    code = "".join(path.read_text() for path in (CLIENTS / "go").glob("*.go"))
+    cited = re.findall(r"[Dd]ut(?:y|ies) (\d+)(?: to (\d+))?", code)
+    numbers = {n for first, last in cited for n in range(int(first), int(last or first) + 1)}
+    assert sorted(numbers) == [*map(int, duties)]
+
+
+# -- The Go example under faults
+
+
+@dataclass
+class GoBackend:
+    """The Go example, run by `go_driver`. Each of its tables has one player."""
+
+    process: asyncio.subprocess.Process
+    prefix: str = field(default_factory=lambda: uuid4().hex)
+    lines: list[dict[str, Any]] = field(default_factory=list)
+
+    async def do(self, command: str, table: str = "", **fields: object) -> None:
+        assert self.process.stdin
+        line = json.dumps({"do": command, "table": self.prefix + table, **fields})
+        self.process.stdin.write(f"{line}\n".encode())
+        while (await self._read()).get("done") != command:
+            continue
+
+    async def start(self, table: str, cards: list[str] | None = None, **changes: object) -> float:
+        """Start a turn, and return a time just before."""
+        now, data = time.time(), {**TURN, "turn_id": uuid4().hex, **changes}
+        await self.do("start", table, seconds=TURN_SECONDS, cards=cards, data=data)
+        return now
+
+    async def outcome(self, table: str) -> dict[str, Any]:
+        """Return how a turn ended. Only the player may end it before the countdown does."""
+        table = self.prefix + table
+        while not any(line.get("table") == table and "by" in line for line in self.lines):
+            await self._read()
+        *_, countdown, outcome = (line for line in self.lines if line.get("table") == table)
+        self.lines = [line for line in self.lines if line.get("table") != table]
+        assert outcome["by"] == "player" or outcome["at"] > countdown["shown"] - 0.01
+        return outcome
+
+    async def _read(self) -> dict[str, Any]:
+        assert self.process.stdout
+        self.lines.append(json.loads(await self.process.stdout.readline()))
+        return self.lines[-1]
+
+
+@asynccontextmanager
+async def go_backend(driver: Path, urls: list[str], *tables: str) -> AsyncIterator[GoBackend]:
+    pipe = asyncio.subprocess.PIPE
+    process = await asyncio.create_subprocess_exec(driver, *urls, stdin=pipe, stdout=pipe)
+    try:
+        async with asyncio.timeout(240):
+            backend = GoBackend(process)
+            for table in tables:
+                await backend.do("sit", table)
+            await backend.do("flush")
+            yield backend
+    finally:
+        process.kill()
+        await process.communicate()
+
+
+@pytest.fixture
+async def worker(deployed_node: DeployedBroker, tmp_path: Path) -> AsyncIterator[Service]:
+    (policy := tmp_path / "short.yaml").write_text(SHORT_POLICY)
+    settings = SETTINGS | {"SEATWARDEN_POLICY": str(policy)}
+    async with Service(deployed_node.url("seatwarden"), settings) as service:
+        await service.wait_for("ready")
+        yield service
+
+
+@asynccontextmanager
+async def failing(proxy: Proxy, fault: str, seconds: float) -> AsyncIterator[None]:
+    if fault == "stall":
+        proxy.stall(seconds)
+    else:
+        await proxy.refuse()
+    yield
+    await asyncio.sleep(seconds)
+    if fault == "cut":
+        await proxy.restore()
+
+
+async def fail_the_engines_link(backend: GoBackend, proxy: Proxy, fault: str) -> None:
+    """Extend, pause and choose while the service cannot learn of it and may decide the turns."""
+    started = await backend.start("extended")
+    await backend.start("paused")
+    await backend.start("discard", ["As", "Kd", "2c"], variant="Crazy Pineapple")
+    await backend.do("flush")
+    async with failing(proxy, fault, 9):
+        await backend.do("extend", "extended", seconds=10)
+        await backend.do("pause", "paused")
+        await backend.do("choose", "discard", card="Kd")
+    discard, extended = await backend.outcome("discard"), await backend.outcome("extended")
+    assert (discard["by"], discard["card"]) == ("decision", "Kd")
+    assert extended["by"] == "decision"
+    assert extended["at"] > started + TURN_SECONDS + 10
+    resumed = time.time()
+    await backend.do("resume", "paused")
+    paused = await backend.outcome("paused")
+    assert paused["by"] == "decision"
+    assert paused["at"] > resumed
+
+
+async def fail_the_gateways_link(backend: GoBackend, proxy: Proxy, fault: str) -> None:
+    """Let one player's network fail too, so that their disconnect is stuck."""
+    started = await backend.start("gone")
+    await backend.do("flush")
+    async with failing(proxy, fault, 9):
+        await backend.do("unplug", "gone")
+    gone = await backend.outcome("gone")
+    assert (gone["by"], gone["rule"]) == ("decision", "grace-expired")
+    assert gone["at"] > started + TURN_SECONDS + STOP_SECONDS
+    for table in ("gone", "present"):  # Both sessions have been restated.
+        await backend.start(table)
+    rules = [(await backend.outcome(table))["rule"] for table in ("gone", "present")]
+    assert rules == ["grace-expired", "turn-timeout"]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("worker")
+@pytest.mark.parametrize("fault", ["cut", "stall"])
+async def test_go_example_with_a_failing_link(
+    go_driver: Path, deployed_node: DeployedBroker, fault: str
+) -> None:
+    port, roles = deployed_node.node.port, ("engine", "gateway")
+
+    async def play(role: str, scenario: Callable[..., Awaitable[None]], *tables: str) -> None:
+        async with Proxy(port) as proxy:
+            ports = (proxy.port if each == role else port for each in roles)
+            urls = [
+                deployed_node.url(each).replace(f":{port}/", f":{used}/")
+                for each, used in zip(roles, ports, strict=True)
+            ]
+            async with go_backend(go_driver, urls, *tables) as backend:
+                await scenario(backend, proxy, fault)
+
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(play("engine", fail_the_engines_link, "extended", "paused", "discard"))
+        tasks.create_task(play("gateway", fail_the_gateways_link, "gone", "present"))
+
+
+@pytest.mark.slow
+async def test_go_example_with_stopped_workers(
+    go_driver: Path, deployed_node: DeployedBroker, worker: Service
+) -> None:
+    urls = [deployed_node.url("engine"), deployed_node.url("gateway")]
+    async with go_backend(go_driver, urls, "bet", "free", "acts") as backend:
+        await backend.start("bet")  # By its end, the engine has the policy's allowance.
+        assert (await backend.outcome("bet"))["by"] == "decision"
+        assert await worker.stop() == 0
+        started = await backend.start("bet")
+        await backend.start("free", to_call=0)
+        await backend.start("acts")
+        await asyncio.sleep(TURN_SECONDS + 1)
+        await backend.do("act", "acts")
+        outcomes = [await backend.outcome(table) for table in ("acts", "free", "bet")]
+        endings = [(outcome["by"], outcome["action"]) for outcome in outcomes]
+        assert endings == [("player", "call"), ("fallback", "check"), ("fallback", "fold")]
+        assert outcomes[-1]["at"] > started + TURN_SECONDS + 3 + 2 + STOP_SECONDS
+        logged = len(worker.log_lines())
+        worker.start()
+        await worker.wait_for("ready", after=logged)
+        await backend.start("bet")
+        assert (await backend.outcome("bet"))["by"] == "decision"

@@ -1,0 +1,193 @@
+package main
+
+import (
+	"sync"
+	"time"
+)
+
+const (
+	interval = time.Second
+	ttl      = 2500 * time.Millisecond
+)
+
+// gateway reports sessions, and sends heartbeats on the same connection.
+type gateway struct {
+	*client
+	mu        sync.Mutex // Also guards the sessions.
+	sessions  map[*session]bool
+	isStopped bool
+}
+
+// session is one socket at one seat. It is live, lost or closed.
+type session struct {
+	gateway            *gateway
+	seat, player, id   string
+	disconnect         *event // Nil while the session is live.
+	pongedAt, closedAt time.Time
+	pongs              chan bool
+}
+
+// startGateway returns once its first heartbeat is confirmed (duty 18).
+func startGateway(urls, name string) *gateway {
+	g := &gateway{client: newClient("gateway", name), sessions: map[*session]bool{}}
+	go g.run(urls, func(output) {}) // Players get their countdowns from the engine (duty 10).
+	isReady := make(chan bool, 1)
+	go g.sendHeartbeats(isReady)
+	<-isReady
+	return g
+}
+
+// open reports a player's socket at a seat, "<table>/<seat>" (duty 16). ping must not block.
+func (g *gateway) open(seat, player string, ping func(*session)) *session {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s := &session{gateway: g, seat: seat, player: player, pongedAt: g.now(), pongs: make(chan bool, 1)}
+	g.sessions[s] = true
+	s.connect()
+	go s.watch(ping)
+	return s
+}
+
+// watch pings the socket until it is closed (duty 17).
+func (s *session) watch(ping func(*session)) {
+	for isOpen := true; isOpen; {
+		next := time.After(interval)
+		if len(s.pongs) > 0 {
+			<-s.pongs // A late answer to an earlier ping.
+		}
+		ping(s)
+		// After a stall the first wait is over, but the pong may be unread (duty 21).
+		isLost := !s.awaitPong(1400*time.Millisecond) && !s.awaitPong(100*time.Millisecond)
+		s.gateway.mu.Lock()
+		if isLost && len(s.pongs) == 0 {
+			s.lose("ping-timeout")
+		}
+		s.gateway.mu.Unlock()
+		<-next
+		s.gateway.mu.Lock()
+		isOpen = s.closedAt.IsZero()
+		s.gateway.mu.Unlock()
+	}
+}
+
+func (s *session) awaitPong(timeout time.Duration) bool {
+	select {
+	case <-s.pongs:
+		return true
+	case <-time.After(timeout):
+		return false
+	}
+}
+
+// pong records the player's answer to a ping.
+func (s *session) pong() {
+	s.gateway.mu.Lock()
+	defer s.gateway.mu.Unlock()
+	if !s.closedAt.IsZero() {
+		return
+	}
+	s.pongedAt = s.gateway.now()
+	if len(s.pongs) == 0 {
+		s.pongs <- true
+	}
+	if s.disconnect != nil {
+		s.connect()
+	}
+}
+
+// close reports that the socket has closed. The reason is "server-restart" only if the server
+// closed it for its own shutdown (duty 22).
+func (s *session) close(reason string) {
+	s.gateway.mu.Lock()
+	defer s.gateway.mu.Unlock()
+	s.closedAt = time.Now()
+	s.lose(reason)
+}
+
+// leave reports that the player has left the seat, and forgets the session (duty 20).
+func (s *session) leave() {
+	s.close("closed")
+	s.gateway.mu.Lock()
+	defer s.gateway.mu.Unlock()
+	delete(s.gateway.sessions, s)
+}
+
+func (s *session) connect() {
+	s.id, s.disconnect = newID(), nil
+	data := fields{"player_id": s.player, "session_id": s.id}
+	s.gateway.report(event{name: "player.connected", subject: s.seat, data: data})
+}
+
+func (s *session) lose(reason string) {
+	if s.disconnect == nil {
+		data := fields{"player_id": s.player, "session_id": s.id, "reason": reason}
+		s.disconnect = &event{"player.disconnected", s.seat, data, s.pongedAt}
+		s.gateway.report(*s.disconnect)
+	}
+}
+
+func (g *gateway) report(e event) {
+	if !g.isStopped {
+		g.publish(e)
+	}
+}
+
+// sendHeartbeats does duties 18 to 20. It needs the sessions' lock, so it stalls with them (duty 21).
+func (g *gateway) sendHeartbeats(isReady chan bool) {
+	var statedOn *link
+	var confirmedAt, savedAt time.Time
+	key := "all"
+	for ticker := time.NewTicker(interval); ; <-ticker.C {
+		<-g.flushed()
+		l := g.link.Load()
+		if l != nil && (l != statedOn || time.Since(confirmedAt) > ttl) {
+			g.restate()
+			<-g.flushed()
+			statedOn, confirmedAt, key = l, time.Now(), "all"
+		}
+		if !g.prune(savedAt) {
+			return
+		}
+		_, heartbeat := g.encode(event{name: "gateway.heartbeat", data: fields{"ttl_seconds": ttl.Seconds()}})
+		if g.send(l, key, heartbeat) && time.Since(confirmedAt) <= ttl {
+			confirmedAt, savedAt, key = time.Now(), time.Now(), "heartbeat"
+			if len(isReady) == 0 {
+				isReady <- true
+			}
+		}
+	}
+}
+
+// prune forgets the sessions that closed a minute before savedAt, and reports whether to go on.
+func (g *gateway) prune(savedAt time.Time) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for s := range g.sessions {
+		if !s.closedAt.IsZero() && savedAt.Sub(s.closedAt) > time.Minute {
+			delete(g.sessions, s)
+		}
+	}
+	return !g.isStopped
+}
+
+func (g *gateway) restate() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.report(event{name: "gateway.reset", data: fields{"gateway": g.source}})
+	for s := range g.sessions {
+		if s.disconnect == nil {
+			s.connect()
+		} else {
+			g.report(*s.disconnect)
+		}
+	}
+}
+
+// stop ends every session as the operator's shutdown. Call it before closing the sockets (duty 22).
+func (g *gateway) stop() {
+	g.mu.Lock()
+	g.report(event{name: "gateway.reset", data: fields{"gateway": g.source}})
+	g.isStopped = true
+	g.mu.Unlock()
+	g.drain()
+}
