@@ -140,9 +140,8 @@ class World:
             if waiting:
                 pending.append(f"shard {shard}: {len(waiting)} messages in the queue")
             state = lease._processor.shard
-            if state.deadlines.next() or len(state.gateways.snapshot()) > len(
-                state.gateways.silent
-            ):
+            expired = state.gateways.silent | state.gateways.stopped
+            if state.deadlines.next() or len(state.gateways.snapshot()) > len(expired):
                 pending.append(f"shard {shard}: open deadlines")
             if outbox.sent_through != outbox._last:
                 pending.append(f"shard {shard}: unsent messages")
