@@ -123,12 +123,15 @@ def find_impacts(old: Policy, new: Policy) -> list[Impact]:
     explorations = [_Exploration(basic, comparison) for basic in covered]
     for exploration in explorations:
         exploration.vary()
-    gains = [
-        (row.situations[0], row.text)
+    gains = {  # One example of each gain in each format
+        (row.text, situation.format): situation
         for row in _to_rows(explorations)
-        if row.effect.verdict is not Verdict.LOSS and row.situations[0].timeouts == 1
+        for situation in reversed(row.situations)
+        if row.effect.verdict is not Verdict.LOSS and situation.timeouts == 1
+    }
+    options = [
+        option for (text, _), gain in gains.items() for option in comparison.after_gain(gain, text)
     ]
-    options = [option for gain in gains for option in comparison.after_gain(*gain)]
     for exploration in explorations:
         exploration.follow_gains(options)
     return _to_rows(explorations)
@@ -276,10 +279,10 @@ def _compare(old: Outcome, new: Outcome) -> Iterator[Effect]:
     if before != after and new.action:
         texts = _describe_advice(old.advice), _describe_advice(new.advice)
         harm = (after[0][0] if after else 0) - (before[0][0] if before else 0)
-        verdict, summary = Verdict.GAIN, "Gains: stays longer"
+        verdict, summary = Verdict.GAIN, "Gains (stays longer)"
         if after > before:
             is_removed = any(item.advice == "vacate" for item in new.advice)
-            verdict, summary = Verdict.LOSS, f"Loses: {'removed' if is_removed else 'sat out'}"
+            verdict, summary = Verdict.LOSS, f"Loses ({'removed' if is_removed else 'sat out'})"
         yield Effect(verdict, summary, *texts, is_advice=True, harm=(harm, 0))
 
 

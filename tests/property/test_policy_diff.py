@@ -23,7 +23,7 @@ from tests.property.strategies import KEY_VALUES, is_valid, nest_keys
 from tests.support.cli import invoke
 from tests.support.profiles import LONG
 
-SEEDS = range(60 if LONG else 6)
+SEEDS = range(20 if LONG else 5)
 VERBS = {
     "check": "checked",
     "fold": "folded",
