@@ -182,7 +182,7 @@ def describes(situation: Situation, turn: Turn) -> bool:
     if situation.format != fields["format"] or (turn.is_connected and not situation.is_connected):
         return False
     if situation.pot is None or fields["kind"] != "betting":
-        return situation.turn == fields["kind"]
+        return bool(situation.turn == fields["kind"])
     stake = ["nothing", "forced", "voluntary"][
         bool(fields["contributed"]) + bool(fields["contributed_voluntarily"])
     ]
