@@ -79,6 +79,18 @@ def count_extra_ms(data: Event, ending: Ending) -> int:
     return extra_ms
 
 
+def count_free_ms(data: Event, ending: Ending) -> int:
+    """Return the uncharged time that an impaired turn gave the player.
+
+    A fallback does not excuse it: a player who can stall a backend can cause that as well.
+    """
+    free_ms = 0 if ending.is_shadow or not data.get("facts") else int(data["facts"]["free_time_ms"])
+    if ending.decision and ending.is_before_decision:  # The facts run up to the decision.
+        unused = from_rfc3339(ending.decision["deadline"]) - from_rfc3339(ending.at)
+        return max(0, free_ms - unused // MILLISECOND)
+    return free_ms
+
+
 def was_paused(entries: list[Event]) -> bool:
     """Return whether a turn's record shows that a pause of the table stopped its clock."""
     return any(entry.get("to") in OPEN_STATES and entry["until"] is None for entry in entries)
@@ -110,13 +122,9 @@ def extract_facts(event: Event) -> dict[str, Any]:
     choice = {} if ending.is_before_decision else decision
     facts = {} if ending.uncovered else data.get("facts") or {}  # The report judges the policy.
     presence, extra_ms = facts.get("presence"), count_extra_ms(data, ending)
-    is_protected = (
-        choice.get("action") == Action.ALL_IN
-        and bool(facts)
-        and not facts["impairment"]
-        and ending.by not in REPLACED
-        and not is_waived(data, ending)
-    )
+    is_all_in = choice.get("action") == Action.ALL_IN and bool(facts) and ending.by not in REPLACED
+    is_free = is_all_in and bool(facts["impairment"])
+    is_protected = is_all_in and not is_free and not is_waived(data, ending)
     # A silent gateway alone is not a disconnect.
     is_known = presence == Presence.DISCONNECTED or facts.get("reconnects")
     # A second session can earn what a disconnect earns, while the first appears to stay open.
@@ -136,5 +144,7 @@ def extract_facts(event: Event) -> dict[str, Any]:
         "returned": int(disconnects > 0 and (acted or presence == Presence.CONNECTED)),
         "extra_ms": extra_ms,
         "protected": int(is_protected),
+        "free_ms": count_free_ms(data, ending),
+        "free_protection": int(is_free),
         "missed": data.get("missed"),
     }

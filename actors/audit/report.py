@@ -104,6 +104,9 @@ class Report:
         extra_time: The `turns` with extra time, `returned` and `extra_ms` by `player_id`, most
             time first. This and `protection` leave out impaired turns.
         protection: The `count` of turns with all-in protection by `player_id`, most first.
+        free_time: The impaired `turns` that gave a player time beyond the turn timer, and that
+            `free_ms`, by `player_id`, most time first. A player who stalls a gateway shows here.
+        free_protection: Like `protection`, for impaired turns, in which it is not counted.
         fallbacks: The turns that an engine ended with its fallback, because no decision reached it,
             other than those that the policy does not cover.
         shadow: The comparison with the engines' own timeouts, if there were shadow turns.
@@ -120,6 +123,8 @@ class Report:
     late_disconnects: Rows
     extra_time: Rows
     protection: Rows
+    free_time: Rows
+    free_protection: Rows
     fallbacks: int
     shadow: ShadowReport | None
 
@@ -172,6 +177,7 @@ def build_report(
     days = period.fetch(by_day.where(_IS_LIVE).group_by("day").order_by("day"))
     is_late = (_COLUMN.kind == Kind.LATE_DISCONNECT) & _IS_COSTLY
     has_extra = _IS_LIVE & (_COLUMN.extra_ms > 0)
+    has_free = _IS_LIVE & (_COLUMN.free_ms > 0)
     return Report(
         since=None if since is None else to_rfc3339(since),
         until=None if until is None else to_rfc3339(until),
@@ -184,6 +190,8 @@ def build_report(
         late_disconnects=period.count_by(is_late, _COLUMN.gateway),
         extra_time=period.rank_players(has_extra, top, turns, returned, _sum(_COLUMN.extra_ms)),
         protection=period.rank_players(_IS_LIVE & (_COLUMN.protected > 0), top, _COUNT),
+        free_time=period.rank_players(has_free, top, turns, _sum(_COLUMN.free_ms)),
+        free_protection=period.rank_players(_IS_LIVE & (_COLUMN.free_protection > 0), top, _COUNT),
         fallbacks=period.count(_IS_LIVE & _IS_FALLBACK),
         shadow=_compare_timeouts(period, top),
     )

@@ -48,7 +48,7 @@ _AMOUNTS = -(10**12), 10**12
 BOUNDS = {
     **dict.fromkeys(("time", "started_at", "decided_at", "pruned_before"), _TIMES),
     **dict.fromkeys(("disconnected_at", "returned_at"), _TIMES),
-    **dict.fromkeys(("late_ms", "extra_ms", "pot", "wait_ms"), _AMOUNTS),
+    **dict.fromkeys(("late_ms", "extra_ms", "free_ms", "pot", "wait_ms"), _AMOUNTS),
 }
 """Limits that the database enforces, or one row could overflow the report's dates and sums."""
 
@@ -83,6 +83,8 @@ records = sa.Table(
     sa.Column("late_ms", sa.BigInteger),
     sa.Column("extra_ms", sa.BigInteger),
     sa.Column("protected", sa.Integer),  # 1 if the player's own disconnect earned protection
+    sa.Column("free_ms", sa.BigInteger),  # the uncharged time that an impaired turn gave
+    sa.Column("free_protection", sa.Integer),  # 1 if an impaired turn gave protection
     sa.Column("missed", EscapedText),  # what a late disconnect cost the player
     sa.Column("gateway", EscapedText),
     sa.Column("comparison", EscapedText),  # a `shadow.ComparisonResult`

@@ -268,6 +268,11 @@ def _print_live(result: Report) -> None:
     _print_table("Late disconnects by gateway", ("GATEWAY", "COUNT"), result.late_disconnects)
     _print_table("Most extra time used", ("PLAYER", "TURNS", "RETURNED", "EXTRA TIME"), users)
     _print_table("Most all-in protection used", ("PLAYER", "TURNS"), result.protection)
+    free = [{**row, "free_ms": format_wait(row["free_ms"])} for row in result.free_time]
+    _print_table("Most free time in impaired turns", ("PLAYER", "TURNS", "FREE TIME"), free)
+    _print_table(
+        "Most all-in protection in impaired turns", ("PLAYER", "TURNS"), result.free_protection
+    )
 
 
 def _print_table(title: str, headers: tuple[str, ...], rows: Rows) -> None:

@@ -4,6 +4,7 @@ from actors.timeline.timeline import EventEntry, Facts, Timeline
 from statecharts.base.digests import digest64
 from statecharts.base.time import MILLISECOND, Reading, to_rfc3339
 from statecharts.machine import Outcome
+from statecharts.model.impairment import time_stopped
 from statecharts.model.presence import (
     Presence,
     Session,
@@ -24,20 +25,28 @@ _NO_FACTS = Facts(
     turn_time_ms=0,
     elapsed_ms=0,
     extra_time_ms=0,
+    free_time_ms=0,
     impairment=None,
 )
 
 
-def find_facts(seat: Seat, used: Reading) -> Facts:
-    """Return the facts of a seat's turn, which ends at the reading `used`."""
+def find_facts(seat: Seat, used: Reading, stopped: int = 0) -> Facts:
+    """Return the facts of a seat's turn, which ends at the reading `used`.
+
+    Args:
+        seat: The seat before the turn's end.
+        used: The reading at that end.
+        stopped: For how long the clock stood still because the player was cut off.
+    """
     turn = seat.turn
     assert turn is not None  # noqa: S101 - the seat is from before the turn's end
     turn_time, extra_time = turn.end, 0
     if grace := turn.grace:  # Otherwise the player got only the buffer, which anyone gets.
         turn_time += grace.extension
         counted = min(max(used, grace.extended_until), grace.end)
-        if not turn.impairment and counted >= grace.start + grace.extension:
+        if counted >= grace.start + grace.extension:
             extra_time = max(0, counted - turn_time)
+    free_time = max(0, min(used, turn.end) + stopped - turn.timer_end) + extra_time
     session = _find_loss(seat.sessions, seat.player, seat.presence()) if turn.disconnects else None
     return Facts(
         presence=seat.presence().value,
@@ -47,7 +56,8 @@ def find_facts(seat: Seat, used: Reading) -> Facts:
         lost_to_gateway=session is not None and _has_failed(session),
         turn_time_ms=turn_time // MILLISECOND,
         elapsed_ms=used // MILLISECOND,
-        extra_time_ms=extra_time // MILLISECOND,
+        extra_time_ms=0 if turn.impairment else extra_time // MILLISECOND,
+        free_time_ms=free_time // MILLISECOND if turn.impairment else 0,
         impairment=turn.impairment and turn.impairment.value,
     )
 
@@ -66,13 +76,13 @@ def find_uncovered_facts(seat: Seat, timeline: Timeline) -> Facts:
     return facts
 
 
-def used_time(outcome: Outcome) -> Reading:
-    """Return the reading at which a step ended the turn, without an action's time in transit."""
+def used_time(outcome: Outcome) -> tuple[Reading, int]:
+    """Return `used` and `stopped` when a step ended the turn, without an action's transit time."""
     seat, context = outcome.before, outcome.context
     assert seat.turn is not None  # noqa: S101 - the step ended it
-    return Step(
-        seat, outcome.cause, outcome.at, outcome.date, seat.turn.policy, context, context.table
-    ).used
+    policy = seat.turn.policy
+    step = Step(seat, outcome.cause, outcome.at, outcome.date, policy, context, context.table)
+    return step.used, time_stopped(step)
 
 
 def _find_loss(sessions: Sessions, player: int, presence: Presence) -> Session | None:

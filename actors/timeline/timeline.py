@@ -191,6 +191,8 @@ class Facts(TypedDict):
     """How long the turn's clock ran."""
     extra_time_ms: int
     """The time used after the turn time through a disconnect or reconnect. 0 if impaired."""
+    free_time_ms: int
+    """If impaired: the time used beyond the turn timer and extensions, with a cut-off's stop."""
     impairment: str | None
     """The operator's failure that impaired the turn, if any: a value of `Impairment`."""
 

@@ -163,7 +163,7 @@ def _append(recording: SeatRecording, timeline: Timeline, outcome: Outcome) -> I
             is_closed = is_complete = is_uncovered = True
         elif isinstance(effect, Change) and effect.target not in OPEN_STATES:
             is_closed, is_complete = effect.target is State.IDLE, True
-            facts = timeline.facts or find_facts(outcome.before, used_time(outcome))
+            facts = timeline.facts or find_facts(outcome.before, *used_time(outcome))
             timeline = replace(timeline, facts=facts)
         elif isinstance(effect, Change) and effect.source is State.IDLE:
             started, outages = timeline.started_at, outcome.context.outages

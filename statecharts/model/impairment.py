@@ -18,7 +18,7 @@ from collections.abc import Iterable
 
 from statecharts.base.states import Impairment
 from statecharts.base.time import Instant, Reading
-from statecharts.model.clock import TurnClock
+from statecharts.model.clock import TurnClock, union
 from statecharts.model.presence import (
     Presence,
     Session,
@@ -64,6 +64,19 @@ def is_silent(step: Step, session: Session) -> bool:
         # already left five minutes of free turns, while their tables wait.
         return bool(session.cut_off_at and session.end and session.end.is_by_operator)
     return session.source in step.context.silent_gateways
+
+
+def time_stopped(step: Step) -> int:
+    """Return for how long the clock has stood still only because the player was cut off.
+
+    Like `Step.used`, this ends at an event's own date.
+    """
+    turn = step.turn
+    if turn.cut_off_at is None:
+        return 0
+    other_stops = union([*step.table.pauses, *step.context.outages])
+    clock = TurnClock(max(turn.cut_off_at, turn.clock.started), other_stops, turn.clock.paused_at)
+    return max(0, clock.reading(min(step.used_until, _end_of_stop(step, turn.cut_off_at))))
 
 
 def _update(step: Step, before: Sessions) -> None:

@@ -122,9 +122,14 @@ class Step(Struct):
     @property
     def used(self) -> Reading:
         """The reading at an event's own date, without time in transit. Charges end here."""
+        return self.turn.clock.reading(self.used_until)
+
+    @property
+    def used_until(self) -> Instant:
+        """The instant at which `used` is read."""
         if not isinstance(self.cause, Event):
-            return self.now
-        return self.turn.clock.reading(min(Instant(self.cause.timestamp - self.turn.skew), self.at))
+            return self.at
+        return min(Instant(self.cause.timestamp - self.turn.skew), self.at)
 
     @property
     def account(self) -> Account:

@@ -24,6 +24,7 @@ from actors.audit.formatting import format_decision, format_turn
 from actors.audit.queries import TurnFilter, find_decisions, find_turns
 from actors.audit.reply import write_reply
 from actors.audit.report import build_report
+from actors.audit.verification import verify
 from actors.console.turns import summarize_record
 from tests.property.turns import SCRIPTS, STOP, Script, Table, Truth, reconnects, to_time
 from tests.support.audit import archived
@@ -467,9 +468,13 @@ def check_archive(url: str | Path, scripts: list[Script]) -> tuple[list[str], di
             for decision in find_decisions(db, TurnFilter(table=table.id), 2):
                 assert ("applied at" in format_decision(decision)) == table.truth.is_applied
         report = asdict(build_report(db))
+        verify(db)
     figures = {k: v for k, v in report.items() if k not in {"since", "until", "coverage"}}
     live = [table for table in tables if not table.script.is_shadow]
     assert (figures.pop("shadow") or {"turns": 0})["turns"] == len(tables) - len(live)
+    impaired = {table.script.player for table in live if table.truth.impairment}
+    for name in ("free_time", "free_protection"):
+        assert {row["player_id"] for row in figures.pop(name)} <= impaired
     assert figures == expect_report(live)
     return texts, report
 
@@ -544,4 +549,6 @@ def test_report_names_cheats_and_not_victims(archive_url: str) -> None:
         ("minimum", 1, 1, 8010),
     ]
     assert report["protection"] == [{"player_id": "protected", "count": 2}]
+    assert report["free_protection"] == [{"player_id": "victim", "count": 1}]
+    assert [row["player_id"] for row in report["free_time"]] == ["victim"]
     assert report["late_disconnects"] == [{"gateway": "/gateways/s0", "count": 1}]

@@ -84,6 +84,15 @@ function renderLive(report) {
       { label: "Player", render: renderPlayerLink },
       barColumn("Turns", report.protection, "count"),
     ]),
+    renderSection("Players with the most free time in impaired turns", report.free_time, [
+      { label: "Player", render: renderPlayerLink },
+      { label: "Turns", render: (row) => formatNumber(row.turns) },
+      barColumn("Free time", report.free_time, "free_ms", formatDuration),
+    ]),
+    renderSection("Players with the most protection in impaired turns", report.free_protection, [
+      { label: "Player", render: renderPlayerLink },
+      barColumn("Turns", report.free_protection, "count"),
+    ]),
   ];
 }
 

@@ -125,7 +125,8 @@ class Dataset:
         figures = 1200, 0, 81, 19, 8, 54, 31, "412.5", "96.5", 1_080_000, 28_000, 2
         shadow = ShadowReport(summary, *figures, examples, timeouts)
         protected = [{"player_id": player, "count": 2} for player in players]
-        lists = days, actions, late, users, protected
+        free = [{"player_id": player, "turns": 2, "free_ms": 86_000} for player in players]
+        lists = days, actions, late, users, protected, free, protected
         return Report(None, None, COVERAGE, 200, 140, 105, *lists, 3, shadow)
 
 

@@ -99,6 +99,7 @@ async def open_report(tab: Tab) -> None:
     await tab.expect_stat("Returned in time", "105 (75%)")
     await tab.expect_text("#report .notice", "54 (67%) of 81")
     await tab.expect_text("#report", "most all-in protection")
+    await tab.expect_text("#report", "most free time in impaired turns")
     await tab.page.get_by_role("img", name="140 disconnects by day").wait_for()
 
 

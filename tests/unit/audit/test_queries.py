@@ -260,7 +260,7 @@ def test_report_counts_each_turn_once(archive_url: str) -> None:
         {"player_id": "p9", "turns": 2, "returned": 1, "extra_ms": 41_000}
     ]
     assert {"(50%)", "/gw", "41.0"} <= set(command().stdout.split())
-    assert command("--until", to_rfc3339(START)).stdout.count("none") == 4
+    assert command("--until", to_rfc3339(START)).stdout.count("none") == 6
 
 
 # -- The command

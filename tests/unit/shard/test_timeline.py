@@ -302,6 +302,7 @@ def test_truncation_keeps_first_and_last_entries() -> None:
         "turn_time_ms": 20_000,
         "elapsed_ms": 48_000,
         "extra_time_ms": 28_000,
+        "free_time_ms": 0,
         "impairment": None,
         "disconnected_at": "2026-03-01T20:15:37.900000Z",
     }

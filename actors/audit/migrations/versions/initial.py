@@ -77,6 +77,8 @@ def upgrade() -> None:
         sa.Column("late_ms", sa.BigInteger),
         sa.Column("extra_ms", sa.BigInteger),
         sa.Column("protected", sa.Integer),
+        sa.Column("free_ms", sa.BigInteger),
+        sa.Column("free_protection", sa.Integer),
         sa.Column("missed", sa.Text),
         sa.Column("gateway", sa.Text),
         sa.Column("comparison", sa.Text),
@@ -103,7 +105,7 @@ def upgrade() -> None:
             "returned_at",
             "pruned_before",
         ),
-        *_check(_IS_AMOUNT, "late_ms", "extra_ms", "pot", "wait_ms"),
+        *_check(_IS_AMOUNT, "late_ms", "extra_ms", "free_ms", "pot", "wait_ms"),
     )
     op.create_table(
         "players",
