@@ -35,6 +35,7 @@ NO_RECORD: Json = {
 }
 UNSUPPORTED_RECORD = "This record cannot be explained. A newer version may have written it."
 ID_FIELDS = ("turn_id", "hand_id", "table_id", "player_id")
+_PAGE_SIZE = 100
 
 
 async def find_turns(
@@ -67,6 +68,8 @@ async def find_turns(
 async def get_turn(monitor: Monitor, match: TurnFilter) -> Json:
     """Return the latest matching turn: its seat if it is open, or else its explained record.
 
+    If the filter has a start time, as a link does, the first matching record is taken instead.
+
     Raises:
         ApiError: If the turn is not found or the archive is unavailable.
     """
@@ -75,11 +78,16 @@ async def get_turn(monitor: Monitor, match: TurnFilter) -> Json:
         return {**NO_RECORD, "open": seat}
     page, coverage, skipped = await _search(monitor, match, 1, None)
     if not page.turns and match.until:  # A turn's closing can be archived before its decision.
-        page, coverage, skipped = await _search(monitor, replace(match, until=None), 1, None)
+        match = replace(match, until=None)
+        page, coverage, skipped = await _search(monitor, match, 1, None)
+    # A copy that was appended with another seat or start must not take over a link to the original.
+    while match.since is not None and page.next:
+        older, coverage, warnings = await _search(monitor, match, _PAGE_SIZE, page.next)
+        page, skipped = queries.Page(older.turns or page.turns, older.next), warnings or skipped
     if not page.turns:
         advice = " ".join([*skipped, coverage])
         raise ApiError(404, "unknown-turn", "this turn is not in the archive", advice)
-    return {**describe_record(page.turns[0]["data"]), "warnings": skipped}
+    return {**describe_record(page.turns[-1]["data"]), "warnings": skipped}
 
 
 def summarize_record(record: Event) -> Json:

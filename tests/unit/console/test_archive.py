@@ -9,7 +9,8 @@ import pytest
 
 from actors.audit.chain import append, scan
 from actors.audit.database import Archive
-from actors.audit.queries import coverage
+from actors.audit.queries import TurnFilter, coverage, find_turns
+from actors.audit.records import to_record
 from actors.audit.schema import Kind, records, state
 from actors.console.archive import HOUR, MINUTE, query, read_statistics, transitions_taken
 from statecharts.base.time import to_rfc3339
@@ -72,6 +73,23 @@ async def test_archive_needs_no_broker(
         assert (await support.get("/api/report?since=2026-03-02T00:00")).json["turns"] == 0
         assert (await support.get("/api/dead-letters")).status == 503
     harness.broker.start()
+
+
+@pytest.mark.parametrize("change", [{"seat": 2}, {"started_at": "2026-03-01T11:59:59.999999Z"}])
+async def test_a_link_opens_the_first_record_and_not_a_valid_copy(
+    harness: WorkerHarness, console: Client, change: dict[str, object]
+) -> None:
+    await harness.start_turn(connected=False)
+    await harness.advance(40)
+    await console.update_archive()
+    [listed] = (await console.get("/api/turns?player=p1")).json["turns"]
+    link = f"/api/turn?table=t1&turn=u1&hand=h1&at={listed['at']}"
+    genuine = (await console.get(link)).json["record"]
+    assert console.monitor.archive is not None
+    with new_archive(console.monitor.archive.name) as archive, archive.write() as db:
+        [event] = find_turns(db, TurnFilter(), 1).turns
+        append(db, [to_record({**event, "id": "x", "data": {**event["data"], **change}}) or {}])
+    assert (await console.get(link)).json["record"].items() >= genuine.items()
 
 
 async def test_a_forged_copy_of_a_turn_is_skipped_with_a_warning(
