@@ -237,6 +237,7 @@ def _find_examples(period: _Period, top: int) -> Iterator[dict[str, Any]]:
         sa.select(*ids, *times, _COLUMN.pot, _COLUMN.returned, _COLUMN.wait_ms)
         .select_from(_WITH_PLAYERS)
         .where(_IS_TIMEOUT, _COLUMN.comparison == ComparisonResult.CUT_OFF)
+        .where(_COLUMN.wait_ms.is_not(None))  # Only a forged record has none.
         .order_by(_COLUMN.returned.desc(), _COLUMN.pot.desc().nulls_last(), _COLUMN.seq)
     )
     for row in period.fetch(query.limit(top)):

@@ -130,6 +130,8 @@ BAD_ROWS: dict[str, chain.Record] = {
     "a timeline as a gap": {**FORGED, "kind": "gap"},
     "a timeline as a late disconnect": {**FORGED, "kind": "late_disconnect"},
     "a timeline as a moved deadline": {**FORGED, "kind": "moved_deadline"},
+    "a timeline as a late reconnect": {**FORGED, "kind": "late_reconnect"},
+    "a timeline as a comparison": {**FORGED, "kind": "comparison", "comparison": "cut_off"},
     "a misspelled erasure": {**FORGED, "kind": "Erasure", "body": {"data": {"login": ROLES[0]}}},
     "a timeline that cannot be shown": to_record(UNEXPLAINABLE) or {},
     "a prune's cutoff": {**FORGED, "pruned_before": START},
@@ -154,7 +156,6 @@ def test_a_bad_row_fails_verification_and_changes_no_answer(site: Site, name: st
     site.append(BAD_ROWS[name])
     assert site.failure() == "record_invalid"
     assert read() == answers
-    assert site.run("archive", "report").exit_code == 0
     result = site.run("archive", "export")
     if BAD_ROWS[name]["body"] is not UNEXPLAINABLE:  # Exporting it is the only way to read it.
         assert (result.exit_code, result.stdout) == (1, exported)
@@ -182,6 +183,14 @@ def test_a_reader_does_not_trust_an_edited_row(site: Site) -> None:
     result = site.run(*EXPLAIN, "--json")
     assert json.loads(result.stdout)["timeline"] == FOLD.records[-1]
     assert "record_altered" in result.stderr
+
+
+def test_the_report_survives_rows_without_columns(site: Site) -> None:
+    row = {"time": START, "body": {}, "shadow": 1, "comparison": "cut_off", "missed": "grace"}
+    kinds = set(Kind) - {Kind.PRUNE, Kind.ERASURE}
+    site.append(*({**row, "id": kind.value, "kind": kind.value} for kind in kinds))
+    result = site.run("archive", "report")
+    assert (result.exit_code, "record_invalid" in result.stderr) == (0, True)
 
 
 @pytest.mark.parametrize("column", ["time", "started_at", "pruned_before", "extra_ms", "wait_ms"])
