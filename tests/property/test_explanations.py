@@ -549,6 +549,6 @@ def test_report_names_cheats_and_not_victims(archive_url: str) -> None:
         ("minimum", 1, 1, 8010),
     ]
     assert report["protection"] == [{"player_id": "protected", "count": 2}]
-    assert report["free_protection"] == [{"player_id": "victim", "count": 1}]
+    assert report["free_protection"] == [{"player_id": "victim", "count": 2}]
     assert [row["player_id"] for row in report["free_time"]] == ["victim"]
     assert report["late_disconnects"] == [{"gateway": "/gateways/s0", "count": 1}]
