@@ -85,7 +85,7 @@ def shipped(postgres: Postgres, tmp_path_factory: pytest.TempPathFactory) -> Ite
 
 @pytest.fixture(params=["sqlite", "postgresql"])
 def site(request: pytest.FixtureRequest, tmp_path: Path) -> Site:
-    """Provide an archive with a policy, a fold's three records and an unreadable message."""
+    """Provide an archive with a policy, a fold's records and an unreadable message."""
     urls = Site(*[str(tmp_path / "archive.db")] * 3)
     if request.param == "postgresql":
         urls = request.getfixturevalue("shipped")
@@ -106,10 +106,11 @@ def test_every_column_must_follow_from_the_body(site: Site) -> None:
                 forged = {**FORGED, column.name: value}
                 if column.name == "player_ref":
                     forged = {**FORGED, "player_id": "p1"}
+                seq = verify(db).seq + 1
                 chain.append(db, [forged])
                 with pytest.raises(VerificationError) as raised:
                     verify(db)
-                assert (raised.value.code, raised.value.seq) == ("record_invalid", 6), column
+                assert (raised.value.code, raised.value.seq) == ("record_invalid", seq), column
                 db.rollback()
 
 
@@ -209,7 +210,7 @@ def test_only_the_owner_records_prunes_and_erasures(site: Site, kind: Kind) -> N
     copy = "COPY records (seq, id, kind, time, body, prev_hash, hash) FROM STDIN"
     with psycopg.connect(site.writer) as db, pytest.raises(psycopg.errors.InsufficientPrivilege):  # noqa: SIM117 - the error comes when the copy ends
         with db.cursor().copy(copy) as rows:
-            rows.write_row((6, "x", kind.value, START, b"", b"", b""))
+            rows.write_row((100, "x", kind.value, START, b"", b"", b""))
     with Archive(site.owner, writable=True) as archive:
         assert retention.erase(archive, "p9", START, BY)
     assert site.run("archive", "verify").exit_code == 0
@@ -303,6 +304,10 @@ def test_the_recommended_check_detects_an_edit_of_an_old_record(site: Site, tmp_
     assert (result.returncode, b"record_altered" in result.stderr) == (1, True)
 
     # The quick check cannot see the edit, so it must name the records that it left out.
-    result_ = site.run("archive", "verify", "--head", (tmp_path / "heads.txt").read_text())
-    assert result_.exit_code == 0
-    assert re.search(rf"\b1\D+4\b.*{to_rfc3339(START)[:10]}", result_.stderr)
+    saved = (tmp_path / "heads.txt").read_text()
+    quick, last_unread = (
+        site.run("archive", "verify", "--head", saved),
+        int(saved.split(":")[0]) - 1,
+    )
+    assert quick.exit_code == 0
+    assert re.search(rf"\b1\D+{last_unread}\b.*{to_rfc3339(START)[:10]}", quick.stderr)
