@@ -29,7 +29,18 @@ function connectEngine(address) {
   });
 }
 
+/** Drop a connection above 16 KiB per second. A flood can stall the gateway, even with pongs that no handler sees. */
+function limitRate(tcp) {
+  let [second, bytes] = [0, 0];
+  tcp.on('data', ({ length }) => {
+    const now = Math.floor(performance.now() / 1000);
+    [second, bytes] = [now, length + (now === second ? bytes : 0)];
+    if (bytes > 16_384) tcp.destroy();
+  });
+}
+
 async function accept(socket, request) {
+  limitRate(request.socket);
   const [, table_id, seatName] = request.url.split('/');
   viewers.set(socket, table_id);
   socket.on('close', () => viewers.delete(socket));
@@ -61,6 +72,6 @@ const seatwarden = new Gateway(url, {
 process.on('disconnect', () => process.exit());
 await seatwarden.start();
 engineAddresses.forEach(connectEngine);
-const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
+const server = new WebSocketServer({ host: '127.0.0.1', port: 0, maxPayload: 4096 });
 server.on('connection', (socket, request) => accept(socket, request).catch(logError));
 server.on('listening', () => process.send(`ws://127.0.0.1:${server.address().port}`));

@@ -9,22 +9,32 @@ import os
 import signal
 import socket
 import sys
-from collections.abc import Iterable
+import time
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import count
 from threading import Lock, Thread
+from typing import TextIO
 from uuid import uuid4
 
 from seatwarden_client import BettingTurn, ClientClosedError, HandEnded, sync
 
 TURN_SECONDS = float(os.environ.get("TURN_SECONDS", "6"))
 BIG_BLIND = 100
+MAX_LINE_LENGTH, MAX_LINES_PER_SECOND = 4096, 100
 
 
 def send(connection: socket.socket, line: str) -> None:
     """Send a line. If the socket has failed, its reader finds out."""
     with suppress(OSError):
         connection.sendall(f"{line}\n".encode())
+
+
+def read_lines(file: TextIO) -> Iterator[str]:
+    """Yield lines until one is too long, and slowly enough that a flood cannot stall the server."""
+    while (line := file.readline(MAX_LINE_LENGTH)).endswith("\n"):
+        yield line.strip()
+        time.sleep(1 / MAX_LINES_PER_SECOND)
 
 
 class Table:
@@ -81,11 +91,12 @@ def serve(url: str, listener: socket.socket) -> None:
     tables: dict[str, Table] = {}
 
     def handle(connection: socket.socket) -> None:
-        with connection, connection.makefile(errors="replace") as lines, suppress(ConnectionError):
-            table_id, _, seat = next(lines, "").strip().partition(" ")
+        with connection, connection.makefile(errors="replace") as file, suppress(ConnectionError):
+            lines = read_lines(file)
+            table_id, _, seat = next(lines, "").partition(" ")
             if table_id.isalnum() and seat in ("0", "1"):
                 table = tables.setdefault(table_id, Table(table_id, engine))
-                play(table, int(seat), connection, map(str.strip, lines))
+                play(table, int(seat), connection, lines)
             else:
                 send(connection, "error: send TABLE SEAT, such as: t1 0")
 

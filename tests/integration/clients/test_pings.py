@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 import sys
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -18,7 +19,8 @@ from websockets.sync import server as sync_server
 
 from actors.broker.topology import GATEWAY_EVENTS
 from seatwarden_client import Gateway, Session, sync
-from tests.support.clients import until, watch
+from tests.support.clients import CLIENTS, until, watch
+from tests.support.fastapi_backend import fastapi_backend
 
 Event = dict[str, Any]
 STALLED_BACKEND = """
@@ -165,6 +167,44 @@ async def test_nothing_that_a_player_sends_is_a_server_restart(
             await until(lambda: not sessions[0].is_alive)
         await until(lambda: len(named(events, "player.disconnected")) >= len(attacks))
     assert "server-restart" not in reasons(events)
+
+
+async def test_connection_limit_in_the_guide_stops_a_flood_of_pongs() -> None:
+    guide = (CLIENTS / "python" / "README.md").read_text()
+    (code,) = re.findall(r"```python\n(class LimitedConnection.*?)```", guide, re.DOTALL)
+    names: dict[str, Any] = {"ServerConnection": server.ServerConnection}
+    exec(code, names)  # noqa: S102 - our own guide
+    limited = names["LimitedConnection"]
+    async with (
+        asyncio.timeout(30),
+        server.serve(
+            lambda it: it.wait_closed(), "127.0.0.1", 0, create_connection=limited
+        ) as host,
+    ):
+        port = next(iter(host.sockets)).getsockname()[1]
+        socket = await client.connect(f"ws://127.0.0.1:{port}", proxy=None)
+        await (await socket.ping())
+        socket.transport.write(bytes([0x8A, 0x80, 0, 0, 0, 0]) * 10_000)
+        await socket.wait_closed()
+
+
+@pytest.mark.slow
+async def test_fastapi_recipe_tells_its_shutdown_from_a_players_close(
+    url: str, events: list[Event]
+) -> None:
+    async with fastapi_backend(url) as (process, connect):
+        for code in (1001, 1012):
+            await (await connect(f"/left{code}/0")).close(code, "server-restart")
+        await until(lambda: len(named(events, "player.disconnected")) >= 2)
+        assert "server-restart" not in reasons(events)
+        socket = await connect("/stayed/0")
+        await socket.recv()
+        await socket.send("pong")
+        process.terminate()
+        await process.wait()
+    await until(lambda: "server-restart" in reasons(events))
+    (restart,) = (event for event in events if event["data"].get("reason") == "server-restart")
+    assert restart["subject"] == "stayed/0"
 
 
 async def test_backend_can_report_its_own_restart(url: str, events: list[Event]) -> None:

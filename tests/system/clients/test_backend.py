@@ -8,7 +8,7 @@ import signal
 import sys
 from asyncio.subprocess import PIPE
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, asynccontextmanager, closing
+from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
 from datetime import datetime
 from urllib.parse import urlsplit
 
@@ -126,6 +126,17 @@ async def test_tables_keep_playing(server: str, seatwarden: Seatwarden) -> None:
             )
             await proxy.refuse()
             await fall_back(min(ports.values()), "outage")
+
+
+async def test_endless_line_ends_the_connection(seatwarden: Seatwarden) -> None:
+    async with (
+        asyncio.timeout(120),
+        running("threads", seatwarden.amqp_url) as ports,
+        seated(min(ports.values()), "t1") as bot,
+    ):
+        bot.writer.write(b"x" * 5000)
+        with suppress(ConnectionResetError):
+            await bot.reader.read()
 
 
 async def test_termination_leaves_no_turn_open(seatwarden: Seatwarden) -> None:

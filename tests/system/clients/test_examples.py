@@ -23,6 +23,7 @@ from statecharts.base.time import SECOND
 from statecharts.policies.policy import CUT_OFF_STOP
 from tests.support.cli import invoke
 from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, run
+from tests.support.fastapi_backend import fastapi_backend
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
 from tests.support.workers import TURN
@@ -91,6 +92,25 @@ async def deployed(deployed_node: DeployedBroker) -> AsyncIterator[DeployedBroke
     async with Service(deployed_node.url("seatwarden"), SETTINGS) as service:
         await service.wait_for("ready")
         yield deployed_node
+
+
+@pytest.mark.seatwarden(time_scale=5)
+async def test_fastapi_recipe(url: str) -> None:
+    async def play(table_id: str, replies: dict[str, str]) -> tuple[str, float]:
+        """Return how the first turn ended, and after how many seconds."""
+        started, socket = time.monotonic(), await connect(f"/{table_id}/0")
+        while not (text := str(await socket.recv())).startswith("end"):
+            if text in replies:
+                await socket.send(replies[text])
+        await socket.close()
+        return text, time.monotonic() - started
+
+    async with fastapi_backend(url) as (_, connect):
+        acted, lost = await asyncio.gather(
+            play("acted", {"turn 0": "call", "ping": "pong"}), play("lost", {})
+        )
+    assert (acted[0], lost[0]) == ("end call player", "end fold decision")
+    assert lost[1] >= 6 + (3 + 15) / 5  # The turn, and the scaled buffer and grace period.
 
 
 def test_python_example(url: str) -> None:

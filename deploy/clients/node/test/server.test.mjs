@@ -5,6 +5,7 @@ import { on, once } from 'node:events';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { io } from 'socket.io-client';
+import { WebSocket } from 'ws';
 
 const { BACKEND_URL, PROJECT, PORTS } = process.env;
 const ports = PORTS.split(',');
@@ -64,6 +65,18 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
     const outcome = await opponent.next('action');
     assert.deepEqual([outcome.action, outcome.by], ['fold', 'decision']);
     assert.ok(outcome.at - opponent.countdowns[0].ends > BUFFER + GRACE - 3);
+  });
+
+  test('a player who floods the server with pongs is disconnected', async (t) => {
+    const url = `ws://127.0.0.1:${(await serve(t)).port}/socket.io/?EIO=4&transport=websocket`;
+    const socket = new WebSocket(url).on('error', () => {});
+    await once(socket, 'open');
+    // Connect and answer pings, so that socket.io's own timeouts do not end the connection.
+    socket.send('40');
+    socket.on('message', (text) => String(text) === '2' && socket.send('3'));
+    const flood = setInterval(() => Array.from({ length: 500 }, () => socket.pong(Buffer.alloc(100))), 100);
+    t.after(() => clearInterval(flood));
+    await new Promise((resolve) => socket.on('close', resolve));
   });
 
   test('a table moves to a new process during a deployment, with a full clock', async (t) => {

@@ -1,0 +1,97 @@
+"""An engine and a gateway in a FastAPI server. Usage: python fastapi_backend.py AMQP_URL PORT.
+
+A player opens a WebSocket to `/TABLE/SEAT`, then sends `call` or `fold`, and `pong` after each
+`ping`. Two seats take turns. A real server would authenticate the player.
+"""
+
+import asyncio
+import os
+import sys
+from collections import defaultdict
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from itertools import cycle
+from typing import Annotated
+from uuid import uuid4
+
+import uvicorn
+from fastapi import FastAPI, Path, WebSocket, WebSocketDisconnect
+
+from seatwarden_client import BettingTurn, ClientClosedError, Engine, Gateway, HandEnded, Turn
+
+TURN_SECONDS = float(os.environ.get("TURN_SECONDS", "6"))
+
+engine, gateway = Engine(sys.argv[1]), Gateway(sys.argv[1])
+sockets: defaultdict[str, set[WebSocket]] = defaultdict(set)
+dealers: dict[str, asyncio.Task[None]] = {}
+turns: dict[str, Turn] = {}
+
+
+@asynccontextmanager
+async def lifespan(_: FastAPI) -> AsyncIterator[None]:
+    """Keep the clients open for as long as the server runs."""
+    async with engine, gateway:
+        yield
+
+
+app = FastAPI(lifespan=lifespan)
+
+
+@app.websocket("/{table_id}/{seat}")
+async def play(
+    socket: WebSocket,
+    table_id: Annotated[str, Path(pattern=r"^\w{1,64}$")],
+    seat: Annotated[int, Path(ge=0, le=1)],
+) -> None:
+    """Report a player's connection, and pass on their actions."""
+    await socket.accept()
+    # ASGI gives no access to WebSocket pings, so the ping is a message.
+    with gateway.watch(f"{table_id}-{seat}", lambda: socket.send_text("ping")) as session:
+        session.join(table_id, seat)
+        sockets[table_id].add(socket)
+        if table_id not in dealers:
+            dealers[table_id] = asyncio.create_task(deal(table_id))
+        try:
+            async for text in socket.iter_text():
+                turn = turns.get(table_id)
+                if text == "pong":
+                    session.pong()
+                elif text in ("call", "fold") and turn and turn.event.seat == seat:
+                    turn.act(text)
+        finally:
+            sockets[table_id].discard(socket)
+            # Uvicorn closes the sockets before the lifespan ends. Its close code, 1012, proves
+            # nothing, because a player can send it too.
+            session.close("server-restart" if server.should_exit else None)
+
+
+async def deal(table_id: str) -> None:
+    """Start turns until the server stops."""
+    with suppress(ClientClosedError):
+        await engine.recover(table_id)
+        for seat in cycle((0, 1)):
+            event = BettingTurn(
+                table_id=table_id, seat=seat, player_id=f"{table_id}-{seat}", format="cash",
+                hand_id=uuid4().hex, turn_id=uuid4().hex, turn_seconds=TURN_SECONDS,
+                to_call=50, contributed=50, pots=[150], big_blind=100,
+            )  # fmt: skip
+            turn = engine.start_turn(event, on_deadline=lambda at: show(table_id, "deadline", at))
+            turns[table_id] = turn
+            await show(table_id, "turn", seat)
+            outcome = await turn
+            await show(table_id, "end", outcome.action, outcome.by)
+            engine.publish(HandEnded(table_id=table_id, hand_id=event.hand_id))
+
+
+async def show(table_id: str, *words: object) -> None:
+    """Send a message to the table's players. If a socket has failed, its reader finds out."""
+    for socket in list(sockets[table_id]):
+        with suppress(WebSocketDisconnect, RuntimeError):
+            await socket.send_text(" ".join(map(str, words)))
+
+
+server = uvicorn.Server(uvicorn.Config(app, port=int(sys.argv[2]), ws_max_size=4096))
+
+if __name__ == "__main__":
+    with suppress(KeyboardInterrupt):
+        server.run()
