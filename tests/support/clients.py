@@ -10,11 +10,16 @@ from typing import Any
 
 import yaml
 
-from seatwarden_client import BettingTurn, Gateway, sync
+from seatwarden_client import BettingTurn, Gateway, InputEvent, events, sync
 
 CLIENTS = Path(__file__).parents[2] / "deploy" / "clients"
 EXAMPLE_OUTPUT = "fold, by the rule nothing-in-pot\n"
 FALLBACK_CASES = yaml.safe_load(Path(__file__).with_name("fallbacks.yaml").read_text())
+MODELS = {
+    (model.name, getattr(model, "kind", None)): model
+    for model in vars(events).values()
+    if isinstance(model, type) and issubclass(model, InputEvent) and not model.__subclasses__()
+}
 
 
 async def until(condition: Callable[[], object]) -> None:
@@ -42,6 +47,16 @@ def betting_turn(**fields: Any) -> BettingTurn:
         "to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100,
     }  # fmt: skip
     return BettingTurn(**defaults | fields)
+
+
+def to_model(name: str, event: dict[str, Any]) -> InputEvent:
+    fields = dict(event.get("data", {}))
+    kind = fields.pop("kind", "betting") if name == "turn.started" else None
+    if "subject" in event:
+        fields["table_id"], _, seat = event["subject"].partition("/")
+        if seat:
+            fields["seat"] = int(seat)
+    return MODELS[name, kind](**fields)
 
 
 def run(*command: str | Path, cwd: Path) -> str:

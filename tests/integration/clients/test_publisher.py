@@ -24,7 +24,6 @@ from seatwarden_client import (
     TablePaused,
     UnavailableError,
 )
-from statecharts.messages import batches
 from tests.conftest import Broker
 from tests.support.clients import betting_turn, until, watch
 from tests.support.rabbitmq.nodes import Node
@@ -63,13 +62,10 @@ async def receive(queue: AbstractQueue, count: int) -> list[AbstractIncomingMess
 
 
 def bodies(messages: list[AbstractIncomingMessage]) -> list[bytes]:
-    return [
-        body
-        for message in messages
-        for body in (
-            batches.split(message.body) if batches.is_batch(message.body) else [message.body]
-        )
-    ]
+    """Return each event's JSON, whether it was sent alone or in a batch."""
+    parsed = [json.loads(message.body) for message in messages]
+    batches = (body if isinstance(body, list) else [body] for body in parsed)
+    return [json.dumps(event).encode() for batch in batches for event in batch]
 
 
 def names(messages: list[AbstractIncomingMessage]) -> list[str]:
@@ -376,7 +372,8 @@ async def test_batches_respect_the_service_limits(
         ids = await asyncio.gather(*(publisher.publish(event) for _ in range(count)))
     single, full, _ = messages = await drain(queue)
     assert (single.routing_key, full.routing_key) == ("55", "32-63")
-    assert full.content_type == batches.CONTENT_TYPE
+    assert full.content_type == "application/cloudevents-batch+json"
+    assert len(bodies([full])) <= 256
     assert len(full.body) <= 64 * 1024
     assert [json.loads(body)["id"] for body in bodies(messages)] == ids
 

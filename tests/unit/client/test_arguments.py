@@ -6,7 +6,7 @@ from typing import Any
 
 from seatwarden_client import DiscardTurn, Engine, Gateway
 from tests.support.arguments import UNREACHABLE, Case, cases
-from tests.unit.client.test_contract import MODELS
+from tests.support.clients import MODELS
 
 DISCARD = DiscardTurn(
     table_id="t1", seat=1, hand_id="h1", turn_id="u1", player_id="p1",

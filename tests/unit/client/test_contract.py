@@ -10,12 +10,12 @@ from jsonschema import Draft202012Validator
 from pydantic import ValidationError
 
 from actors.broker.slots import GROUPS, slot_of
-from seatwarden_client import Decision, HandEnded, InputEvent, OutputEvent, events, outputs
+from seatwarden_client import Decision, HandEnded, OutputEvent, outputs
 from seatwarden_client._consumer import token
 from seatwarden_client._publisher import encode, group_key, routing_key
 from statecharts.messages.events import decode
 from tests.support.arguments import BOUNDARY_VALUES, is_valid_payload, variants
-from tests.support.clients import CLIENTS
+from tests.support.clients import CLIENTS, MODELS, to_model
 
 SCHEMAS = {
     file.name.removesuffix(".v1.json"): json.loads(file.read_text())
@@ -24,22 +24,7 @@ SCHEMAS = {
 }
 OUTPUTS = sorted(name for name in SCHEMAS if "const" in SCHEMAS[name]["properties"]["source"])
 INPUTS = sorted(SCHEMAS.keys() - OUTPUTS)
-MODELS = {
-    (model.name, getattr(model, "kind", None)): model
-    for model in vars(events).values()
-    if isinstance(model, type) and issubclass(model, InputEvent) and not model.__subclasses__()
-}
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
-
-
-def to_model(name: str, event: dict[str, Any]) -> InputEvent:
-    fields = dict(event.get("data", {}))
-    kind = fields.pop("kind", "betting") if name == "turn.started" else None
-    if "subject" in event:
-        fields["table_id"], _, seat = event["subject"].partition("/")
-        if seat:
-            fields["seat"] = int(seat)
-    return MODELS[name, kind](**fields)
 
 
 def client_accepts(name: str, event: dict[str, Any]) -> bool:

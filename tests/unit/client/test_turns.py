@@ -14,8 +14,7 @@ import pytest
 
 from seatwarden_client import Outcome, TableState, UnavailableError, _turns, events, outputs
 from tests.simulation.loop import SimLoop
-from tests.support.clients import FALLBACK_CASES
-from tests.unit.client.test_contract import to_model
+from tests.support.clients import FALLBACK_CASES, to_model
 
 START = datetime(2026, 3, 1, tzinfo=UTC)
 IDS = {"table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": "u1", "player_id": "p1"}
