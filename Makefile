@@ -15,7 +15,7 @@ INSTALL := .venv/bin/uv pip install --quiet --python .venv
 COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
 	--no-emit-index-url --custom-compile-command "make lock"
 
-.PHONY: help demo dev reference test test-all test-python clients deployment browser chaos sim fuzz bench lint audit lock readme diagrams schemas clean
+.PHONY: help demo dev reference test test-all test-python test-oldest clients deployment browser chaos sim fuzz bench lint audit lock readme diagrams schemas clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-11s %s\n", $$1, $$2 }' Makefile
@@ -46,6 +46,7 @@ test-all: .venv/bench/ready ## Run every test on RabbitMQ 4.2 and Python 3.11 an
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) -m broker tests/integration tests/system/deployment
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) tests/system/chaos \
 		-k "not (test_archiver or test_host_loss or 2000)"
+	SEATWARDEN_TEST_RABBITMQ=4.2 $(MAKE) test-oldest
 	for version in 3.11 3.14; do [ -d .venv/lib/python$$version ] || \
 		SEATWARDEN_TEST_RABBITMQ=4.2 $(MAKE) test-python PYTHON=$$version || exit; done
 
@@ -54,6 +55,13 @@ test-python: .venv/python-$(PYTHON)/ready ## Test the service and the client on 
 	@tests/setup.sh rabbitmq postgresql browser node go tools
 	$(OTHER) --ignore tests/system/chaos $(ARGS)
 	$(OTHER) tests/system/chaos -m smoke
+
+# The service needs newer versions, so it runs from .venv, and the tests that import it are left out.
+test-oldest: .venv/oldest/ready ## Test the Python client with the oldest dependencies that it allows
+	@tests/setup.sh rabbitmq
+	PYTHONPATH="$(CURDIR)/deploy/clients/python" .venv/oldest/bin/pytest $(PARALLEL) -m "not slow" \
+		-o seatwarden_command=.venv/bin/seatwarden tests/integration/clients tests/unit/client \
+		$(patsubst %,--ignore-glob='*/test_%.py',arguments contract fixture package) $(ARGS)
 
 clients: .venv/ready ## Test the Node.js client, AMQP 1.0, the examples and the reference backend
 	@tests/setup.sh rabbitmq node go
@@ -139,6 +147,14 @@ clean: ## Remove the virtual environment and caches
 	@echo "Installing Celery and Dramatiq"
 	@.venv/bin/python -m venv --clear --without-pip $(@D)
 	@.venv/bin/uv pip install --quiet --python $(@D) --require-hashes -r tests/bench/requirements.lock
+	@touch $@
+
+.venv/oldest/ready: .venv/ready deploy/clients/python/pyproject.toml
+	@.venv/bin/python -m venv --clear --without-pip $(@D)
+	@.venv/bin/uv pip install --quiet --python $(@D) --only-binary :all: --resolution lowest-direct \
+		-r deploy/clients/python/pyproject.toml
+	@.venv/bin/uv pip install --quiet --python $(@D) -c requirements.lock eventlet gevent hypothesis \
+		msgspec 'psycopg[binary]' pytest pytest-asyncio pytest-xdist PyYAML websockets
 	@touch $@
 
 .venv/python-%/ready: .venv/ready

@@ -134,7 +134,7 @@ class BettingTurn(TurnStarted):
     pots: Annotated[Sequence[Amount], Field(min_length=1)]
     big_blind: Amount
     contributed_voluntarily: Amount | None = None
-    time_bank_seconds: TimeBankSeconds = 0
+    time_bank_seconds: TimeBankSeconds = 0.0
     protection_left: Annotated[int, Field(ge=0, le=1_000_000)] | None = None
 
     @model_validator(mode="after")
@@ -170,7 +170,7 @@ class BringInTurn(TurnStarted):
 
     kind = "bring_in"
 
-    time_bank_seconds: TimeBankSeconds = 0
+    time_bank_seconds: TimeBankSeconds = 0.0
 
 
 class DrawTurn(TurnStarted):
@@ -178,7 +178,7 @@ class DrawTurn(TurnStarted):
 
     kind = "draw"
 
-    time_bank_seconds: TimeBankSeconds = 0
+    time_bank_seconds: TimeBankSeconds = 0.0
 
 
 class TurnActed(SeatEvent):
