@@ -15,7 +15,7 @@ from seatwarden_client import BettingTurn, Gateway, InputEvent, events, sync
 CLIENTS = Path(__file__).parents[2] / "deploy" / "clients"
 EXAMPLE_OUTPUT = "fold, by the rule nothing-in-pot\n"
 FALLBACK_CASES = yaml.safe_load(Path(__file__).with_name("fallbacks.yaml").read_text())
-MODELS = {
+MODELS: dict[tuple[str, str | None], Any] = {
     (model.name, getattr(model, "kind", None)): model
     for model in vars(events).values()
     if isinstance(model, type) and issubclass(model, InputEvent) and not model.__subclasses__()
@@ -56,7 +56,8 @@ def to_model(name: str, event: dict[str, Any]) -> InputEvent:
         fields["table_id"], _, seat = event["subject"].partition("/")
         if seat:
             fields["seat"] = int(seat)
-    return MODELS[name, kind](**fields)
+    event_model: InputEvent = MODELS[name, kind](**fields)
+    return event_model
 
 
 def run(*command: str | Path, cwd: Path) -> str:

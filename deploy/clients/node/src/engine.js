@@ -1,7 +1,7 @@
 import { Client } from './client.js';
 import { ClientError, withTimeout } from './errors.js';
 import { CANCELLED, OpenTurns, idsOf } from './turns.js';
-import { TURN, check, checkCall, refuse } from './validation.js';
+import { EVENTS, TURN, check, checkCall, refuse } from './validation.js';
 
 const PROBE_MS = 2000;
 const SILENCE_MS = 5000;
@@ -82,7 +82,8 @@ export class Engine extends Client {
 
   publish(type, fields, options) {
     const confirmed = super.publish(type, fields, options);
-    this.#turns.observeInput(type, fields, options?.time, confirmed);
+    // The checked copy has no blank fields. A `turn_id` of '' would match no turn, and lose a choice.
+    this.#turns.observeInput(type, check(type, fields, EVENTS.engine[type]), options?.time, confirmed);
     // A reply that is on its way would report the pause from before this event.
     if (PAUSE_EVENTS.includes(type)) this.#recovering.delete(fields.table_id);
     return confirmed;

@@ -46,3 +46,12 @@ test('accepts and refuses the shared cases', async (t) => {
   }
   assert.deepEqual(wrong, []);
 });
+
+test('a blank field is absent for the fallback too', async (t) => {
+  const options = { allowanceSeconds: 0, timeoutMs: 100, logger: { warn() {}, error() {} } };
+  const engine = await new Engine('amqp://127.0.0.1:1', options).start();
+  t.after(() => engine.close().catch(() => {}));
+  const turn = engine.startTurn({ ...DISCARD, turn_seconds: 0.1 });
+  engine.publish('card.chosen', { table_id: 't1', seat: 1, hand_id: 'h1', turn_id: '', card: 'As' });
+  assert.equal((await turn.outcome).card, 'As');
+});
