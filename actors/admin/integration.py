@@ -128,7 +128,7 @@ class Traffic:
         elif record["type"] == late_reports.DISCONNECT_TYPE:
             if data["missed"] != "nothing" and not self.is_disrupted(at, at):
                 self.late_disconnects[process_name(data["gateway"])].append(record["subject"])
-        elif data["policy"]["digest"]:  # Without one, the start was refused and is counted above.
+        elif data["policy"]["digest"]:  # Without one, the start was refused or lost.
             self._add_turn(record["subject"], data)
 
     def add_shard(self, state: Record) -> None:

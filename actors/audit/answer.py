@@ -21,7 +21,7 @@ from actors.audit.facts import (
 )
 from actors.timeline.late_reports import DISCONNECT, TOO_LATE
 from actors.timeline.shadow import ComparisonResult
-from actors.timeline.timeline import REFUSED, session_digest
+from actors.timeline.timeline import LOST, REFUSED, session_digest
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day
@@ -100,6 +100,7 @@ UNCOVERED_REASONS: Mapping[str, str] = {
     "failed": "the service had an internal error",
     "expired": "the table stayed paused for more than a day without events",
     REFUSED: "the service refused the event that started it",
+    LOST: "the service had lost it, or had never received a valid start",
 }
 NOT_COVERED = ("format", "kind", "variant")
 """The reasons for leaving a turn to the engine that are no fault."""

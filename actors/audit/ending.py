@@ -127,8 +127,9 @@ def find_ending(entries: Sequence[Entry]) -> Ending:
     decision, opening = find_decision(entries), find_opening(entries)
     is_shadow = bool(opening and opening["payload"].get("shadow"))
     ending = Ending(How.UNCONFIRMED, decision, is_shadow)
-    if decision is None and (notice := find_uncovered(entries)):
-        ending = ending._replace(how=How.UNCOVERED, uncovered=notice["reason"])
+    if notice := find_uncovered(entries):
+        if decision is None:  # Otherwise the service lost the turn only after deciding it.
+            ending = ending._replace(how=How.UNCOVERED, uncovered=notice["reason"])
         events = (entry for entry in entries[entries.index(notice) :] if entry["kind"] == "event")
         closing = next((event for event in events if event["transition_id"] in _CLOSINGS), None)
         return _close(ending, closing) if closing else ending

@@ -112,7 +112,7 @@ def _summary_fields(record: Event, *, verbose: bool) -> Iterator[tuple[str, str]
     policy = data["policy"]["name"]
     yield "Player", f"{data['player_id']} at table {data['table_id']}, seat {data['seat']}"
     yield "Turn", f"{data['turn_id']} of hand {data['hand_id']}, {find_time(data)[:10]}"
-    if digest := data["policy"]["digest"]:  # A refused turn has none.
+    if digest := data["policy"]["digest"]:  # A turn whose start was refused or lost has none.
         yield "Policy", f"{policy} (digest {digest})" if verbose else policy
     if decision := find_ending(data["entries"]).awaited_decision:
         yield "Rule", _format_rule(decision)

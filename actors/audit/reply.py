@@ -52,8 +52,9 @@ def write_reply(data: TurnData) -> str | None:
     if data["facts"] is None or not (outcome := _describe_outcome(data, ending)):
         return None
     time = f"{format_time_of_day(start)} UTC on {start[:10]}"
+    has_start = data["entries"][0]["kind"] != "uncovered"  # Otherwise only its end is known.
     sentences = [
-        f"Your turn in hand {data['hand_id']} started at {time}.",
+        f"Your turn in hand {data['hand_id']} {'started' if has_start else 'ended'} at {time}.",
         # The service's totals lack the time for which the engine held the decision.
         *(_describe_time(data, decision) if decision and not ending.is_held else ()),
         *_describe_connection(data, ending),

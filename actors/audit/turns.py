@@ -149,7 +149,8 @@ def _find_verdict(entries: list[Event]) -> Event | None:
 def _after_verdict(entries: list[Event], time: str) -> list[Event]:
     """Return the entries after a timeline's verdict or, if it has lost that, after its `time`."""
     if verdict := _find_verdict(entries):
-        return entries[entries.index(verdict) + 1 :]
+        # The notice of a lost turn is new to a first record that has a decision.
+        return entries[entries.index(verdict) + (verdict["kind"] == "decision") :]
     return [entry for entry in entries if from_rfc3339(_time(entry)) >= from_rfc3339(time)]
 
 

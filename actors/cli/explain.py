@@ -144,7 +144,7 @@ def _latest(db: sa.Connection, newest_first: list[T], limit: int, missing: str) 
 def _print_policies(db: sa.Connection, found: list[Event], *, as_json: bool) -> None:
     for digest in dict.fromkeys(record["data"]["policy"]["digest"] for record in found):
         if not digest:
-            typer.echo("A turn whose start was refused has no policy.", err=True)
+            typer.echo("A turn whose start was refused or lost has no policy.", err=True)
             continue
         if (text := queries.policy_text(db, digest)) is None:
             exit_with_error(f"the archive has no text for the policy {digest!r}", EXIT_FAILURE)

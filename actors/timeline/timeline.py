@@ -33,10 +33,10 @@ TYPE = f"seatwarden.{NAME}.v1"
 MAX_ENTRIES = 64
 PROTECTED_ENTRIES = MAX_ENTRIES // 2
 """The number of leading entries that are never dropped."""
-REFUSED = "refused"
-"""The reason in the `uncovered` entry of a turn whose start was refused."""
+REFUSED, LOST = "refused", "lost"
+"""The reasons in an `uncovered` entry for which the engine gets no `turn.uncovered`."""
 NO_POLICY = ("", "")
-"""The policy of such a turn."""
+"""The policy of a turn whose start was refused or never seen."""
 
 Payload = Mapping[str, Any]
 """The recorded fields of an event's `data`, as JSON types."""

@@ -15,6 +15,7 @@ from actors.timeline import timeline as timelines
 from actors.timeline.facts import find_facts, find_uncovered_facts, used_time
 from actors.timeline.late_reports import MAX_TIMEOUTS, RETENTION, LateReport, Timeout, find_timeout
 from actors.timeline.timeline import (
+    LOST,
     NO_POLICY,
     REFUSED,
     Entry,
@@ -33,7 +34,6 @@ from statecharts.base.digests import digest64
 from statecharts.base.states import OPEN_STATES, PRESENCE_TRIGGERS, TURN_TIME_STATES, State, Trigger
 from statecharts.base.time import MILLISECOND, Instant, to_rfc3339
 from statecharts.machine import ABANDONED, Outcome
-from statecharts.messages.errors import RefusalCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, SeatAdvice, TurnOutput, TurnUncovered
 from statecharts.messages.payloads import (
@@ -93,8 +93,10 @@ def record_step(
     if recording.timeouts and outcome.trigger in PRESENCE_TRIGGERS:
         recording.timeouts, reports = late_reports.follow(recording.timeouts, outcome)
         yield from reports
-    if recording.uncovered and isinstance(event, Event):
-        yield from _follow_uncovered(recording, recording.uncovered, event, outcome)
+    if isinstance(event, Event) and (
+        uncovered := _new_lost_timeline(recording, event, outcome) or recording.uncovered
+    ):
+        yield from _follow_uncovered(recording, uncovered, event, outcome)
     if isinstance(outcome.cause, TimerFired):
         _remember_timeout(recording, outcome)
     if recording.timeline and skip_uneventful and _ends_uneventfully(recording.timeline, outcome):
@@ -218,34 +220,48 @@ def _remember_timeout(recording: SeatRecording, outcome: Outcome) -> None:
 
 # -- Turns that are left to the engine
 #
-# The seat forgets a turn that is uncovered, refused or abandoned. The engine still ends it, often
-# with a fold that the player disputes, so its timeline continues until the engine reports that.
+# The seat forgets a turn that is uncovered, refused, abandoned or lost. The engine still ends it,
+# often with a fold that the player disputes, so its timeline continues until that is reported.
+
+
+def drop_turn(recording: SeatRecording, at: int) -> SeatRecording:
+    """Return what remains of a recording when a rolled-back journal's turns are dropped."""
+    timeline = recording.timeline and recording.timeline.add(_uncovered_entry(at, LOST))
+    return SeatRecording(uncovered=timeline or recording.uncovered)
 
 
 def _new_refused_timeline(recording: SeatRecording, step: Refusal) -> Timeline | None:
-    """Return the timeline of the turn that a refused message would have started, if any."""
-    ids, event = step.error.identity, step.event
-    if not (step.key and ids.turn_id and ids.hand_id and ids.player_id):
-        return None  # Only a start has all these ids.
-    if ids.turn_id in {item.turn_id for item in (recording.timeline, recording.uncovered) if item}:
+    """Return the timeline of the turn that a refused event would have started, if any."""
+    event, key = step.event, step.key
+    if not (event and key and isinstance(start := event.data, TurnStarted)):
         return None
-    # Even a gateway can send a message that is never decoded, so that must displace no real turn.
-    is_forbidden = step.error.code is RefusalCode.FORBIDDEN_PUBLISHER
-    if event is None and (is_forbidden or recording.uncovered):
+    if any(t and t.turn_id == start.turn_id for t in (recording.timeline, recording.uncovered)):
         return None
-    if event and not isinstance(event.data, TurnStarted):
+    started = min(event.timestamp, step.at)
+    timeline = Timeline(*key, start.turn_id, start.hand_id, start.player_id, started, NO_POLICY)
+    return timeline.add(_refusal_entry(step, timeline), _uncovered_entry(step.at, REFUSED))
+
+
+def _new_lost_timeline(recording: SeatRecording, event: Event, outcome: Outcome) -> Timeline | None:
+    """Return the timeline of a turn of which the service knows only the end, if this is one."""
+    acted, seat, known = event.data, outcome.seat, recording.uncovered
+    if outcome.admission is not Admission.CLOSED_BEFORE_START or not isinstance(acted, TurnActed):
         return None
-    started = min(event.timestamp, step.at) if event else step.at
-    timeline = Timeline(*step.key, ids.turn_id, ids.hand_id, ids.player_id, started, NO_POLICY)
-    notice = JsonEntry("uncovered", {"at": to_rfc3339(step.at), "reason": REFUSED})
-    return timeline.add(_refusal_entry(step, timeline), notice)
+    if acted.player_id is None or (known and known.turn_id == acted.turn_id):
+        return None
+    ids = seat.table_id, seat.number, acted.turn_id, acted.hand_id, acted.player_id
+    return Timeline(*ids, outcome.date, NO_POLICY).add(_uncovered_entry(outcome.at, LOST))
+
+
+def _uncovered_entry(at: int, reason: str) -> JsonEntry:
+    return JsonEntry("uncovered", {"at": to_rfc3339(at), "reason": reason})
 
 
 def _follow_uncovered(
     recording: SeatRecording, timeline: Timeline, event: Event, outcome: Outcome
 ) -> Iterator[Timeline]:
     """Add an event to the timeline of a turn that was left to the engine. Yield it once it ends."""
-    if timeline.facts is None:  # This is the first event since the start.
+    if timeline.policy == NO_POLICY and timeline.facts is None:  # No step has shown the seat yet.
         sessions = _summarize_sessions(outcome.before, recording.users, timeline.player_id)
         timeline = replace(timeline, sessions=sessions)
     facts = find_uncovered_facts(outcome.seat, timeline)
@@ -256,8 +272,8 @@ def _follow_uncovered(
         recording.uncovered = timeline.add(entry)
         return
     recording.uncovered = None
-    # A refused start may have been a duplicate or a forgery, or may now have been corrected. Only
-    # an engine's report on that very turn shows that it was played without the service.
+    # A refused start may have been a duplicate, or may now have been corrected. Only the
+    # engine's report on that very turn shows that it was played without the service.
     if timeline.policy == NO_POLICY and closing not in {Admission.ACTED, Admission.CANCELLED}:
         return
     since = max(timeline.started_at, timeline.at)
@@ -398,7 +414,7 @@ def _outage_entry(at: int, start: int, end: int, until: int | None) -> JsonEntry
 def _output_entry(output: TurnOutput, fired_at: int | None = None) -> JsonEntry:
     at = to_rfc3339(output.at)
     if isinstance(output, TurnUncovered):
-        return JsonEntry("uncovered", {"at": at, "reason": output.reason})
+        return _uncovered_entry(output.at, output.reason)
     if isinstance(output, SeatAdvice):
         advice = {name: getattr(output, name) for name in ("advice", "when", "decisions", "hands")}
         return JsonEntry("advice", {"at": at, **advice})

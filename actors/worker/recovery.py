@@ -17,6 +17,7 @@ from actors.broker.transport import Delivery
 from actors.shard.snapshots import SnapshotEntry
 from actors.timeline.gaps import GapReason
 from actors.timeline.recorder import RecorderSnapshot
+from actors.timeline.turns import drop_turn
 from actors.worker.deduplication import dedup_key
 from actors.worker.journal import Record
 from statecharts.base.states import State
@@ -63,7 +64,10 @@ def forget_uncertain(restored: Record) -> Record:
         if entry
     }
     changes = replace(shard, seats=seats, tables=tables, seq_floor=shard.seq_floor + LOST_OUTPUTS)
-    recordings = RecorderSnapshot(hands=restored.recordings.hands)
+    kept = {
+        key: drop_turn(item, shard.watermark) for key, item in restored.recordings.seats.items()
+    }
+    recordings = RecorderSnapshot(kept, restored.recordings.hands)
     return replace(restored, changes=changes, recordings=recordings, unfinished_tick=None)
 
 

@@ -341,6 +341,9 @@ class TurnActed(TurnPayload, HandPayload):
     card: Card | None = None
     """The card that the engine discarded. The records hide it until the hand has ended."""
 
+    player_id: Id | None = None
+    """The turn's player. With a fallback, it lets `explain` find a turn whose start was lost."""
+
 
 @event_type(
     Trigger.TURN_CANCELLED,

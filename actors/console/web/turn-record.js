@@ -66,7 +66,7 @@ export function renderTurn(turn, headingTag = "h2") {
       Seat: record.seat,
       Hand: renderId(record.hand_id),
       Turn: renderId(record.turn_id),
-      Started: formatDateTime(start),
+      Started: entries[0]?.kind === "uncovered" ? null : formatDateTime(start),
       Policy: record.policy?.name ? renderId(record.policy.name) : null,
       Outcome: turn.ending && renderEnding(turn.ending),
       Decision: decision && !turn.ending?.rule ? renderDecision(decision) : null,

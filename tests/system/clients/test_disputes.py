@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Callable
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+import aio_pika
 import pytest
 import pytest_asyncio
 
@@ -187,3 +188,18 @@ async def test_decision_that_the_engine_held(site: Site) -> None:
     for text in (page["reply"], page["explanation"][0]):
         assert "As" in text
         assert format_time_of_day(page["ending"]["at"]) in text
+
+
+async def test_fold_in_a_turn_whose_start_was_lost(site: Site) -> None:
+    site.worker.kill()
+    async with Engine(site.url, allowance_seconds=0) as engine:
+        turn = engine.start_turn(turn_of("lost", turn_seconds=3))
+        await engine.publish(HandEnded(table_id="lost", hand_id="h0"))  # It follows the start.
+        async with await aio_pika.connect(site.url) as connection:
+            queue = await (await connection.channel()).get_queue("seatwarden.shard.0")
+            await queue.purge()
+        _, fold = await wait_for_end(turn)
+    site.worker.start()
+
+    page = await look_up(site, "lost", fold)
+    assert (page["ending"]["how"], page["ending"]["uncovered"]) == (How.FALLBACK, "lost")

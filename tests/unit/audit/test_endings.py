@@ -14,11 +14,10 @@ from actors.audit.queries import TurnFilter, find_turns
 from actors.audit.report import build_report
 from actors.audit.verification import verify
 from actors.console.turns import describe_record
-from actors.shard.result import Refusal, Result
 from actors.timeline import audit_messages
 from actors.timeline.hands import HandEnd
+from actors.worker.recovery import forget_uncertain
 from statecharts.base.time import SECOND, from_rfc3339
-from statecharts.messages.errors import EventIdentity, EventRefusedError, RefusalCode
 from statecharts.policies.rules import Action, Rule, explain_to_player
 from tests.support.audit import archived
 from tests.support.console.records import record_turn
@@ -144,27 +143,18 @@ def test_corrected_start_is_one_turn() -> None:
     assert [find_ending(record["data"]["entries"]).uncovered for record in records] == [None]
 
 
-@pytest.mark.parametrize(
-    ("code", "pending", "players"),
-    [
-        (RefusalCode.INVALID, [], ["p1"]),
-        (RefusalCode.FORBIDDEN_PUBLISHER, [], []),
-        (
-            RefusalCode.INVALID,
-            [replace(TOURNAMENT, data={**TOURNAMENT.data, "turn_id": "a"})],
-            ["p9"],
-        ),
-    ],
-)
-def test_undecodable_start(
-    code: RefusalCode, pending: list[TimedEvent], players: list[str]
-) -> None:
-    driver = ShardDriver().send(CONNECTED, *pending)
-    identity = EventIdentity("/engine", "e", "t1", 4, "h77", "h77-12", "p1")
-    driver.shard.record(Result([Refusal(EventRefusedError(code, "bad", identity), START, None)]))
-    records = driver.send(FALLBACK).records
-    assert [record["data"]["player_id"] for record in records] == players
-    assert all([*format_turn(record)] for record in records)
+@pytest.mark.parametrize(("saved_at", "decided"), [(-1, False), (9, False), (9, True), (49, True)])
+def test_fold_after_a_power_cut_is_found(tmp_path: Path, saved_at: int, decided: bool) -> None:
+    driver = ShardDriver().send(*(e for e in (CONNECTED, STARTED, DROPPED) if e.seconds < saved_at))
+    saved = replace(driver.advance_to(saved_at).shard.state(), dedup_keys=("key",))
+    if decided:  # The audit stream has kept the decision, which the journal may have lost.
+        driver.advance_to(49)
+    driver.shard.fail_over(forget_uncertain(saved))
+    fallback = replace(FALLBACK, data={**FALLBACK.data, "player_id": "p9"})
+    [[page]] = search(tmp_path / "a.db", driver.fail_over().send(fallback, fallback), 1)
+    assert (page["ending"]["how"], page["ending"]["action"]) == (How.FALLBACK, "fold")
+    assert "20:16:10.000" in page["reply"]
+    assert ("20:15:00.000" in page["reply"]) == (saved_at > 0)
 
 
 def back(seconds: float, arrives: float | None = None) -> TimedEvent:

@@ -238,6 +238,7 @@ export class OpenTurns {
     if (!turn.isOpen) return false;
     const { by, action, card } = outcome;
     const [type, fields] = by === 'cancelled' ? ['turn.cancelled'] : ['turn.acted', { action, by, card }];
+    if (by === 'fallback') fields.player_id = turn.event.player_id; // The service may have lost the turn's start.
     if (!turn.start.isDropped) this.#client._queue(type, { ...idsOf(turn.event), ...fields }, { force: true });
     turn.result.resolve(outcome);
     this.#remove(turn);

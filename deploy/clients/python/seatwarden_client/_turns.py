@@ -583,6 +583,8 @@ class OpenTurns:
         if outcome.by == "cancelled":
             event: events.InputEvent = events.TurnCancelled(**ids)
         else:
+            if outcome.by == "fallback":  # The service may have lost the turn's start.
+                ids["player_id"] = turn.event.player_id
             event = events.TurnActed(**ids, action=outcome.action, by=outcome.by, card=outcome.card)
         if turn.is_reported:
             self._publisher.publish(event, force=True)

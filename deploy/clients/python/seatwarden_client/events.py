@@ -191,6 +191,7 @@ class TurnActed(SeatEvent):
     action: Identifier | None = None
     by: Literal["player", "decision", "fallback", "engine"] | None = None
     card: Card | None = None
+    player_id: Identifier | None = None
 
 
 class TurnCancelled(SeatEvent):
