@@ -98,6 +98,39 @@ async def test_late_disconnect_report(tab: Tab) -> None:
     await expect(tab.page.locator(".timeline .band", has_text="disconnected")).to_have_count(1)
 
 
+async def test_connection_bar_during_an_outage(tab: Tab) -> None:
+    fallback = {**timelines.DECISION_APPLIED, "by": "fallback"}
+    driver = timelines.ShardDriver().send(*timelines.FOLDED[:2]).outage(5, 100, detected=100)
+    driver.send(
+        timelines.TimedEvent("player.disconnected", 27, timelines.SESSION, 100),
+        timelines.TimedEvent("turn.acted", 80, fallback, 100),
+    )
+    turn = describe_record(driver.records[-1]["data"])
+    await tab.page.route("**/api/turn?*", lambda route: route.fulfill(json=turn))
+    page = await tab.open(TURN)
+    bands = (
+        page.locator(f".band.{name} rect") for name in ("connected", "unobserved", "disconnected")
+    )
+    widths = [float(await band.first.get_attribute("width") or 0) for band in bands]
+    scales = [width / span for width, span in zip(widths, [4.75, 22, 53], strict=True)]
+    assert max(scales) / min(scales) < 1.01
+    await tab.check_layout("turn-outage")
+
+
+async def test_stop_for_a_player_who_was_cut_off(tab: Tab, server: StubServer) -> None:
+    restart = {**timelines.SESSION, "reason": "server-restart"}
+    server.data.record = record_turn(
+        *timelines.FOLDED[:2],
+        timelines.TimedEvent("player.disconnected", 7, restart),
+        timelines.TimedEvent("turn.acted", 63.3, timelines.DECISION_APPLIED),
+    )
+    page = await tab.open(TURN)
+    await expect(page.locator(".timeline .band.outage")).to_have_count(1)
+    for part in (".outcome", ".reply", ".entries"):
+        await tab.expect_text(part, "15 s")
+    await tab.check_layout("turn-cut-off")
+
+
 async def test_path_is_marked_in_the_diagram(tab: Tab) -> None:
     page = await tab.open(TURN)
     await page.locator(".badge-step").first.wait_for()
