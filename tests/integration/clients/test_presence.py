@@ -1,6 +1,7 @@
 """The client's presence defaults against a running service."""
 
 import asyncio
+from datetime import datetime, timedelta
 from urllib.parse import urlsplit
 
 import pytest
@@ -72,3 +73,21 @@ async def test_missed_pong_loses_the_session_until_the_next_one(
         session.close()
         session.pong()
         await wait_for_presence(connected=False)
+
+
+@pytest.mark.seatwarden(time_scale=1)
+async def test_server_restart_gives_time_to_return(seatwarden: Seatwarden) -> None:
+    async def read_deadline() -> datetime:
+        await gateway.flush()
+        (seat,) = (await engine.query("t1")).seats
+        assert seat.until
+        return seat.until
+
+    async with Engine(seatwarden.amqp_url) as engine, Gateway(seatwarden.amqp_url) as gateway:
+        session = watch(gateway, "p1")
+        session.join("t1", 1)
+        await gateway.flush()
+        engine.start_turn(betting_turn(turn_seconds=600))
+        before = await read_deadline()
+        session.close("server-restart")
+        assert await read_deadline() - before >= timedelta(seconds=15)
