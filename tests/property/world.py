@@ -326,7 +326,7 @@ class _Run:
             sum(account.decisions for account in table.accounts),
             count_extra_ms(data, find_ending(data["entries"])),
         )
-        action = self.decision and self.decision.action
+        action = self.decision.action if self.decision else None
         is_held = self.decision is not None and self.decision.at < _instant(self.decided - 1)
         ending = Ending(self.decided, action, charges, data["facts"]["impairment"], is_held)
         note(str(ending))
