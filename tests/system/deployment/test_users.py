@@ -11,6 +11,7 @@ import aio_pika
 import pytest
 
 from actors.broker.slots import routing_key
+from actors.broker.topology import ENGINE_EVENTS, GATEWAY_EVENTS
 from seatwarden_client import AccessDeniedError, BettingTurn, Engine, Gateway
 from statecharts.messages.batches import load_all
 from tests.support.cli import invoke
@@ -125,9 +126,9 @@ async def test_publisher_roles_are_enforced(deployed: DeployedBroker) -> None:
 
     async with running_worker(deployed, {}):
         await publish(deployed, "gateway", "turn.started", TURN)
-        assert "role engine" in await next_refusal()
+        assert ENGINE_EVENTS in await next_refusal()
         await publish(deployed, "engine", "player.disconnected", SESSION)
-        assert "role gateway" in await next_refusal()
+        assert GATEWAY_EVENTS in await next_refusal()
 
         assert "user gateway" in await run_as_operator(
             deployed, "dead-letters", "show", "--code", code
