@@ -42,7 +42,7 @@ def _gevent() -> Any:  # noqa: ANN401 - an optional module
 
 
 def _refuse_eventlet() -> None:
-    """Raise if eventlet is in use. The client's thread would be a greenlet that never wakes."""
+    """Raise if eventlet is in use. The client's thread would be a greenlet, and could hang."""
     patcher = sys.modules.get("eventlet.patcher")
     if patcher and any(map(patcher.is_monkey_patched, ("thread", "socket", "select"))):
         raise ClientError("eventlet's monkey patches are not supported; use gevent or threads")
