@@ -156,7 +156,7 @@ def _describe_faults(data: TurnData) -> Iterator[str]:
     if any(e["kind"] == "outage" and elapsed(e["start"], e["end"]) > 0 for e in entries):
         yield "An outage on our side stopped your clock, so that time did not count."
     for entry in (entry for entry in entries if entry["kind"] == "cut_off"):
-        yield f"We had cut your connection, so we stopped your clock {describe_stop(entry)}."
+        yield f"To give you time to come back, we stopped your clock {describe_stop(entry)}."
     if facts["impairment"]:
         yield (
             "A fault on our side affected this turn, so you got all the time that our rules allow,"

@@ -305,7 +305,7 @@ def expect_reply(table: Table) -> list[tuple[str, list[Any]]]:
         ),
         (
             is_timed and truth.cut_off is not None,
-            "We had cut your connection, so we stopped your clock for _ from _",
+            "To give you time to come back, we stopped your clock for _ from _",
             [STOP, truth.cut_off],
         ),
         (

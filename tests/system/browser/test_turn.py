@@ -131,6 +131,17 @@ async def test_stop_for_a_player_who_was_cut_off(tab: Tab, server: StubServer) -
     await tab.check_layout("turn-cut-off")
 
 
+async def test_refused_turn_shows_its_ending(tab: Tab, server: StubServer) -> None:
+    server.data.record = record_turn(
+        timelines.TimedEvent("turn.started", 0, {**timelines.TURN, "policy": "misspelt"}),
+        timelines.TimedEvent("turn.acted", 20, {**timelines.DECISION_APPLIED, "by": "fallback"}),
+    )
+    page = await tab.open(TURN)
+    for part in (".outcome", ".reply"):
+        await tab.expect_text(part, "20:15:20.000")
+    await page.locator(".diagram svg").wait_for()
+
+
 async def test_path_is_marked_in_the_diagram(tab: Tab) -> None:
     page = await tab.open(TURN)
     await page.locator(".badge-step").first.wait_for()
