@@ -16,6 +16,7 @@ import pytest
 from actors.admin.findings import CheckContext, Level
 from actors.admin.integration import check_integration
 from actors.broker.memory import MemoryTransport
+from actors.broker.slots import BROADCAST_KEY
 from actors.console.archive import read_statistics
 from statecharts.base.formatting import format_time_of_day
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
@@ -168,6 +169,7 @@ async def test_engine_with_a_longer_timer_raises_no_alarm(
         return {finding.check for finding in findings if finding.level is not Level.OK}
 
     await harness.publish("player.connected", {"player_id": "p1", "session_id": "s1"})
+    await harness.publish("gateway.heartbeat", {"ttl_seconds": 600}, subject="", key=BROADCAST_KEY)
     await harness.start_turn("u0", shadow=True)
     await harness.publish("turn.acted", {"hand_id": "h1", "turn_id": "u0", "by": "engine"})
     await harness.start_turn(to_call=0, turn_seconds=1, shadow=True)
