@@ -22,6 +22,32 @@ from seatwarden_client import (
 from seatwarden_client.testing import Seatwarden
 from tests.support.clients import CLIENTS, betting_turn, run
 
+STALLED_GEVENT = """
+from gevent import monkey; monkey.patch_all()
+import gevent, sys
+from seatwarden_client import BettingTurn, sync
+
+with sync.Engine(sys.argv[1]) as engine:
+    turns = [engine.start_turn(event) for event in {events!r}]
+    # The players call in time, but a blocking call keeps their greenlets from running.
+    for turn in turns[:2]:
+        gevent.spawn(turn.act, "call")
+    monkey.get_original("time", "sleep")(4)
+    print(*(turn.wait().by for turn in turns))
+"""
+
+
+@pytest.mark.slow
+def test_stalled_gevent_backend_reads_actions_before_turns_end(seatwarden: Seatwarden) -> None:
+    """The client's own thread keeps running meanwhile."""
+    events = [
+        betting_turn(table_id=f"t{number}", turn_seconds=2, format=format_)
+        for number, format_ in enumerate(("cash", "tournament", "cash"))
+    ]
+    script = STALLED_GEVENT.format(events=events)
+    endings = run(sys.executable, "-c", script, seatwarden.amqp_url, cwd=CLIENTS).split()
+    assert endings == ["player", "player", "decision"]
+
 
 def test_turns_from_many_threads(seatwarden: Seatwarden) -> None:
     with sync.Engine(seatwarden.amqp_url) as engine, ThreadPoolExecutor(8) as threads:

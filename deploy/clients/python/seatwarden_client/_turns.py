@@ -17,6 +17,7 @@ from time import monotonic
 from typing import Literal, NamedTuple
 
 from seatwarden_client import events, outputs
+from seatwarden_client._backend import Backend
 from seatwarden_client._connection import log
 from seatwarden_client._publisher import Publisher
 from seatwarden_client.errors import ClientError
@@ -72,43 +73,65 @@ def _to_monotonic(time: datetime, now: datetime | None = None) -> float:
 
 
 class LoopLag:
-    """Measures how long the event loop has failed to run, while `is_needed` returns true."""
+    """Measures how long the backend has failed to run, while `is_needed` returns true.
 
-    def __init__(self, is_needed: Callable[[], bool]) -> None:
+    Under gevent, a blocking call stalls the backend but not this event loop, which has its own
+    thread. Each sample therefore also waits for the backend.
+    """
+
+    def __init__(
+        self, is_needed: Callable[[], bool], wait_until_running: Callable[[], Awaitable[None]]
+    ) -> None:
         self._is_needed = is_needed
+        self._wait_until_running = wait_until_running
         self._total = 0.0
         self._due = math.inf
         self._stalled_at = -math.inf
+        self._sampler: asyncio.Task[None] | None = None
 
     def start(self) -> None:
         """Start measuring, unless that is under way."""
         if self._due == math.inf:
-            self._schedule()
+            self._due = monotonic() + SAMPLE_SECONDS
+            self._sampler = asyncio.create_task(self._sample())
+
+    def stop(self) -> None:
+        """Stop measuring for good."""
+        if self._sampler:
+            self._sampler.cancel()
 
     def measure(self) -> float:
         """Return the total lag in seconds."""
         # After a stall, a turn's timer may run before the sample's, and must already see the lag.
-        now = monotonic()
-        if (lag := now - self._due) > MIN_LAG_SECONDS:
-            self._total, self._due = self._total + lag, now
-            if lag > STALL_SECONDS:
-                self._stalled_at = now
-        return self._total
+        return self._total + self._lateness()
+
+    def is_lagging(self) -> bool:
+        """Return whether the backend is late now, or has just stalled."""
+        return bool(self._lateness()) or self.has_just_stalled()
 
     def has_just_stalled(self) -> bool:
         """Return whether input that arrived during a stall may still be unread."""
-        self.measure()
-        return monotonic() < self._stalled_at + STALL_SECONDS
+        return self._lateness() > STALL_SECONDS or monotonic() < self._stalled_at + STALL_SECONDS
 
-    def _schedule(self) -> None:
-        self._due = monotonic() + SAMPLE_SECONDS
-        asyncio.get_running_loop().call_later(SAMPLE_SECONDS, self._sample)
+    async def wait_until_running(self) -> None:
+        """Wait for the end of the backend's stall, up to a limit."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(MAX_LAG_SECONDS):
+                await self._wait_until_running()
 
-    def _sample(self) -> None:
-        self.measure()
-        self._due = math.inf
-        if self._is_needed():
-            self._schedule()
+    def _lateness(self) -> float:
+        lateness = monotonic() - self._due
+        return lateness if lateness > MIN_LAG_SECONDS else 0
+
+    async def _sample(self) -> None:
+        while self._due < math.inf:
+            await asyncio.sleep(self._due - monotonic())
+            await self._wait_until_running()
+            lateness = self._lateness()
+            self._total += lateness
+            if lateness > STALL_SECONDS:
+                self._stalled_at = monotonic()
+            self._due = monotonic() + SAMPLE_SECONDS if self._is_needed() else math.inf
 
 
 class _Move(NamedTuple):
@@ -159,7 +182,7 @@ class OpenTurn:
         self.reason: Reason = "unavailable"
         self.start_id: str | None = None
         self.is_reported = self.is_covered = True
-        self.was_paused = self.was_early = self.has_waited_for_input = False
+        self.was_paused = self.was_early = False
         self.changed = asyncio.Event()
         self.outcome: asyncio.Future[Outcome] = asyncio.Future()
         self._is_answering = is_answering
@@ -172,7 +195,7 @@ class OpenTurn:
 
     @property
     def lag(self) -> float:
-        """How long the event loop has failed to run during the turn, up to a limit."""
+        """How long the backend has failed to run during the turn, up to a limit."""
         return min(self._lag.measure() - self._earlier_lag, MAX_LAG_SECONDS)
 
     @property
@@ -339,6 +362,7 @@ class OpenTurns:
         *,
         allowance_seconds: float,
         shadow: bool,
+        backend: Callable[[], Backend] = Backend,
     ) -> None:
         self._publisher = publisher
         self._query = query
@@ -351,7 +375,7 @@ class OpenTurns:
         self._unqueried: dict[OpenTurn, None] = {}
         """The overdue turns that `MAX_QUERIES` has held back, oldest first."""
         self._timers: set[asyncio.Task[None]] = set()
-        self._lag = LoopLag(lambda: bool(self._timers))
+        self._lag = LoopLag(lambda: bool(self._timers), lambda: backend().wait_until_running())
 
     def add(self, event: events.TurnStarted) -> OpenTurn:
         """Track a turn, which replaces any other at its seat."""
@@ -395,6 +419,7 @@ class OpenTurns:
             turn.outcome.exception()  # Nothing may be waiting for it any more.
             turn.update()
         self._tables.clear()
+        self._lag.stop()
         for timer in self._timers:
             timer.cancel()
 
@@ -454,7 +479,7 @@ class OpenTurns:
         turn.update()
 
     async def _time_out(self, turn: OpenTurn) -> None:
-        recheck_seconds = RECHECK_SECONDS
+        recheck_seconds, has_waited_for_input = RECHECK_SECONDS, False
         while not turn.outcome.done():
             turn.changed.clear()
             is_decidable = turn.awaits_decision and turn.paused_at is None
@@ -465,6 +490,14 @@ class OpenTurns:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(None if due == math.inf else due - monotonic()):
                         await turn.changed.wait()
+                continue
+            if turn.decision and self._lag.is_lagging() and not has_waited_for_input:
+                # The player may have acted in time, on a socket that the backend has yet to read.
+                has_waited_for_input = True
+                await self._lag.wait_until_running()
+                if self._lag.has_just_stalled():
+                    turn.given = max(turn.given, monotonic() + STALL_SECONDS)
+                    turn.update()
                 continue
             if turn.decision:
                 self._apply(turn, turn.decision)
@@ -519,15 +552,10 @@ class OpenTurns:
         turn.hold(decision)
         if turn.was_early:
             log.info("holding the decision of turn %s until its deadline", decision.turn_id)
-        if monotonic() >= turn.deadline:
+        if monotonic() >= turn.deadline and not self._lag.is_lagging():
             self._apply(turn, decision)
 
     def _apply(self, turn: OpenTurn, decision: outputs.Decision) -> None:
-        if self._lag.has_just_stalled() and not turn.has_waited_for_input:
-            # The player may have acted in time, on a socket that the backend has yet to read.
-            turn.has_waited_for_input, turn.given = True, monotonic() + STALL_SECONDS
-            turn.update()
-            return
         card, choice = decision.card, self._find_choice(turn.event)
         # If the service had this choice and still names another card, a gateway sent a later one.
         if (

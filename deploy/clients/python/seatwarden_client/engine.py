@@ -134,6 +134,7 @@ class Engine(Client):
             lambda: self.is_answering,
             allowance_seconds=allowance_seconds,
             shadow=shadow,
+            backend=lambda: self._backend,  # A blocking client replaces it when it starts.
         )
         self._recovering: set[str] = set()
         """The tables whose pause this engine has left unchanged since it called `recover`."""
