@@ -3,13 +3,14 @@
 import asyncio
 import sys
 from asyncio.subprocess import PIPE
+from time import monotonic
 from urllib.parse import urlsplit
 
 import pytest
 
 from seatwarden_client import ClientClosedError, Engine, Gateway
 from seatwarden_client.testing import Seatwarden
-from tests.support.clients import CLIENTS, betting_turn, run, watch
+from tests.support.clients import CLIENTS, betting_turn, run, until, watch
 from tests.support.rabbitmq.proxy import Proxy
 
 UNREACHABLE = "amqp://127.0.0.1:1"
@@ -99,3 +100,14 @@ except ClientError as error:
     print(error)
 """
     assert "eventlet" in run(sys.executable, "-c", script, cwd=CLIENTS)
+
+
+async def test_own_stall_is_not_logged_as_the_services_failure(
+    seatwarden: Seatwarden, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    async with Engine(seatwarden.amqp_url) as engine:
+        await engine.query("t1")
+        monkeypatch.setattr("seatwarden_client.engine.monotonic", lambda: monotonic() + 6)
+        monkeypatch.setattr("seatwarden_client.client.monotonic", lambda: monotonic() + 6)
+        await until(lambda: engine.is_answering)
+    assert "answering" not in caplog.text

@@ -97,9 +97,11 @@ export class Engine extends Client {
 
   async _run() {
     for (let wasAnswering = true; ; ) {
+      const probedAt = performance.now();
       await Promise.all([this._probe(), this._sleep(PROBE_MS)]);
       if (this._isClosing) return;
-      if (this.isAnswering === wasAnswering) continue;
+      // While this process was stalled, it sent no probes that the service could have answered.
+      if ((this.isAnswering || this.#answeredAt >= probedAt) === wasAnswering) continue;
       wasAnswering = !wasAnswering;
       this._log('warn', `The service is ${wasAnswering ? 'answering again' : 'not answering'}`);
     }

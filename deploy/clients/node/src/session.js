@@ -6,6 +6,9 @@ import { checkCall, refuse } from './validation.js';
 const PONG_TIMEOUTS = [1.4, 0.1];
 const [WS_OPEN, ENGINE_IO_PROTOCOL] = [1, 4];
 const SERVER_RESTART = 'server-restart';
+const IGNORED_RESTART =
+  "ignoring the reason server-restart, which is the text of the player's close frame. Players echo your own " +
+  'text, so in a shutdown call session.close before you close the socket';
 
 /** Return how to `ping` a connection, the events to listen to, and whether it `isClosed` already. */
 function adapt(target, { pong, close, closeSoon }) {
@@ -91,7 +94,9 @@ export class Session {
   close(reason) {
     const checked = checkCall('close', { reason }).reason;
     // A backend may pass on the player's text. They would get free time and protection in every turn.
-    this.#lose(checked === SERVER_RESTART && checked === this.#closeText ? undefined : checked);
+    const isPlayersText = checked === SERVER_RESTART && checked === this.#closeText;
+    if (isPlayersText && this.isAlive) this.#gateway._log('warn', `${this.#playerId}: ${IGNORED_RESTART}`);
+    this.#lose(isPlayersText ? undefined : checked);
     for (const [emitter, event, listener] of this.#transport?.listeners ?? []) emitter.off(event, listener);
     clearInterval(this.#pings);
     clearTimeout(this.#timeout);

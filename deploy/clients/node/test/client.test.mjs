@@ -535,6 +535,16 @@ test("a server's shutdown is reported as server-restart, while the gateway stays
   }
 });
 
+test('a server-restart that may be an echo of the close frame is not dropped silently', async () => {
+  const gateway = await startGateway({ timeScale: 0.2 });
+  const end = ({ socket, session }) => {
+    socket.on('close', () => session.close('server-restart'));
+    socket.close(1012, 'server-restart');
+  };
+  assert.equal(await reasonAfter(gateway, 'ws', end), undefined);
+  assert.ok(logged.some((line) => line.includes('server-restart')));
+});
+
 test('nothing that a player sends is reported as server-restart', async () => {
   const gateway = await startGateway({ timeScale: 0.2 });
   for (const code of [1000, 1001, 1012]) {
@@ -617,6 +627,15 @@ test('a slow broker is not taken for a refused virtual host', async () => {
   await until(() => logged.some((line) => line.includes('Heartbeat')));
   proxy.isSlow = false;
   await until(() => engine.isAnswering);
+});
+
+test("the backend's own stall is not logged as the service's failure", async ({ mock }) => {
+  const engine = await startEngine();
+  await engine.query(table_id);
+  const now = performance.now.bind(performance);
+  mock.method(performance, 'now', () => now() + 6000);
+  await until(() => engine.isAnswering);
+  assert.deepEqual(logged, []);
 });
 
 test('start rejects with the cause', async () => {

@@ -249,13 +249,15 @@ class Engine(Client):
 
     async def _run_role(self, ready: asyncio.Event) -> None:
         ready.set()
-        was_answering = True
+        was_answering, probed_at = True, monotonic()
         while True:
             await asyncio.sleep(PROBE_SECONDS)
-            if self.is_answering != was_answering:
+            # While this process was stalled, it sent no probes that the service could answer.
+            if (self.is_answering or self._answered_at >= probed_at) != was_answering:
                 was_answering = not was_answering
                 state = "answering again" if was_answering else "not answering"
                 log.warning("%s: the service is %s", self.source, state)
+            probed_at = monotonic()
             await self._probe()
 
     def _observe(self, event: OutputEvent) -> None:
