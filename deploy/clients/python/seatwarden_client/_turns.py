@@ -182,7 +182,7 @@ class OpenTurn:
         self.reason: Reason = "unavailable"
         self.start_id: str | None = None
         self.is_reported = self.is_covered = True
-        self.was_paused = self.was_early = False
+        self.was_paused = self.was_early = self.has_waited_for_input = False
         self.changed = asyncio.Event()
         self.outcome: asyncio.Future[Outcome] = asyncio.Future()
         self._is_answering = is_answering
@@ -479,7 +479,7 @@ class OpenTurns:
         turn.update()
 
     async def _time_out(self, turn: OpenTurn) -> None:
-        recheck_seconds, has_waited_for_input = RECHECK_SECONDS, False
+        recheck_seconds = RECHECK_SECONDS
         while not turn.outcome.done():
             turn.changed.clear()
             is_decidable = turn.awaits_decision and turn.paused_at is None
@@ -491,16 +491,8 @@ class OpenTurns:
                     async with asyncio.timeout(None if due == math.inf else due - monotonic()):
                         await turn.changed.wait()
                 continue
-            if turn.decision and self._lag.is_lagging() and not has_waited_for_input:
-                # The player may have acted in time, on a socket that the backend has yet to read.
-                has_waited_for_input = True
-                await self._lag.wait_until_running()
-                if self._lag.has_just_stalled():
-                    turn.given = max(turn.given, monotonic() + STALL_SECONDS)
-                    turn.update()
-                continue
             if turn.decision:
-                self._apply(turn, turn.decision)
+                await self._apply_after_input(turn, turn.decision)
                 continue
             if is_decidable:
                 lag = turn.lag
@@ -554,6 +546,18 @@ class OpenTurns:
             log.info("holding the decision of turn %s until its deadline", decision.turn_id)
         if monotonic() >= turn.deadline and not self._lag.is_lagging():
             self._apply(turn, decision)
+
+    async def _apply_after_input(self, turn: OpenTurn, decision: outputs.Decision) -> None:
+        """Apply a decision that is due or, after a stall, postpone it once."""
+        if turn.has_waited_for_input or not self._lag.is_lagging():
+            self._apply(turn, decision)
+            return
+        # The player may have acted in time, on a socket that the backend has yet to read.
+        turn.has_waited_for_input = True
+        await self._lag.wait_until_running()
+        if self._lag.has_just_stalled():
+            turn.given = max(turn.given, monotonic() + STALL_SECONDS)
+            turn.update()
 
     def _apply(self, turn: OpenTurn, decision: outputs.Decision) -> None:
         card, choice = decision.card, self._find_choice(turn.event)
