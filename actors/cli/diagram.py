@@ -14,7 +14,7 @@ from actors.policy.diagrams import (
     render_png,
     render_svg,
 )
-from actors.policy.diff import find_impacts, tabulate_impacts
+from actors.policy.diff import tabulate_impacts
 from statecharts.diagrams.drawing import to_dot, to_mermaid
 from statecharts.diagrams.exports import to_markdown, to_scxml
 from statecharts.diagrams.graph import build_diff, build_graph
@@ -108,8 +108,7 @@ def _render(
             exit_with_error("--diff needs the format mermaid, svg, png or dot")
         return (to_scxml(policy) if format_ is Format.SCXML else to_markdown(policy)).encode()
     if policy and other:
-        impacts = tabulate_impacts(find_impacts(policy, other))
-        graph = build_diff(policy, other, impacts, recovery=recovery)
+        graph = build_diff(policy, other, tabulate_impacts(policy, other), recovery=recovery)
     else:
         graph = build_graph(policy, recovery=recovery)
     if format_ is Format.MERMAID:

@@ -14,7 +14,7 @@ from actors.cli.common import EXIT_USAGE, PolicyDirectoryOption, exit_with_error
 from actors.cli.simulate import run_scenarios
 from actors.policy import PolicyError, reference
 from actors.policy.descriptions import describe_changes, describe_policy
-from actors.policy.diff import find_impacts, tabulate_impacts
+from actors.policy.diff import tabulate_impacts
 from actors.policy.registry import SUFFIXES, read_file, read_folder
 from statecharts.diagrams.graph import Table, tabulate_keys
 from statecharts.policies.policy import Policy
@@ -96,7 +96,7 @@ def diff(a: Name, b: Name, folder: PolicyDirectoryOption = None) -> None:
     if not keys.rows:
         typer.echo("\n".join((f"{a} and {b} have the same rules.", *keys.notes)))
         return
-    _print_table(tabulate_impacts(find_impacts(old, new)), f" from {a} to {b}")
+    _print_table(tabulate_impacts(old, new), f" from {a} to {b}")
     typer.echo()
     _print_table(keys)
     if changes := [*describe_changes(old, new)]:

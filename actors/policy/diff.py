@@ -33,14 +33,14 @@ from statecharts.policies.rules import Action
 _MAX_COMBINED = 12
 """Longer runs of timeouts are not combined with a second variation, which would take minutes."""
 _CONVENTIONS = (
-    "Times count from the end of the turn timer, and include any buffer. Unless a row says "
-    "otherwise, it is the player's first timeout, they have no time bank, and a disconnected "
-    f"player drops halfway through a {TURN_SECONDS} s turn and does not come back."
+    "Unless a row says otherwise, it is the player's first timeout, they have no time bank, and a "
+    f"disconnected player drops halfway through a {TURN_SECONDS} s turn and does not come back."
 )
 _SCOPE = (
-    "Time banks, reconnects, late reports, server failures and runs of up to "
-    f"{MAX_TIMEOUTS} timeouts are listed only where they make a loss greater or change the effect."
+    f"Rarer cases, such as a reconnect or up to {MAX_TIMEOUTS} timeouts, were also tried. They "
+    "have a row only if the player loses more, or is affected in another way."
 )
+_ADVICE = "Players are sat out or removed only if the game engine follows the policy's advice."
 _NO_CHANGE = f"Nothing, in any situation that was played (runs of up to {MAX_TIMEOUTS} timeouts)."
 _ACTIONS = {
     Action.CHECK: "checked",
@@ -144,7 +144,9 @@ def _to_rows(explorations: Sequence["_Exploration"]) -> list[Impact]:
     for exploration in explorations:
         basic = exploration.basic
         for effect, changes in exploration.findings:
-            circumstances = " and ".join(item.text for item in changes)
+            # An action by the player resets the count for advice, but not a budget or protection.
+            suffix = "" if effect.is_advice else " in a row"
+            circumstances = " and ".join(item.text.removesuffix(suffix) for item in changes)
             groups[effect, circumstances][basic] = _vary(basic, *changes)
     rows: dict[tuple[Effect, str, bool], dict[str, list[Situation]]] = defaultdict(dict)
     for (effect, circumstances), played in groups.items():
@@ -161,8 +163,12 @@ def _to_rows(explorations: Sequence["_Exploration"]) -> list[Impact]:
     ]
 
 
-def tabulate_impacts(impacts: Iterable[Impact]) -> Table:
+def tabulate_impacts(old: Policy, new: Policy) -> Table:
     """Return the table that both `policy diff` and the diff diagram show."""
+    impacts = find_impacts(old, new)
+    notes = [_describe_times(old, new), _CONVENTIONS, _SCOPE]
+    if any(impact.effect.is_advice for impact in impacts):
+        notes.append(_ADVICE)
     rows = tuple(
         Row(
             (effect.summary, text[0].upper() + text[1:], effect.before, effect.after),
@@ -174,7 +180,17 @@ def tabulate_impacts(impacts: Iterable[Impact]) -> Table:
         "What changes for players",
         ("Effect", "Player's situation", "Before", "After"),
         rows,
-        (_CONVENTIONS, _SCOPE) if rows else (_NO_CHANGE,),
+        tuple(notes) if rows else (_NO_CHANGE,),
+    )
+
+
+def _describe_times(old: Policy, new: Policy) -> str:
+    """Explain why a grace period of 25 s appears in the table as 28 s."""
+    before, after = (f"{policy.buffer_seconds:g} s" for policy in (old, new))
+    length = before if before == after else f"{before} before the change, {after} after"
+    buffer = f", and include the buffer that precedes a grace period ({length})"
+    return (
+        f"Times count from the end of the turn timer{buffer if old.buffer or new.buffer else ''}."
     )
 
 
@@ -216,8 +232,11 @@ class _Exploration:
 
     def follow_gains(self, options: Iterable[Variation]) -> None:
         """Look for losses that result from a gain in earlier turns."""
-        basic = self.basic
-        for option in options if basic.pot and not basic.is_connected else ():
+        basic, new = self.basic, self._outcomes[-1]
+        has_something_to_lose = new.seconds or new.action is Action.ALL_IN
+        if basic.is_connected or not basic.pot or not has_something_to_lose:
+            return
+        for option in options:
             if option.fields["earlier"].format == basic.format:
                 for effect in filter(_is_loss_in_turn, self._play(option)):
                     self._add(effect, option)
@@ -227,16 +246,22 @@ class _Exploration:
         seen = [*self._play(), *(item for one in (*first, *second) for item in self._play(one))]
         if any(map(_is_loss_in_turn, seen)):
             return
+        listed = [effect for effect, changes in self.findings if len(changes) > 1]
         pairs = [*product(first, second)]
-        for pair in reversed(pairs):
+        for pair in reversed(pairs):  # The longest run of timeouts settles the others.
             self._play(*pair)
         for pair in pairs:
             for effect in self._play(*pair):
+                if any(item.covers(effect) for item in listed):
+                    continue
                 if not any(item.resembles(effect) for item in seen):
                     seen.append(effect)
                     self.findings.append((effect, pair))
 
     def _add(self, effect: Effect, option: Variation) -> None:
+        connected = self._comparison.outcomes(replace(self.basic, is_connected=True))
+        if option.seems_connected and effect in _compare(*connected):
+            return  # The row for a connected player says the same.
         for listed, changes in self.findings:
             if not changes and listed.covers(effect):
                 return
@@ -295,7 +320,7 @@ def _compare_actions(old: Outcome, new: Outcome) -> Effect:
     cost = (new.action is Action.FOLD) - (old.action is Action.FOLD)
     lost = round(old.seconds - new.seconds, 6)
     if cost > 0:
-        verdict, summary, lost = Verdict.LOSS, "Loses the hand", max(lost, 0)
+        verdict, summary, lost = Verdict.LOSS, "Loses the hand", 0
     elif lost > 0:
         verdict = Verdict.MIXED if cost else Verdict.LOSS
         summary = f"{'Keeps the hand, loses' if cost else 'Loses'} {lost:.12g} s"
@@ -365,7 +390,7 @@ def _describe_facts(facts: _Facts) -> Iterator[str]:
         elif name == "stake" and values == ["forced", "voluntary"]:
             yield "has money in the pot"
         elif name == "is_connected" and len(values) > 1:
-            yield "connected or not"
+            yield "times out, connected or not"
         elif name == "variant" and values:
             yield f"discarding in {join_alternatives([words.get(item, item) for item in values])}"
         elif values:

@@ -100,6 +100,8 @@ class Variation:
     text: str
     fields: Mapping[str, Any]
     """The values that it sets. Variations that set the same field cannot be combined."""
+    seems_connected: bool = False
+    """Whether the service takes the player for connected when the turn timer ends."""
 
     @property
     def timeouts(self) -> int:
@@ -172,7 +174,8 @@ def variations(
     for after in sorted({0, 1, min(waits)}):
         when = f"{after:g} s after" if after else "just before"
         text = f"reconnects {when} the turn timer ends"
-        yield Variation(f"return {min(after, 1)}", text, {"returns_after": after})
+        topic = "late return" if after else "early return"
+        yield Variation(topic, text, {"returns_after": after}, seems_connected=not after)
 
 
 def _turn_lengths(policies: Sequence[Policy]) -> list[int]:
@@ -197,7 +200,8 @@ def _disconnects(policies: Sequence[Policy], longest: int) -> Iterator[Variation
     waits = {wait for item in policies for wait in (item.buffer_if_connected, item.report_wait)}
     for delay in sorted(wait / SECOND for wait in waits if wait):
         text = f"the disconnect is reported {delay:g} s after the turn timer ends"
-        yield Variation("report", text, {"reported_after": delay, "returns_after": None})
+        fields = {"reported_after": delay, "returns_after": None}
+        yield Variation("report", text, fields, seems_connected=True)
     protections = [policy.all_in_protection for policy in policies if policy.all_in_protection]
     for reason in sorted({reason for item in protections for reason in item.not_for_reasons}):
         yield Variation(reason, f"the disconnect's reason is '{reason}'", {"reason": reason})
@@ -312,6 +316,7 @@ class Comparison:
         last = _longest_run(gain, self.policies, [item.seconds for item in self.outcomes(gain)])
         for in_one_hand in (False, True):
             run = replace(gain, in_one_hand=in_one_hand)
+            # The longest run goes first, because it settles the others.
             endings = [self.outcomes(replace(run, timeouts=n))[-1][:2] for n in range(last, 0, -1)]
             unchanged = endings.count(endings[-1])
             for count in (unchanged, unchanged + 1) if unchanged < last else ():

@@ -236,8 +236,14 @@ def tabulate_keys(old: Policy, new: Policy) -> Table:
         for key in dict.fromkeys([*before, *after])
         if before.get(key) != after.get(key)
     )
-    metadata = ", ".join(key for key in METADATA_KEYS if getattr(old, key) != getattr(new, key))
-    notes = (f"Changed without effect on play: {metadata}.",) if metadata else ()
+    metadata = [key for key in METADATA_KEYS if getattr(old, key) != getattr(new, key)]
+    # Writing a key that was omitted also takes it out of `assumed`, which its author did not edit.
+    relabelled = {name.partition(".")[0] for name in {*old.assumed} ^ {*new.assumed}}
+    if relabelled <= {row.cells[0] for row in rows}:
+        metadata = [key for key in metadata if key != "assumed"]
+    notes = (
+        (f"Keys that differ but do not affect play: {', '.join(metadata)}.",) if metadata else ()
+    )
     title = "Changed settings" if rows else "No changed settings"
     return Table(title, ("Key", "Before", "After"), rows, notes)
 

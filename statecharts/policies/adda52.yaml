@@ -8,7 +8,6 @@ covers_formats: [cash]       # opening note
 covers_discards:             # D6a, D6b
   - Crazy Pineapple
   - Crazy Pineapple Hi/Lo    # assumption 6
-time_bank_while_disconnected: always  # T4
 buffer_seconds: 3            # T7
 grace:                       # I.ii.B
   - {pot_below_big_blinds: 5, seconds: 15}
@@ -23,7 +22,8 @@ all_in_protection: null      # D7
 buffer_for: everyone                   # assumption 1
 min_seconds_after_return: 0            # assumption 2
 max_seconds_after_return: null         # assumption 2
+time_bank_while_disconnected: always   # assumption 3
 disconnected_before_turn: same         # assumption 8
 
 assumed: [buffer_for, min_seconds_after_return, max_seconds_after_return,
-  disconnected_before_turn]
+  time_bank_while_disconnected, disconnected_before_turn]

@@ -2,18 +2,17 @@
 
 import html
 import re
+from importlib.resources import files
 from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
 
-from actors.cli import diagram
-from actors.cli import policy as policy_commands
-from actors.policy import with_default
+from actors.policy import find, with_default
 from actors.policy.diff import Impact, Verdict, find_impacts
 from statecharts.diagrams.drawing import to_dot
-from statecharts.diagrams.graph import build_diff
+from statecharts.diagrams.graph import build_diff, tabulate_keys
 from statecharts.policies.policy import METADATA_KEYS, Policy
 from tests.property.harness import policy_file
 from tests.property.strategies import KEY_VALUES, is_valid, nest_keys
@@ -127,8 +126,8 @@ def test_values_are_generated_for_every_key() -> None:
 
 @pytest.mark.parametrize("key", KEY_VALUES)
 def test_every_key_is_shown(key: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for command in (diagram, policy_commands):  # A key must show even if no situation differs.
-        monkeypatch.setattr(command, "find_impacts", lambda *_: [])
+    # A key must show even if no situation differs.
+    monkeypatch.setattr("actors.policy.diff.find_impacts", lambda *_: [])
     old, new = next(
         configs
         for base in BASES
@@ -155,3 +154,43 @@ def test_a_key_that_nothing_describes_is_shown(monkeypatch: pytest.MonkeyPatch) 
     found = {"old": old, "new": new}
     monkeypatch.setattr("actors.policy.find", lambda name, _: with_default(found[name]))
     assert "new_key 1 -> 77" in words(invoke("policy", "diff", "old", "new").stdout)
+
+
+def test_a_player_who_seems_connected_does_not_repeat_a_row() -> None:
+    rows = impacts({}, {"buffer_for": "disconnected"})
+    assert rows
+    assert all(item.is_connected for row in rows for item in row.situations)
+
+
+def test_a_lost_hand_is_not_repeated_for_a_time_bank() -> None:
+    rows = impacts({}, {"free_check": "never", "time_bank_while_disconnected": "never"})
+    assert not any(item.time_bank for row in rows if row.effect.harm[0] for item in row.situations)
+
+
+def test_one_pair_of_circumstances_is_enough_for_a_loss() -> None:
+    for row in find_impacts(find("adda52", None).default, find("ggpoker", None).default):
+        pairs = {item for item in row.situations if item.timeouts > 1 and item.reported_after}
+        assert len(pairs) <= 1
+
+
+def test_a_budget_runs_out_whether_or_not_timeouts_are_in_a_row() -> None:
+    rows = impacts({}, {"budget": BUDGET, "advice": HOUSE["advice"]})
+    assert {(row.effect.is_advice, "in a row" in row.text) for row in rows} == {
+        (True, True),
+        (False, False),
+    }
+
+
+def test_setting_a_key_that_was_omitted_changes_only_that_key() -> None:
+    old = find("adda52", None).default
+    assumed = tuple(key for key in old.assumed if key != "disconnect_report_seconds")
+    new = old.model_copy(update={"disconnect_report_seconds": 0, "assumed": assumed})
+    assert not tabulate_keys(old, new).notes
+    assert tabulate_keys(old, old.model_copy(update={"assumed": assumed})).notes
+
+
+def test_the_keys_of_adda52s_assumptions_are_assumed() -> None:
+    page = (files("statecharts.policies") / "adda52.md").read_text("utf-8")
+    keys = set(re.findall(r"`(\w+)`", page.partition("## Assumptions")[2])) & {*Policy.model_fields}
+    # Only one of the games in `covers_discards` is an assumption.
+    assert keys - {"covers_discards"} <= set(find("adda52", None).default.assumed)
