@@ -55,9 +55,9 @@ EXPLANATIONS = {
             "who can check",
             "rightmost",
             "All-in protection None",
-            "Time bank",
         ],
         [
+            "Time bank",
             "gets the buffer",
             "Hi/Lo",
             "during the discard timer",

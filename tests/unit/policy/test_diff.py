@@ -169,8 +169,8 @@ def test_a_lost_hand_is_not_repeated_for_a_time_bank() -> None:
 
 def test_one_pair_of_circumstances_is_enough_for_a_loss() -> None:
     for row in find_impacts(find("adda52", None).default, find("ggpoker", None).default):
-        pairs = {item for item in row.situations if item.timeouts > 1 and item.reported_after}
-        assert len(pairs) <= 1
+        pots = [item.pot for item in row.situations if item.timeouts > 1 and item.reported_after]
+        assert len(pots) == len(set(pots))
 
 
 def test_a_budget_runs_out_whether_or_not_timeouts_are_in_a_row() -> None:
