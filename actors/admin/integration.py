@@ -141,8 +141,9 @@ class Traffic:
             if seat.turn and is_overdue and not is_held:
                 self.stuck[process_name(seat.turn.engine)].append(_subject(seat))
         sessions = (session for entry in entries for session in entry.value.sessions)
-        found = find_without_heartbeats(sessions, state.changes.gateways, state.last_tick or 0)
-        self.without_heartbeats += found
+        self.without_heartbeats += find_without_heartbeats(
+            sessions, state.changes.gateways, state.changes.outages, state.last_tick or 0
+        )
         active = [entry for entry in entries if entry.last_arrival >= self.since]
         self.tables += len({entry.value.table_id for entry in active})
         for entry in active:

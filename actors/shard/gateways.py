@@ -251,7 +251,10 @@ class GatewayMonitor:
 
 
 def find_without_heartbeats(
-    sessions: Iterable[Session], gateways: Iterable[Gateway], now: int
+    sessions: Iterable[Session],
+    gateways: Iterable[Gateway],
+    outages: tuple[Interval, ...],
+    now: int,
 ) -> Counter[str]:
     """Count, by gateway, the sessions that were reported without heartbeats.
 
@@ -261,10 +264,13 @@ def find_without_heartbeats(
     Args:
         sessions: A shard's sessions.
         gateways: The gateways whose heartbeats it remembers.
+        outages: Its outages, in which it has missed the heartbeats but not the sessions.
         now: The shard's time. In a backlog, a heartbeat may still be waiting in its queue.
     """
     covered_until = {
-        each.source: math.inf if each.status is GatewayStatus.LIVE else each.seen_at + each.ttl
+        each.source: math.inf
+        if each.status is GatewayStatus.LIVE
+        else _add_running_time(each.seen_at, each.ttl, outages)
         for each in gateways
     }
     return Counter(

@@ -95,7 +95,7 @@ class Shard:
     def without_heartbeats(self, now: int) -> Counter[str]:
         """Return the result of `find_without_heartbeats` for this shard."""
         sessions = (session for actor in self._store.actors() for session in actor.seat.sessions)
-        return find_without_heartbeats(sessions, self.gateways.snapshot(), now)
+        return find_without_heartbeats(sessions, self.gateways.snapshot(), self.outages, now)
 
     def gateways_at(self, table_id: str) -> tuple[str, ...]:
         """Return the gateways that hold an open session at a table, or a seat's latest session."""

@@ -104,3 +104,21 @@ async def test_gateway_that_has_ended_is_not_reported(
         await wait(harness, 345)
     assert not [line for line in log if line["log_level"] == "error"]
     assert not await is_reported(harness)
+
+
+@pytest.mark.parametrize("stops_cleanly", [False, True])
+async def test_gateway_that_ended_while_no_worker_read_its_heartbeats_is_not_reported(
+    harness: WorkerHarness, stops_cleanly: bool
+) -> None:
+    await heartbeat(harness, 2.5)
+    await wait(harness, 1)
+    await harness.kill()
+    await wait(harness, 10)
+    await report(harness, "connected")
+    await report(harness, "disconnected", "s0")
+    await wait(harness, 1)
+    if stops_cleanly:
+        await reset(harness)
+    harness.start()
+    await wait(harness, 45)
+    assert not await is_reported(harness)
