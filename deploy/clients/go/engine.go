@@ -121,7 +121,10 @@ func (e *engine) do(change func()) {
 // takeOver must return before the first turn at a table. It waits up to 3 s for the service (duty 15).
 func (e *engine) takeOver(table string) (isPaused bool) {
 	answered := make(chan bool)
-	e.do(func() { e.takeovers[table] = answered })
+	e.do(func() {
+		e.takeovers[table] = answered
+		delete(e.paused, table) // Another engine may have run the table since this one did.
+	})
 	go func() {
 		for wait := time.Second; ; wait *= 2 {
 			e.query(table)
@@ -207,7 +210,7 @@ func (e *engine) end(t *turn, o outcome) {
 	if o.by == "" {
 		e.report(t, "turn.cancelled", fields{})
 	} else {
-		e.report(t, "turn.acted", fields{"by": o.by, "action": o.action, "card": o.card})
+		e.report(t, "turn.acted", fields{"by": o.by, "action": o.action, "card": o.card, "player_id": t.data["player_id"]})
 	}
 	t.outcome <- o
 }
