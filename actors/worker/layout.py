@@ -14,6 +14,7 @@ from actors.broker.topology import (
     AUDIT,
     DEAD_LETTERS,
     EVENT_EXCHANGES,
+    HEARTBEATS,
     LAYOUT,
     PROBE_TYPE,
     Layout,
@@ -145,7 +146,8 @@ async def restore_queues(
     """
     shared = shared_topology(audit)
     bindings = _shard_bindings(layout)[check % REBIND_ROUNDS :: REBIND_ROUNDS]
-    queues = tuple(queue for queue in shared.queues if queue.name in {AUDIT, DEAD_LETTERS})
+    unwatched = {AUDIT, DEAD_LETTERS, HEARTBEATS}  # The main connection consumes the others.
+    queues = tuple(queue for queue in shared.queues if queue.name in unwatched)
     queues += layout.claim().queues
     created = await declare_missing(connection, Topology((), queues, shared.bindings + bindings))
     return [f"queue '{name}': missing" for name in created]

@@ -13,7 +13,7 @@ from enum import StrEnum
 from itertools import chain
 from uuid import uuid4
 
-from actors.broker.topology import HEARTBEATS
+from actors.broker.topology import ROSTER
 from actors.broker.transport import (
     Connection,
     ConnectionLostError,
@@ -312,7 +312,7 @@ async def _can_subscribe_quickly(connection: Connection) -> bool:
     """Return whether a new owner could start reading a journal within `HANDOVER_SECONDS`."""
     try:
         async with asyncio.timeout(HANDOVER_SECONDS):
-            reader = await connection.consume(HEARTBEATS, lambda _: None, since="next", prefetch=1)
+            reader = await connection.consume(ROSTER, lambda _: None, since="next", prefetch=1)
             await reader.close()
     except TimeoutError:
         return False

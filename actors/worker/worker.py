@@ -40,6 +40,7 @@ from statecharts.policies.policy import Policies
 MIN_RECONNECT_SECONDS = 0.1
 MAX_RECONNECT_SECONDS = 10.0
 TOPOLOGY_CHECK_SECONDS = 1.0
+HEARTBEAT_RETRY_SECONDS = 0.5
 STOP_SECONDS = 10.0
 """The timeout for a graceful shutdown. A blocked broker may never respond."""
 
@@ -230,7 +231,7 @@ class Worker:
                     tasks.create_task(self._fail_when_lost(connection)),
                     tasks.create_task(_consume_probes(connection)),
                     tasks.create_task(roster.run(connection, live)),
-                    tasks.create_task(self._heartbeat_stream.run(connection)),
+                    tasks.create_task(self._read_heartbeats()),
                     tasks.create_task(rebalance(connection, roster, self.supervisors)),
                     tasks.create_task(
                         self._maintain_topology(connection, active_layout, is_assumed)
@@ -275,6 +276,24 @@ class Worker:
             if found:
                 self._log.error("topology_restored", problems=found)
             self._update_readiness()
+
+    async def _read_heartbeats(self) -> None:
+        """Read the gateways' heartbeats on a connection of their own, until cancelled.
+
+        RabbitMQ closes a stream's readers' connections if it cannot convert a message, such as one
+        with a number in the header `x-basic-type`. On the main connection, any gateway could thus
+        end every worker's leases, as often as it liked.
+        """
+        while True:
+            try:
+                connection = await self._transport.connect()
+                try:
+                    await self._heartbeat_stream.run(connection)
+                finally:
+                    await connection.close()
+            except TransportError as error:
+                self._log.warning("heartbeats_interrupted", reason=str(error))
+            await asyncio.sleep(HEARTBEAT_RETRY_SECONDS)
 
     def _forward_heartbeat(self, delivery: Delivery) -> None:
         """Pass a heartbeat to the leases. Until a shard is restored, no TTL is running in it."""

@@ -3,7 +3,7 @@
 import asyncio
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any
@@ -203,16 +203,46 @@ async def test_heartbeat_stream_carries_nothing_else(deployed: DeployedBroker) -
     await connection.close()
 
 
+async def test_heartbeat_that_the_broker_cannot_deliver_ends_no_lease(
+    deployed: DeployedBroker,
+) -> None:
+    """RabbitMQ stores this header, and then closes the connection of each reader of the stream."""
+    async with serve(deployed) as worker, open_channel(deployed, "gateway") as channel:
+        async with asyncio.timeout(60):
+            while not (worker.logged("heartbeats_interrupted") or worker.logged("connection_lost")):
+                await publish(channel, GATEWAY_EVENTS, HEARTBEAT_KEY, b"{}", {"x-basic-type": 5})
+                await asyncio.sleep(0.2)
+            while not worker.logged("invalid_heartbeats_dropped"):  # It reads the stream again.
+                await publish(channel, GATEWAY_EVENTS, HEARTBEAT_KEY, b"{}")
+                await asyncio.sleep(0.2)
+        assert not worker.logged("connection_lost")
+
+
 # -- AMQP 1.0
 
 DENIED = b"amqp:unauthorized-access"
 
 
-@pytest.fixture
-def gateway_url(deployed: DeployedBroker) -> str:
+async def test_amqp_1_0_is_off(deployed: DeployedBroker) -> None:
+    """RabbitMQ 4 would queue this message, and close the connection of each worker that gets it."""
     if deployed.node.installation.version < (4, 0):
         pytest.skip("AMQP 1.0 is built in from RabbitMQ 4")
-    return deployed.url("gateway")
+    address, not_binary = f"/exchanges/{GATEWAY_EVENTS}/{KEY}", described(amqp10.DATA, 5)
+    with suppress(ConnectionError, asyncio.IncompleteReadError):  # A reset can overtake the answer.
+        answer = await amqp10.send(deployed.url("gateway"), address, not_binary)
+        assert answer[2] == amqp10.CLOSE, answer
+
+
+@pytest.fixture
+def gateway_url(deployed: DeployedBroker) -> Iterator[str]:
+    """Turn AMQP 1.0 on, as a site may."""
+    if deployed.node.installation.version < (4, 0):
+        pytest.skip("AMQP 1.0 is built in from RabbitMQ 4")
+    setting = "rabbit, session_max_per_connection"
+    shipped = deployed.node.eval(f"element(2, application:get_env({setting}))")
+    deployed.node.eval(f"application:set_env({setting}, 64)")
+    yield deployed.url("gateway")
+    deployed.node.eval(f"application:set_env({setting}, {shipped})")
 
 
 async def send_1_0(url: str, exchange: str, key: str, body: bytes) -> None:

@@ -92,7 +92,7 @@ async def test_idle_worker_restores_the_topology(
 async def test_heartbeat_stream_can_be_deleted(service: Service, channel: AbstractChannel) -> None:
     mark = len(service.log_lines())
     await channel.queue_delete(topology.HEARTBEATS)
-    await service.wait_for("ready", after=mark)
+    await service.wait_for("topology_restored", after=mark)
     await read(channel, topology.HEARTBEATS, 1)
 
 
