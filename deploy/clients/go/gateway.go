@@ -145,10 +145,10 @@ func (g *gateway) sendHeartbeats(isReady chan bool) {
 			<-g.flushed()
 			statedOn, confirmedAt, key = l, time.Now(), "all"
 		}
-		if !g.prune(savedAt) {
+		_, heartbeat := g.encode(event{name: "gateway.heartbeat", data: fields{"ttl_seconds": ttl.Seconds()}})
+		if !g.prune(savedAt) { // After encode, or a heartbeat could be dated after the last reset.
 			return
 		}
-		_, heartbeat := g.encode(event{name: "gateway.heartbeat", data: fields{"ttl_seconds": ttl.Seconds()}})
 		if g.send(l, key, heartbeat) && time.Since(confirmedAt) <= ttl {
 			confirmedAt, savedAt, key = time.Now(), time.Now(), "heartbeat"
 			if len(isReady) == 0 {
