@@ -158,9 +158,10 @@ def test_without_a_failure_no_time_is_free_or_unreported(name: str, data: st.Dat
             assert charges.time_bank + charges.budget >= beyond - ROUNDING
 
 
-def test_extension_on_a_stalled_link_is_not_charged() -> None:
+@given(action=st.sampled_from([34_050, 49_050]))
+def test_extension_on_a_stalled_link_is_not_charged(action: int) -> None:
     turn, sockets = Turn(to_call=100, contributed=50, bank=10_000), [Socket(BEGINNING, NEVER)]
-    world = World(POLICIES.default, turn, sockets, 40_050, extension=Period(15_030, 30_000))
+    world = World(POLICIES.default, turn, sockets, action, extension=Period(15_030, 30_000))
     ending = world.play(Failure(Kind.ENGINE_STALL, 10_000, 50_000))
     assert ending.is_held
     assert ending.charges == world.play().charges
