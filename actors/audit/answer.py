@@ -10,13 +10,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from actors.audit.connection import UNOBSERVED, find_late_change, find_periods
+from actors.audit.connection import UNOBSERVED, find_late_change, find_late_disconnect, find_periods
 from actors.audit.ending import NOTABLE_DELAY, Ending, Entry, How, find_ending
 from actors.audit.facts import (
     count_extra_ms,
     find_earlier_disconnect,
     find_start,
     has_no_session,
+    is_outdated,
     was_paused,
 )
 from actors.timeline.late_reports import DISCONNECT, TOO_LATE
@@ -217,6 +218,9 @@ def _describe_engine_timer(data: TurnData, ending: Ending) -> Iterator[str]:
     if find_earlier_disconnect(data, ending):
         is_known = data["facts"]["presence"] == Presence.DISCONNECTED
         yield _describe_disconnect(data, data["entries"]) if is_known else _describe_silence(data)
+    elif late := find_late_disconnect(data, ending):
+        yield f"The player {describe_late_disconnect({**late, 'missed': 'nothing'})}."
+    if find_earlier_disconnect(data, ending) or find_late_disconnect(data, ending):
         change = find_late_change(data)
         if change and change.is_return and not ending.precedes(change.time):
             yield f"The player was connected again from {format_time_of_day(change.time)}."
@@ -302,7 +306,7 @@ def _describe_late_disconnect(entries: list[Entry]) -> Iterator[str]:
 
 def _describe_wait(data: TurnData, decision: Entry) -> Iterator[str]:
     timeout = data.get("connected_timeout")
-    if timeout and elapsed(timeout["at"], decision["deadline"]) > 0:
+    if timeout and elapsed(timeout["at"], decision["deadline"]) > 0 and not is_outdated(data):
         # The turn's clock leaves out any pause or outage.
         wait = (data["facts"]["elapsed_ms"] - data["facts"]["turn_time_ms"]) * MILLISECOND
         yield (

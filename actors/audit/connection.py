@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
-from actors.audit.ending import Entry, find_decision, find_ending, find_opening
+from actors.audit.ending import Ending, Entry, find_decision, find_ending, find_opening
 from actors.audit.facts import Event, find_start
 from actors.timeline.late_reports import DISCONNECT, RECONNECT
 from actors.timeline.timeline import PROTECTED_ENTRIES, session_digest
@@ -32,7 +32,7 @@ class Period(NamedTuple):
 
 
 class LateChange(NamedTuple):
-    """A change of presence that was reported only after the decision."""
+    """A change of presence that was reported only after the decision or the engine's timeout."""
 
     trigger: str
     time: str
@@ -43,21 +43,31 @@ class LateChange(NamedTuple):
 def find_late_change(data: Event) -> LateChange | None:
     """Return a reconnect that was in time for a turn's decision, or else the next change."""
     entries = data["entries"]
-    if (decision := find_ending(entries).decision) is None:
+    if decision := (ending := find_ending(entries)).decision:
+        deadline, later = decision["deadline"], entries[entries.index(decision) + 1 :]
+    else:
+        deadline, later = ending.at, [entry for entry in entries if entry["kind"] == RECONNECT]
+    if not later:
         return None
     presence, changes = data["facts"]["presence"], []
     unchanged = None, presence, Presence.UNKNOWN
     was_lost = presence != Presence.CONNECTED or any(e["kind"] == DISCONNECT for e in entries)
-    for entry in entries[entries.index(decision) + 1 :]:
+    for entry in later:
         if entry["kind"] == RECONNECT:
-            if was_lost or entry["reconnected_at"] <= decision["deadline"]:
+            if was_lost or entry["reconnected_at"] <= deadline:
                 times = entry["reconnected_at"], entry["at"]
                 changes.append(LateChange(Trigger.PLAYER_CONNECTED, *times, is_return=True))
         elif entry["kind"] == "event" and entry.get("presence") not in unchanged:
             times = entry["effective_time"], entry["arrival"]
             changes.append(LateChange(entry["type"], *times, is_return=entry["connected"]))
-    in_time = (item for item in changes if item.is_return and item.time <= decision["deadline"])
+    in_time = (item for item in changes if item.is_return and item.time <= deadline)
     return next(in_time, changes[0] if changes else None)
+
+
+def find_late_disconnect(data: Event, ending: Ending) -> Entry | None:
+    """Return the late report of a disconnect that came before a turn's end at the table, if any."""
+    late = (entry for entry in data["entries"] if entry["kind"] == DISCONNECT)
+    return next((entry for entry in late if not ending.precedes(entry["disconnected_at"])), None)
 
 
 def find_periods(data: Event) -> list[Period]:

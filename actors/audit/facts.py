@@ -58,11 +58,15 @@ def find_earlier_disconnect(data: Event, ending: Ending) -> str | None:
     return None if ending.precedes(facts["disconnected_at"]) else str(facts["disconnected_at"])
 
 
+def is_outdated(data: Event) -> bool:
+    """Return whether a turn was decided only because an extension or a pause was delayed."""
+    admissions = (entry.get("transition_id") for entry in data.get("entries", ()))
+    return Admission.MISSED_BY_DECISION.id in admissions
+
+
 def is_waived(data: Event, ending: Ending) -> bool:
     """Return whether the way in which a turn closed made it free, as in `actions.close_turn`."""
-    admissions = (entry.get("transition_id") for entry in data.get("entries", ()))
-    is_outdated = Admission.MISSED_BY_DECISION.id in admissions
-    return is_outdated or ending.by in ("fallback", Trigger.TURN_CANCELLED)
+    return is_outdated(data) or ending.by in ("fallback", Trigger.TURN_CANCELLED)
 
 
 def count_extra_ms(data: Event, ending: Ending) -> int:
@@ -82,9 +86,12 @@ def count_extra_ms(data: Event, ending: Ending) -> int:
 def count_free_ms(data: Event, ending: Ending) -> int:
     """Return the uncharged time that an impaired turn gave the player.
 
-    A fallback does not excuse it: a player who can stall a backend can cause that as well.
+    A fallback does not excuse it: a player who can stall a backend can cause that as well. They can
+    also delay an extension, so a turn whose decision missed one counts as impaired.
     """
-    free_ms = 0 if ending.is_shadow or not data.get("facts") else int(data["facts"]["free_time_ms"])
+    if ending.is_shadow or not (facts := data.get("facts")):
+        return 0
+    free_ms = int(facts["free_time_ms"] + (facts["extra_time_ms"] if is_outdated(data) else 0))
     if ending.decision and ending.is_before_decision:  # The facts run up to the decision.
         unused = from_rfc3339(ending.decision["deadline"]) - from_rfc3339(ending.at)
         return max(0, free_ms - unused // MILLISECOND)
@@ -123,8 +130,8 @@ def extract_facts(event: Event) -> dict[str, Any]:
     facts = {} if ending.uncovered else data.get("facts") or {}  # The report judges the policy.
     presence, extra_ms = facts.get("presence"), count_extra_ms(data, ending)
     is_all_in = choice.get("action") == Action.ALL_IN and bool(facts) and ending.by not in REPLACED
-    is_free = is_all_in and bool(facts["impairment"])
-    is_protected = is_all_in and not is_free and not is_waived(data, ending)
+    is_free = is_all_in and bool(facts["impairment"] or is_outdated(data))
+    is_protected = is_all_in and not is_free
     # A silent gateway alone is not a disconnect.
     is_known = presence == Presence.DISCONNECTED or facts.get("reconnects")
     # A second session can earn what a disconnect earns, while the first appears to stay open.

@@ -135,7 +135,7 @@ class Coverage(NamedTuple):
             sentences.append(f"Earlier gaps: {len(earlier)}.")
         if self.unreadable:
             sentences.append(f"Unreadable records set aside: {self.unreadable}.")
-        return " ".join(sentences)
+        return escape_unprintable(" ".join(sentences))
 
     def describe(self) -> str:
         """State why a turn may not have been found."""
@@ -227,10 +227,7 @@ def find_decisions(
     loaded, decisions = load_turns(db, {row["turn_key"] for row, _ in stored}), []
     for row, event in stored:
         timelines = (turn["data"] for turn in loaded[row["turn_key"]].values())
-        deadline = event["data"]["deadline"]
-        own = (
-            t for t in timelines if (find_decision(t["entries"]) or {}).get("deadline") == deadline
-        )
+        own = (t for t in timelines if _has_decision(t, event["data"]))
         timeline: dict[str, Any] = next(own, {"entries": []})
         hide_cards(db, timeline)
         entries = timeline["entries"]
@@ -238,6 +235,12 @@ def find_decisions(
         hide_cards(db, event["data"])
         decisions.append(Decision(event, find_ending(entries), late))
     return decisions
+
+
+def _has_decision(timeline: Event, decision: Event) -> bool:
+    """Compare the action too, or an appended check would be listed as applied for a real fold."""
+    entry = find_decision(timeline["entries"]) or {}
+    return all(entry.get(name) == decision[name] for name in ("deadline", "action"))
 
 
 def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> list[Event]:
@@ -330,7 +333,7 @@ def hide_cards(db: sa.Connection, data: dict[str, Any]) -> None:
     hand = TurnFilter(table=data["table_id"], hand=data["hand_id"], since=since)
     if not _load(db, Kind.HAND_END, *hand.conditions(), limit=1):
         # An answer must not give the decision's reason for a card that it did not name.
-        ending = find_ending(data.get("entries", ()))
+        has_other_card = find_ending(data.get("entries", ())).has_other_card
         for item, key in places:
-            is_other = ending.has_other_card and "by" in item
+            is_other = has_other_card and "by" in item
             item[key] = HIDDEN_OTHER_CARD if is_other else HIDDEN_CARD

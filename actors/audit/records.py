@@ -67,10 +67,12 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
     },
     Kind.LATE_DISCONNECT: {
         **_IDS,
+        "started_at": str,
         "trigger": str,
         "gateway": str,
         "disconnected_at": str,
         "missed": str,
+        "by_operator": bool,
     },
     Kind.LATE_RECONNECT: {**_IDS, "started_at": str, "gateway": str, "reconnected_at": str},
     Kind.COMPARISON: {**_IDS, "policy": dict, "result": str, "returned": bool, "revision": int},

@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from actors.audit.answer import NOT_COVERED, TurnData, describe_stop, elapsed, format_applied
-from actors.audit.connection import find_late_change
+from actors.audit.connection import find_late_change, find_late_disconnect
 from actors.audit.ending import Ending, Entry, How, find_ending
 from actors.audit.facts import (
     HIDDEN_CARD,
     HIDDEN_OTHER_CARD,
     find_earlier_disconnect,
     find_start,
+    is_outdated,
     was_paused,
 )
 from actors.timeline.late_reports import DISCONNECT, TOO_LATE
@@ -87,11 +88,23 @@ def _describe_time(data: TurnData, decision: Entry) -> Iterator[str]:
 
 def _describe_connection(data: TurnData, ending: Ending) -> Iterator[str]:
     if time := find_earlier_disconnect(data, ending):
-        at = format_time_of_day(time)
-        if data["facts"]["lost_to_gateway"]:  # The connection itself may have stayed open.
-            yield f"We lost contact with you at about {at}, because of a fault on our side."
-        else:
-            yield f"Your connection ended at {at}."
+        yield _describe_loss(time, by_operator=data["facts"]["lost_to_gateway"])
+    elif ending.is_engine_timed and (late := find_late_disconnect(data, ending)):
+        yield _describe_loss(late["disconnected_at"], by_operator=late["by_operator"])
+    elif ending.is_held and is_outdated(data):
+        change = find_late_change(data)
+        if change and not change.is_return and change.time < ending.at:
+            yield (
+                f"We lost contact with you at {format_time_of_day(change.time)}, but because of a"
+                " delay on our side our disconnection rules were not applied."
+            )
+
+
+def _describe_loss(time: str, *, by_operator: bool) -> str:
+    at = format_time_of_day(time)
+    if by_operator:  # The connection itself may have stayed open.
+        return f"We lost contact with you at about {at}, because of a fault on our side."
+    return f"Your connection ended at {at}."
 
 
 def _find_return(data: TurnData) -> tuple[str, str] | None:

@@ -42,6 +42,8 @@ _ENTRY_FIELDS = {
     DISCONNECT: ("trigger", "gateway", "disconnected_at", "missed", "by_operator", "user"),
     RECONNECT: ("trigger", "gateway", "reconnected_at", "user"),
 }
+BY_ENGINE = ("engine", "fallback")
+"""The values of `by` with which an engine reports its own timeout."""
 MAX_TIMEOUTS = 8
 """The number of timeouts remembered per seat."""
 RETENTION = 900 * SECOND
@@ -74,7 +76,7 @@ class Timeout(Stored, frozen=True):
     is_connected: bool = True
     """Whether the player appeared connected at `ended_at`, and no report has corrected that."""
     decided_at: int = 0
-    """The decision's deadline."""
+    """The decision's deadline, or when the engine acted without one."""
     lost_at: int = 0
     """When the service last lost contact with the player, if it has."""
     reconnected_at: int | None = None
@@ -237,15 +239,23 @@ def _select_entries(data: Record, reports: list[Record]) -> Iterator[dict[str, A
 
     A reconnect that arrived before the turn closed is left out if the timeline shows it as one.
     """
+    entries, is_connected = data["entries"], "connected_timeout" in data
+    end = next((entry["deadline"] for entry in entries if entry["kind"] == "decision"), None)
+    if end is None:
+        actions = (entry for entry in entries if entry.get("payload", {}).get("by") in BY_ENGINE)
+        end = next((e["effective_time"] for e in actions if e["verdict"] == "applied"), None)
+        if end is None:
+            return
+        is_connected = data["facts"]["presence"] == Presence.CONNECTED
     disconnects = [item for item in reports if item["type"] == DISCONNECT_TYPE]
-    if disconnects and "connected_timeout" in data:
+    if disconnects and is_connected:
         yield _to_entry(DISCONNECT, disconnects[0])
-    reconnects = [item for item in reports if item["type"] == RECONNECT_TYPE]
-    decision = next((entry for entry in data["entries"] if entry["kind"] == "decision"), None)
-    if reconnects and decision:
-        first = min(reconnects, key=lambda r: r["data"]["reconnected_at"] > decision["deadline"])
-        is_shown = any(entry.get("arrival") == first["time"] for entry in data["entries"])
-        if not is_shown or "connected_timeout" in data:
+    if reconnects := [item for item in reports if item["type"] == RECONNECT_TYPE]:
+        first = min(reconnects, key=lambda item: item["data"]["reconnected_at"] > end)
+        # An arrival time alone identifies nothing, because the events in a batch share it.
+        connects = (entry for entry in entries if entry.get("type") == Trigger.PLAYER_CONNECTED)
+        times = first["time"], first["data"]["reconnected_at"]
+        if is_connected or all((e["arrival"], e["effective_time"]) != times for e in connects):
             yield _to_entry(RECONNECT, first)
 
 

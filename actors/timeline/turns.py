@@ -45,7 +45,7 @@ from statecharts.messages.payloads import (
     TurnCancelled,
     TurnStarted,
 )
-from statecharts.model.presence import Presence
+from statecharts.model.presence import Presence, last_ended_session
 from statecharts.model.seat import Seat
 from statecharts.model.step import Change, Outage, TimerFired
 from statecharts.policies.policy import Policy
@@ -176,6 +176,7 @@ def _append(recording: SeatRecording, timeline: Timeline, outcome: Outcome) -> I
         recording.uncovered = timeline
     recording.timeline = None if is_closed else timeline
     if is_complete:
+        _remember_engine_timeout(recording, timeline, outcome, ["fallback"])
         yield replace(timeline, at=outcome.at)
 
 
@@ -210,12 +211,40 @@ def _is_uneventful(entry: Entry) -> bool:
 def _remember_timeout(recording: SeatRecording, outcome: Outcome) -> None:
     if (timeout := find_timeout(outcome)) is None:
         return
-    recent = (item for item in recording.timeouts if outcome.at <= item.ended_at + RETENTION)
-    recording.timeouts = (*recent, timeout)[-MAX_TIMEOUTS:]
+    _add_timeout(recording, timeout, outcome.at)
     if recording.timeline is not None and timeout.is_connected:
         sessions = _summarize_sessions(outcome.before, recording.users, timeout.player_id)
         fields = {"at": to_rfc3339(timeout.ended_at), "sessions": [s.as_json() for s in sessions]}
         recording.timeline = replace(recording.timeline, connected_timeout=fields)
+
+
+def _remember_engine_timeout(
+    recording: SeatRecording, timeline: Timeline, outcome: Outcome, origins: Sequence[str]
+) -> None:
+    """Remember a turn that a step has closed without a decision, if `by` is one of `origins`.
+
+    A dead socket is noticed seconds later, so its player would otherwise be shown as connected.
+    """
+    acted, start = outcome.cause, timeline.entries[0]
+    if not (isinstance(acted, Event) and isinstance(acted.data, TurnActed) and timeline.facts):
+        return
+    is_shadow = isinstance(start, EventEntry) and start.payload.get("shadow")
+    is_decided = any(isinstance(e, JsonEntry) and e.kind == "decision" for e in timeline.entries)
+    if acted.data.by in origins and not (is_shadow or is_decided):
+        lost = last_ended_session(outcome.seat.sessions, digest64(timeline.player_id))
+        timeout = Timeout(
+            *(timeline.hand_id, timeline.turn_id, timeline.player_id, timeline.started_at),
+            ended_at=outcome.date,
+            is_connected=timeline.facts["presence"] == Presence.CONNECTED,
+            decided_at=outcome.date,
+            lost_at=lost.since if lost else 0,
+        )
+        _add_timeout(recording, timeout, outcome.at)
+
+
+def _add_timeout(recording: SeatRecording, timeout: Timeout, now: int) -> None:
+    recent = (item for item in recording.timeouts if now <= item.ended_at + RETENTION)
+    recording.timeouts = (*recent, timeout)[-MAX_TIMEOUTS:]
 
 
 # -- Turns that are left to the engine
@@ -276,6 +305,7 @@ def _follow_uncovered(
     # engine's report on that very turn shows that it was played without the service.
     if timeline.policy == NO_POLICY and closing not in {Admission.ACTED, Admission.CANCELLED}:
         return
+    _remember_engine_timeout(recording, timeline, outcome, late_reports.BY_ENGINE)
     since = max(timeline.started_at, timeline.at)
     outages = (_outage_entry(outcome.at, *o, None) for o in outcome.context.outages if o[1] > since)
     entry = replace(entry, verdict="applied", transition=closing.id)

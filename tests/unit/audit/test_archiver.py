@@ -26,8 +26,9 @@ from tests.support.postgres import Postgres
 
 def report(number: int, **changes: Any) -> dict[str, Any]:
     time = to_rfc3339(number * SECOND)
-    data = dict.fromkeys((*late_reports.ID_FIELDS, "trigger", "gateway"), "x")
-    fields = {**data, "seat": 1, "missed": "grace", "disconnected_at": time, **changes}
+    data: dict[str, Any] = dict.fromkeys((*late_reports.ID_FIELDS, "trigger", "gateway"), "x")
+    data |= {"started_at": time, "disconnected_at": time}
+    fields = {**data, "seat": 1, "missed": "grace", "by_operator": False, **changes}
     return {"id": str(number), "type": late_reports.DISCONNECT_TYPE, "time": time, "data": fields}
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from actors.audit.connection import find_periods
 from actors.audit.ending import How, find_ending
-from actors.audit.facts import HIDDEN_OTHER_CARD
+from actors.audit.facts import HIDDEN_CARD, HIDDEN_OTHER_CARD
 from actors.audit.formatting import format_turn
 from actors.audit.queries import TurnFilter, find_turns
 from actors.audit.report import build_report
@@ -87,6 +87,41 @@ def test_the_card_is_the_one_that_the_engine_discarded(
     assert card in page["explanation"][0]
     assert ("Kd" in str(page), "Kd" in page["reply"]) == (has_ended, has_ended)
     assert explain_to_player(Rule.RIGHTMOST_CARD, Action.DISCARD) not in page["reply"]
+
+
+def test_a_hidden_card_is_still_the_one_that_was_decided(tmp_path: Path) -> None:
+    acted = {**DECISION_APPLIED, "action": "discard", "card": "7c"}
+    driver = play(replace(STARTED, data=DISCARD), TimedEvent("turn.acted", 13.1, acted))
+    [[page]] = search(tmp_path / "a.db", driver, 0)
+    assert (page["ending"]["card"], page["ending"]["rule"]) == (HIDDEN_CARD, Rule.RIGHTMOST_CARD)
+    assert explain_to_player(Rule.RIGHTMOST_CARD, Action.DISCARD) in page["reply"]
+    assert "7c" not in str(page)
+
+
+def test_disconnect_in_an_extension_that_the_decision_missed(tmp_path: Path) -> None:
+    extended = TimedEvent("turn.extended", 19, {"turn_id": "h77-12", "seconds": 30}, 25)
+    applied = TimedEvent("turn.acted", 50, DECISION_APPLIED)
+    driver = play(CONNECTED, STARTED, extended, replace(DROPPED, seconds=30), applied)
+    [[page]] = search(tmp_path / "a.db", driver, 0)
+    assert "20:15:30.000" in page["reply"]
+    assert "20:15:20.000" not in " ".join(page["explanation"])  # The turn did not end then.
+
+
+@pytest.mark.parametrize("start", [TOURNAMENT, REFUSED, STARTED])
+@pytest.mark.parametrize("drop_arrives", [7, 22])
+def test_late_reports_are_added_to_a_turn_that_the_engine_timed_out(
+    tmp_path: Path, start: TimedEvent, drop_arrives: int
+) -> None:
+    back = TimedEvent("player.connected", 18, NEW_SESSION, 22.5)
+    events = [replace(DROPPED, arrives=drop_arrives), replace(FALLBACK, seconds=20), back]
+    driver = ShardDriver().send(CONNECTED, start)
+    for event in sorted(events, key=lambda event: event.arrival):
+        driver.fail_over().send(event)
+    [[page]] = search(tmp_path / "a.db", driver, 0)
+    periods = [(period["presence"], period["since"][17:19]) for period in page["connection"]]
+    assert periods[-2:] == [("disconnected", "07"), ("connected", "18")]
+    for text in (page["reply"], " ".join(page["explanation"])):
+        assert text.index("20:15:07.000") < text.index("20:15:18.000")
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,7 @@
 """The report shows what impaired turns gave each player, so a stalled gateway hides no abuse."""
 
 import json
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -106,3 +107,28 @@ def test_a_player_who_stalls_a_gateway_for_protection_is_ranked_first(archive_ur
         ("p1", 1, 15_000),
     ]
     assert invoke("archive", "report", "--archive", archive_url).stdout.count("p9") == 2
+
+
+@pytest.mark.parametrize(
+    ("policy", "free_ms", "protections"),
+    [
+        ({"buffer_seconds": 0}, [25_000], []),
+        ({**NO_GRACE, "all_in_protection": {"uses": 1}}, [], [1]),
+    ],
+)
+def test_a_turn_whose_decision_missed_an_extension_is_ranked_as_free(
+    tmp_path: Path, policy: dict[str, Any], free_ms: list[int], protections: list[int]
+) -> None:
+    driver = play_with_policy(
+        policy,
+        TimedEvent("player.connected", -10, SESSION),
+        TimedEvent("turn.started", 0, TURN),
+        TimedEvent("player.disconnected", 7, SESSION),
+        replace(EXTENDED, arrives=60),
+        TimedEvent("turn.acted", 61, {"hand_id": "h77", "turn_id": "h77-12", "by": "decision"}),
+    )
+    with archived(tmp_path / "a.db", driver) as db:
+        report = build_report(db)
+    assert report.extra_time == report.protection == []
+    assert [row["free_ms"] for row in report.free_time] == free_ms
+    assert [row["count"] for row in report.free_protection] == protections

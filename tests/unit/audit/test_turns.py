@@ -13,7 +13,7 @@ import yaml
 from actors.audit import chain, retention
 from actors.audit.database import Archive
 from actors.audit.ending import find_decision, find_ending
-from actors.audit.queries import TurnFilter, find_decisions, find_turns, policy_text
+from actors.audit.queries import Coverage, TurnFilter, find_decisions, find_turns, policy_text
 from actors.audit.records import to_record
 from actors.audit.report import build_report
 from actors.audit.verification import verify
@@ -146,6 +146,26 @@ def test_a_later_record_cannot_make_a_turn_unexplainable(tmp_path: Path) -> None
     store(path := tmp_path / "a.db", DECIDED)
     append(path, spoiled, CLOSED)
     assert look_up(path) == [CLOSED["data"]]
+
+
+def test_another_decision_does_not_borrow_the_ending_of_a_fold(tmp_path: Path) -> None:
+    store(path := tmp_path / "a.db", DECISION, DECIDED, CLOSED, forge(DECISION, action="check"))
+    with Archive(path) as archive, archive.read() as db:
+        found = find_decisions(db, TurnFilter(), 10)
+    assert [item.event["data"]["action"] for item in found if not item.is_unapplied] == ["fold"]
+
+
+@pytest.mark.parametrize("field", ["started_at", "by_operator"])
+def test_a_late_disconnect_has_the_fields_that_readers_need(field: str) -> None:
+    *_, report = records_of(play(*LATE))
+    del report["data"][field]
+    with pytest.raises(KeyError):
+        to_record(report)
+
+
+def test_a_gap_cannot_write_to_the_terminal() -> None:
+    gap = {"since": None, "until": "", "reason": "\x1b[2J\nFolded"}
+    assert Coverage(None, None, [gap], 0, None).describe().isprintable()
 
 
 def test_a_turn_has_one_late_disconnect(tmp_path: Path) -> None:

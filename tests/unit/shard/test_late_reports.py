@@ -119,6 +119,7 @@ def back(seconds: float, arrives: float, session: str = "s-32") -> TimedEvent:
 
 RECONNECTS: dict[str, tuple[list[TimedEvent], list[float]]] = {
     "in time": ([back(47.5, 48.6)], [47.5]),
+    "in one batch with the action": ([back(47.5, 48.01)], [47.5]),
     "after the deadline": ([back(50, 50), back(60, 60, "s-33")], [50]),
     "duplicate": ([back(47.5, 48.6), back(47.5, 49)], [47.5]),
     "overtaken by a later one": ([back(50, 50), back(47.5, 51, "s-33")], [50, 47.5]),
