@@ -1,7 +1,7 @@
 """Convert the audit stream's CloudEvents to archive records, and check stored ones.
 
-Lookups and the report trust a record's columns. A hash does not vouch for them, because whoever
-appends a record computes it. So readers and `verify` derive the columns again from the body.
+Lookups and the report trust a record's columns. A hash does not vouch for them, because the
+record's writer computes it. So readers and `verify` derive the columns again from the body.
 """
 
 from __future__ import annotations

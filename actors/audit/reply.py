@@ -135,7 +135,7 @@ def _visible_card(ending: Ending) -> str | None:
 def _describe_applied(data: TurnData, ending: Ending, decision: Entry) -> str:
     card, returned = _visible_card(ending), _find_return(data)
     end = ending.at if ending.is_held else decision["deadline"]
-    # The rule's sentence would name the wrong card, or say that we had lost contact.
+    # The rule's sentence would name the wrong card, or claim that contact was lost.
     is_back = data["facts"]["presence"] == Presence.CONNECTED or (returned and returned[0] <= end)
     if ending.has_other_card or (is_back and decision["rule"] not in _RULES_FOR_ANY_PRESENCE):
         outcome = f"{card} was discarded" if card else _OUTCOMES[decision["action"]]

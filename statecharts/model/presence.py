@@ -102,7 +102,7 @@ class Session(Stored, frozen=True):
     disconnects: tuple[SessionEnd, ...] = ()
     """The most recent disconnects, kept so that a duplicate cannot end a reopened session."""
     cut_off_at: int | None = None
-    """When the service learned that its gateway had taken it away while it was live, if it has."""
+    """When the service learned that its gateway had cut off this live session, if it did."""
 
     @property
     def since(self) -> int:

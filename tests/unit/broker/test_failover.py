@@ -66,7 +66,7 @@ async def test_error_has_the_reason_for_each_node(monkeypatch: pytest.MonkeyPatc
     assert not isolated.connections
 
 
-async def test_refused_login_is_told_from_an_outage() -> None:
+async def test_refused_login_is_distinguished_from_an_outage() -> None:
     stopped = FaultyBroker()
     stopped.stop()
     with pytest.raises(ConnectError) as outage:

@@ -58,7 +58,7 @@ class Session:
         self._gateway = gateway
         self._player_id = player_id
         self._socket = socket
-        # By table: the seat, the connect that is in force, and the last disconnect with its time.
+        # By table: the seat, the current connect event, and the last disconnect with its time.
         self._seats: dict[str, int] = {}
         self._reported: dict[str, events.PlayerConnected] = {}
         self._ended: dict[str, tuple[events.PlayerDisconnected, datetime]] = {}
