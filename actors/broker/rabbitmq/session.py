@@ -4,6 +4,7 @@ import asyncio
 import logging
 import ssl
 from collections.abc import Callable, Coroutine, Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Any, Self, TypeVar, cast
 
@@ -219,7 +220,11 @@ class Session:
         # A broker with a resource alarm stops reading, so a graceful close may never finish.
         abort = self._loop.call_later(CLOSE_TIMEOUT_SECONDS, self._socket.abort)
         try:
-            await self._connection.close(ConnectionClosed(REPLY_SUCCESS, reason))
+            # If the process exits meanwhile, `asyncio.run` cancels a callback of aio-pika's that
+            # `close` then waits for. Without a limit, the process would never end.
+            with suppress(TimeoutError):
+                async with asyncio.timeout(2 * CLOSE_TIMEOUT_SECONDS):
+                    await self._connection.close(ConnectionClosed(REPLY_SUCCESS, reason))
         finally:
             abort.cancel()
             for task in self._tasks:

@@ -1,6 +1,8 @@
 """Behaviour of the RabbitMQ adapter that the in-memory broker does not model."""
 
 import asyncio
+import subprocess
+import sys
 from contextlib import suppress
 from dataclasses import replace
 
@@ -302,3 +304,21 @@ async def test_exchange_of_another_type_is_a_conflict(rabbit: RabbitHarness) -> 
     with pytest.raises(TopologyConflictError):
         await connection.declare(topology)
     assert not connection.lost.done()
+
+
+def test_process_can_exit_at_any_point_while_a_connection_closes(broker: Broker) -> None:
+    program = """
+import asyncio, sys
+from actors.broker.rabbitmq import RabbitTransport, session
+
+async def exit_while_closing(passes):
+    connection = await RabbitTransport(sys.argv[1]).connect()
+    closing = asyncio.create_task(connection.close())
+    for _ in range(passes):
+        await asyncio.sleep(0)
+
+session.CLOSE_TIMEOUT_SECONDS = 0.05
+for passes in range(40):
+    asyncio.run(exit_while_closing(passes))
+"""
+    subprocess.run([sys.executable, "-c", program, broker.url], check=True, timeout=60)
