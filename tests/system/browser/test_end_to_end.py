@@ -147,7 +147,7 @@ async def check_without_a_broker(tab: Tab, settings: dict[str, str]) -> None:
         await page.get_by_role("link", name="Report").click()
         await tab.expect_stat("Automatic actions", str(len(TABLES)))
         await tab.check_layout("report-archive-only")
-        await page.get_by_role("link", name=PLAYER).click()
+        await page.get_by_role("link", name=PLAYER).first.click()
         await tab.expect_text("#results", f"{len(TABLES)} turns found")
         await page.get_by_label("From (UTC)").fill("2100-01-01T00:00")
         await page.get_by_role("button", name="Search").click()
