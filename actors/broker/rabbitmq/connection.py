@@ -172,7 +172,14 @@ class RabbitConnection:
         return await self._publishers[name].publish(message)
 
     async def close(self, reason: str = CLOSED_BY_CLIENT) -> None:
-        await asyncio.shield(asyncio.gather(self._session.end(reason), self._close_binder()))
+        closing = asyncio.gather(self._session.end(reason), self._close_binder())
+        try:
+            await asyncio.shield(closing)
+        except asyncio.CancelledError:
+            # The caller may be a command that a signal has interrupted. If it exited now, asyncio
+            # would print a traceback for each of aiormq's unfinished tasks.
+            await asyncio.wait([closing])
+            raise
 
     async def _close_binder(self) -> None:
         async with self._binder_lock:

@@ -322,3 +322,26 @@ for passes in range(40):
     asyncio.run(exit_while_closing(passes))
 """
     subprocess.run([sys.executable, "-c", program, broker.url], check=True, timeout=60)
+
+
+def test_interrupting_a_close_prints_nothing(broker: Broker) -> None:
+    """A signal cancels a command's main task, and the process exits as soon as that has ended."""
+    program = """
+import asyncio, contextlib, sys
+from actors.broker.rabbitmq import RabbitTransport
+
+async def interrupt_closing(passes):
+    connection = await RabbitTransport(sys.argv[1]).connect()
+    closing = asyncio.create_task(connection.close())
+    for _ in range(passes):
+        await asyncio.sleep(0)
+    closing.cancel()
+    with contextlib.suppress(asyncio.CancelledError):
+        await closing
+
+for passes in range(1, 40):
+    asyncio.run(interrupt_closing(passes))
+"""
+    command = [sys.executable, "-c", program, broker.url]
+    result = subprocess.run(command, capture_output=True, text=True, check=True, timeout=120)
+    assert not result.stderr, result.stderr
