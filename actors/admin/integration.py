@@ -17,12 +17,12 @@ from actors.audit.facts import Event, has_no_session
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection
 from actors.shard.gateways import GatewayStatus, find_without_heartbeats
-from actors.shard.shard import ENGINE_TIMEOUT, decided_at
+from actors.shard.shard import ENGINE_TIMEOUT
 from actors.timeline import late_reports, timeline
 from actors.timeline.timeline import EventEntry
 from actors.worker import layout
 from actors.worker.journal import JournalError, Record
-from actors.worker.unapplied import MAX_DELAY
+from actors.worker.unapplied import MAX_DELAY, find_due_time
 from statecharts.base.formatting import pluralize, process_name
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339
@@ -135,8 +135,8 @@ class Traffic:
         """Add a shard's committed state."""
         entries = [entry for entry in state.changes.seats.values() if entry]
         for seat in (entry.value for entry in entries):
-            made_at, table = decided_at(seat), state.changes.tables.get(seat.table_id)
-            is_overdue = made_at is not None and (state.last_tick or 0) - made_at >= ENGINE_TIMEOUT
+            due, table = find_due_time(seat, state), state.changes.tables.get(seat.table_id)
+            is_overdue = due is not None and (state.last_tick or 0) - due >= ENGINE_TIMEOUT
             is_held = table is not None and table.value.paused_at is not None
             if seat.turn and is_overdue and not is_held:
                 self.stuck[process_name(seat.turn.engine)].append(_subject(seat))

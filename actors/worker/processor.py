@@ -96,7 +96,7 @@ class DeliveryProcessor:
         self.shard.restore(restored.changes)
         self.recorder = Recorder(all_turns=options.audit_all_turns)
         self.recorder.restore(restored.recordings, restored.changes)
-        self._decisions = DecisionMonitor(self.shard, restored.changes)
+        self._decisions = DecisionMonitor(self.shard, restored)
         self.deduplicator = Deduplicator(restored, options.prefetch)
         self.reporter = Reporter(log, metrics)
         self.last_tick = restored.last_tick

@@ -1,10 +1,14 @@
 """Find the decisions that engines do not apply. Times are Unix microseconds."""
 
 from collections.abc import Iterator
+from itertools import dropwhile
 
 from actors.shard.result import Result
 from actors.shard.shard import ENGINE_TIMEOUT, Shard, decided_at
-from actors.shard.snapshots import SeatKey, ShardSnapshot
+from actors.shard.snapshots import SeatKey
+from actors.timeline.timeline import EventEntry, JsonEntry
+from actors.worker.journal import Record
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_seconds
 from statecharts.machine import Outcome
 from statecharts.messages.events import Event
@@ -24,16 +28,16 @@ class DecisionMonitor:
 
     Args:
         shard: The shard.
-        restored: The snapshot from which it was restored.
+        restored: The state from which it was restored.
     """
 
-    def __init__(self, shard: Shard, restored: ShardSnapshot) -> None:
+    def __init__(self, shard: Shard, restored: Record) -> None:
         self._shard = shard
         self._waiting: dict[SeatKey, tuple[int, Seat]] = {}
         """The decided seats, each with the time from which its engine should apply the decision."""
-        for key, entry in restored.seats.items():
-            if entry and (due := decided_at(entry.value)) is not None:
-                is_reported = restored.last_tick - due >= ENGINE_TIMEOUT  # by an earlier owner
+        for key, entry in restored.changes.seats.items():
+            if entry and (due := find_due_time(entry.value, restored)) is not None:
+                is_reported = restored.changes.last_tick - due >= ENGINE_TIMEOUT  # by a past owner
                 if not is_reported:
                     self._waiting[key] = due, entry.value
 
@@ -65,6 +69,33 @@ class DecisionMonitor:
             elif tick - max(due, resumed) >= ENGINE_TIMEOUT:
                 del self._waiting[key]
                 yield seat
+
+
+def find_due_time(seat: Seat, state: Record) -> int | None:
+    """Return from when a seat's engine should apply its decision, or None if there is none.
+
+    Only the timeline has the extensions and pauses that arrived after the decision. Without them,
+    an engine that rightly holds the decision through a 60 s extension would be reported as stuck.
+
+    Args:
+        seat: The seat.
+        state: The committed state of its shard.
+    """
+    due, recording = decided_at(seat), state.recordings.seats.get((seat.table_id, seat.number))
+    if due is None or recording is None or (timeline := recording.timeline) is None:
+        return due
+    later = dropwhile(
+        lambda entry: not (isinstance(entry, JsonEntry) and entry.kind == "decision"),
+        timeline.entries,
+    )
+    for event in later:
+        if not isinstance(event, EventEntry) or event.verdict == "refused":
+            continue
+        if event.name == Trigger.TABLE_RESUMED:
+            due = max(due, event.arrival)
+        elif event.name == Trigger.TURN_EXTENDED and event.payload["turn_id"] == timeline.turn_id:
+            due += from_seconds(event.payload["seconds"])
+    return due
 
 
 def _ignores_decision(closing: object, delay: int) -> bool:

@@ -153,8 +153,22 @@ async def test_decision_that_is_held_for_a_pause_is_no_mistake(harness: WorkerHa
     await harness.advance(35)
     assert await diagnose(harness) == []
     await harness.publish("table.resumed", {}, subject="t1")
+    await harness.advance(5)
+    assert await diagnose(harness) == []
     await act(harness, "player")
     assert await diagnose(harness) == []
+
+
+async def test_decision_is_not_overdue_during_its_extension(harness: WorkerHarness) -> None:
+    await heartbeat(harness)
+    await connect(harness)
+    await time_out(harness)
+    for turn_id in ("u1", "another"):
+        await harness.publish("turn.extended", {"hand_id": "h1", "turn_id": turn_id, "seconds": 30})
+    await harness.advance(50)
+    assert await diagnose(harness) == []
+    await harness.advance(10)
+    assert [finding.check for finding in await diagnose(harness)] == ["decisions"]
 
 
 @pytest.mark.parametrize("closing", ["turn.acted", "turn.cancelled", "hand.ended", "table.closed"])

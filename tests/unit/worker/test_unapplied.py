@@ -76,3 +76,11 @@ async def test_decision_may_be_held_for_a_pause(harness: WorkerHarness) -> None:
     assert await count_after(harness, 60) == 0
     await harness.publish("table.resumed", {}, subject="t1")
     assert [await count_after(harness, seconds) for seconds in (20, 20)] == [0, 1]
+
+
+async def test_next_owner_knows_that_a_decision_is_held(harness: WorkerHarness) -> None:
+    await harness.publish("turn.extended", {**IDS, "seconds": 90})
+    await harness.advance(1)
+    await harness.stop()
+    harness.restart()
+    assert [await count_after(harness, seconds) for seconds in (100, 30)] == [0, 1]
