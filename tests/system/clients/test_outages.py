@@ -33,7 +33,7 @@ from tests.support.tools import run_tool
 from tests.system.deployment.broker import DEFINITIONS, VHOST, DeployedBroker, deploy
 
 TABLES = 3
-ALLOWANCE_SECONDS = 3
+ALLOWANCE_SECONDS = 2 + (15 if LONG else 1)
 """The policy's buffer and grace period, and the stop for a player who is cut off."""
 STALL_SECONDS = 3
 FREEZE_SECONDS = 6
@@ -61,7 +61,7 @@ Record = dict[str, Any]
 
 
 class HastyService(Service):
-    """Stops a cut-off player's clock for only a second, so that fallbacks come sooner."""
+    """Stops a cut-off player's clock for only a second, so that the short run is fast."""
 
     def start(self, entry_point: Sequence[str] = ("-c", HASTY_MAIN)) -> None:
         super().start(entry_point)
@@ -265,7 +265,8 @@ async def site(deployed: DeployedBroker, tmp_path: Path) -> AsyncIterator[Site]:
     (tmp_path / "short.yaml").write_text(POLICY)
     settings = {"SEATWARDEN_POLICY": str(tmp_path / "short.yaml"), "SEATWARDEN_SHARDS": "2"}
     url = deployed.url("seatwarden")
-    async with HastyService(url, settings) as service, Proxy(deployed.node.port) as proxy:
+    service = (Service if LONG else HastyService)(url, settings)
+    async with service, Proxy(deployed.node.port) as proxy:
         await service.wait_for("ready")
         async with await aio_pika.connect(url) as connection:
             await (await declare_tap(connection)).purge()
