@@ -8,7 +8,13 @@ from statecharts.base.time import from_rfc3339, from_seconds, to_rfc3339
 from statecharts.machine import Outcome, step
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event, decode
-from statecharts.messages.outputs import DecisionMade, Output, SeatChanged, TurnUncovered
+from statecharts.messages.outputs import (
+    DecisionMade,
+    Output,
+    SeatAdvice,
+    SeatChanged,
+    TurnUncovered,
+)
 from statecharts.model.context import ShardContext
 from statecharts.model.seat import Seat, SnapshotError, dump, load
 from statecharts.model.step import Outage, TimerFired
@@ -30,6 +36,7 @@ __all__ = [
     "RefusalCode",
     "Rule",
     "Seat",
+    "SeatAdvice",
     "SeatChanged",
     "ShardContext",
     "SnapshotError",
