@@ -67,7 +67,8 @@ async def test_every_record_is_stored_once(
     sent = 0
     async with AsyncExitStack() as stack:
         archive = stack.enter_context(Archive(archive_url))
-        connection = await RabbitTransport(broker.url).connect()
+        # Restarting the database blocks the event loop, on a slow machine for several heartbeats.
+        connection = await RabbitTransport(broker.url, heartbeat=600).connect()
         stack.push_async_callback(connection.close)
         await connection.declare(shared_topology())
 
