@@ -105,6 +105,8 @@ async def test_restored_archive_keeps_its_roles_and_catches_up(
         await archive(*later)
         latest = await run("reader", "archive", "verify")
         assert latest != head
+        with pytest.raises(subprocess.CalledProcessError):  # It must leave the last dump alone.
+            run_from_guide(prefix, "pg_dump", postgres, tmp_path)
 
         run_from_guide(prefix, "pg_restore", server, tmp_path)
         await run("owner", "archive", "migrate")
