@@ -19,6 +19,12 @@ async def test_slow_broker_is_tried_again(caplog: pytest.LogCaptureFixture) -> N
         assert "retrying" in caplog.text
 
 
+async def test_silent_broker_is_given_as_the_cause(url: str, proxy: Proxy) -> None:
+    proxy.blackhole()
+    async with Gateway(url) as gateway:
+        assert str(gateway.last_error).partition(": ")[2]
+
+
 async def test_closing_leaves_nothing_behind(
     url: str,
     broker: Broker,

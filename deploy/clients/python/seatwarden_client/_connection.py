@@ -143,7 +143,8 @@ class Connector:
                         self.settled.set()
                         return
                     expected = isinstance(error, (*CONNECTION_EXCEPTIONS, asyncio.CancelledError))
-                    description = reason or f"{type(error).__name__}: {error}"
+                    detail = str(error) or ("the broker did not answer" if expected else "")
+                    description = reason or f"{type(error).__name__}: {detail}"
                     self.report(description, None if expected else error)
             self.settled.set()
             await self._backoff.sleep()
