@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+
+from msgspec import structs
 
 from actors.broker.transport import Message
 from actors.policy.simulate import END_OF_TIME
+from actors.shard.published import PublishedEvent
 from actors.shard.result import Disposition
 from actors.shard.shard import Shard
 from statecharts.base.states import OPEN_STATES, State, Trigger
@@ -73,15 +76,27 @@ def end_without_faults(plan: Plan, arrivals: Sequence[Arrival]) -> dict[TurnKey,
 
     Missing information gives a player extra time, and a delayed worker may not miss it. Turns with
     a presence report that a timer has overtaken are therefore left out. A gateway's expiry can add
-    a grace period or start it sooner, so this is the earlier result with and without heartbeats.
+    a grace period or a stop, or start one sooner, so this is the earliest result without heartbeats
+    and with each TTL starting at its heartbeat's arrival or date. The last tick decides between
+    those two, even in a worker without faults.
     """
     others = [
         arrival
         for arrival in arrivals
         if arrival.event and arrival.event.name is not Trigger.GATEWAY_HEARTBEAT
     ]
-    ends = _find_ends(plan, arrivals)
-    return {turn: min(at, ends.get(turn, at)) for turn, at in _find_ends(plan, others).items()}
+    runs = [_find_ends(plan, each) for each in (others, arrivals, map(_without_transit, arrivals))]
+    # A turn that one run leaves out has no known bound. The other runs may end it seconds later.
+    turns = (turn for turn in runs[0] if all(turn in ends for ends in runs))
+    return {turn: min(ends[turn] for ends in runs) for turn in turns}
+
+
+def _without_transit(arrival: Arrival) -> Arrival:
+    """Make a heartbeat's TTL start at its date, although `_find_ends` ticks at every arrival."""
+    event = arrival.event
+    if isinstance(event, PublishedEvent) and event.name is Trigger.GATEWAY_HEARTBEAT:
+        return replace(arrival, event=structs.replace(event, stored_after=event.timestamp))
+    return arrival
 
 
 def _max_backdating(policy: Policy) -> int:

@@ -34,6 +34,11 @@ def test_invariants_hold_while_the_backends_queue_has_no_leader(seed: int) -> No
     assert not run(replace(scenario, faults=(fault, *scenario.faults))).failures
 
 
+@pytest.mark.parametrize("seed", [446, 495])
+def test_gateway_expiry_without_faults_is_not_an_early_decision(seed: int) -> None:
+    assert not run(replace(plan.generate(seed), faults=())).failures
+
+
 def test_seeds_cover_every_kind_of_fault() -> None:
     assert {fault.kind for seed in SEEDS for fault in plan.generate(seed).faults} == set(
         plan.FAULT_KINDS
