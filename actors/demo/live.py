@@ -46,8 +46,12 @@ RETRY_SECONDS = 0.2
 LATE_PUBLISH_MS = 200
 """Smaller delays cannot change a decision, because events are scheduled away from deadlines."""
 _MAX_STEP = SECOND // 10
-OPTIONS = Options(all_changes=True, outage_threshold_seconds=3600, shards=1)
-"""The embedded worker's options. `ScaledClock` pauses with the process, so there are no outages."""
+OPTIONS = Options(all_changes=True, outage_threshold_seconds=3600, max_clock_lag=600, shards=1)
+"""The embedded worker's options. `ScaledClock` pauses with the process, so there are no outages.
+
+Nor are there backlogs. On a busy machine, a fast clock can pass seconds while one event is queued,
+and the worker would then give its turn more time than `simulate` does.
+"""
 _IGNORED_FIELDS = ("late_ms", "seq", "deadline")
 """Decision fields that depend on latency, the seat's earlier history or clock skew."""
 Observer = Callable[[Transport, Policies, Clock], AbstractAsyncContextManager[None]]
