@@ -3,6 +3,7 @@
 import os
 import signal
 import socket
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Literal
@@ -53,6 +54,20 @@ class Node(node.Node):
     def wait(self) -> None:
         super().wait()
         node.wait_until(self.accepts_connections, "an AMQP handshake")
+
+    def eval(self, expression: str) -> str:
+        """Evaluate Erlang in the node, connecting again if the handshake times out.
+
+        The bundled `net_setuptime` allows it one second, which a busy machine can exceed.
+        """
+        deadline = time.monotonic() + TIMEOUT_SECONDS
+        while True:
+            try:
+                return super().eval(expression)
+            except node.NodeError as error:
+                if "failed to connect to node" not in str(error) or time.monotonic() > deadline:
+                    raise
+                self.check_running()
 
     def accepts_connections(self) -> bool:
         """Return whether the node answers an AMQP handshake."""
