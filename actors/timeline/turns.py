@@ -314,10 +314,14 @@ def _follow_uncovered(
 
 def _find_closing(timeline: Timeline, event: Event, admission: Admission) -> Admission | None:
     """Return how an event would have closed a turn, had the seat kept it open."""
+    # A start that reuses an id is refused. A duplicate of the earlier turn's action would end its
+    # timeline, which would then show that action in place of the engine's fallback.
+    is_earlier = admission is Admission.TURN_CLOSED and event.timestamp < timeline.started_at
+    is_other_turn = is_earlier and timeline.policy == NO_POLICY
     match event.data:
-        case TurnActed(turn_id=timeline.turn_id):
+        case TurnActed(turn_id=timeline.turn_id) if not is_other_turn:
             return Admission.ACTED
-        case TurnCancelled(turn_id=timeline.turn_id):
+        case TurnCancelled(turn_id=timeline.turn_id) if not is_other_turn:
             return Admission.CANCELLED
         case HandEnded(hand_id=timeline.hand_id):
             return Admission.HAND_OVER

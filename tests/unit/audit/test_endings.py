@@ -173,6 +173,14 @@ def test_refused_discard_shows_its_card_after_the_hand(tmp_path: Path) -> None:
     assert page["ending"]["card"] == "7c"
 
 
+def test_earlier_turns_action_does_not_end_a_turn_that_reuses_its_id() -> None:
+    earlier = TimedEvent("turn.acted", 5, {**DECISION_APPLIED, "by": "player"})
+    reused = replace(STARTED, seconds=10)
+    driver = ShardDriver().send(STARTED, earlier, reused, replace(earlier, arrives=11), FALLBACK)
+    endings = [find_ending(record["data"]["entries"]) for record in driver.records]
+    assert [ending.how for ending in endings if ending.uncovered] == [How.FALLBACK]
+
+
 def test_corrected_start_is_one_turn() -> None:
     records = play(REFUSED, STARTED, replace(FALLBACK, seconds=9)).records
     assert [find_ending(record["data"]["entries"]).uncovered for record in records] == [None]
