@@ -188,7 +188,7 @@ async def _restart_gracefully(world: World, process: Process, fault: Fault) -> N
 
 
 _BROKER_FAULTS: dict[str, tuple[Callable[[SimBroker], None], Callable[[SimBroker], None]]] = {
-    "hold-confirms": (SimBroker.hold_confirms, SimBroker.release_confirms),
+    "hold-confirms": (SimBroker.hold_confirms, SimBroker.release_held_confirms),
     "lose-confirms": (SimBroker.lose_confirms, SimBroker.release_confirms),
     "block": (SimBroker.block, SimBroker.unblock),
     "leaderless-backend": (lambda broker: broker.lose_leader(BACKEND), SimBroker.elect_leaders),

@@ -74,6 +74,16 @@ class SimBroker(FaultyBroker):
         self.history: dict[str, list[Enqueued]] = defaultdict(list)
         self.acknowledged: dict[str, list[Message]] = defaultdict(list)
 
+    def release_held_confirms(self) -> None:
+        """Send the delayed confirms, but keep discarding new ones if another fault does.
+
+        Only that fault's end closes the connections. Resuming earlier would confirm messages on a
+        connection that has lost earlier confirms, and a real broker loses both together.
+        """
+        loses_confirms = self._loses_confirms
+        self.release_confirms()
+        self._loses_confirms = loses_confirms
+
     def route(self, message: Message) -> list[Store]:
         stores = super().route(message)
         for store in stores:
