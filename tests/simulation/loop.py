@@ -22,7 +22,6 @@ from actors.broker.clock import Clock
 PROCESS: ContextVar[str] = ContextVar("process", default="")
 """A callback's process. The broker and the backend use "", which never freezes."""
 MICROS_PER_SECOND = 1_000_000
-_numbers = itertools.count()
 
 
 def process_context(process: str) -> Context:
@@ -39,9 +38,9 @@ class StuckError(Exception):
 class SimTask(asyncio.Task[Any]):
     """A task with a deterministic hash, so that the iteration order of sets is reproducible."""
 
-    def __init__(self, *arguments: Any, **keywords: Any) -> None:
-        self._number = next(_numbers)
-        super().__init__(*arguments, **keywords)
+    def __init__(self, *arguments: Any, loop: SimLoop, **keywords: Any) -> None:
+        self._number = next(loop.hashes)
+        super().__init__(*arguments, loop=loop, **keywords)
 
     def __hash__(self) -> int:
         return self._number
@@ -53,9 +52,9 @@ class SimTask(asyncio.Task[Any]):
 class SimFuture(asyncio.Future[Any]):
     """A future with a deterministic hash."""
 
-    def __init__(self, *arguments: Any, **keywords: Any) -> None:
-        self._number = next(_numbers)
-        super().__init__(*arguments, **keywords)
+    def __init__(self, *arguments: Any, loop: SimLoop, **keywords: Any) -> None:
+        self._number = next(loop.hashes)
+        super().__init__(*arguments, loop=loop, **keywords)
 
     def __hash__(self) -> int:
         return self._number
@@ -81,6 +80,9 @@ class SimLoop(asyncio.BaseEventLoop):
         self.at_step: dict[str, tuple[int, Callable[[], None]]] = {}
         """By process: a step count, and a function to call when it is reached."""
         self.tasks: list[SimTask] = []
+        self.hashes = itertools.count()
+        """Numbers this run's tasks and futures. A TaskGroup cancels its tasks in hash order, so a
+        global counter would make a run depend on the runs before it."""
         self.problems: list[str] = []
         self._rng = rng
         self._fifo = fifo
