@@ -108,6 +108,8 @@ class Table:
         self._check(self._deliver(), expected, before)
         if expected.action and script.closed_by == "fallback":
             self.player = before
+            if before.policy["budget"]:  # A later turn must not pay for this one's time either.
+                before.charged_until = expected.at + 1
         if last.opened > expected.at:
             self.player.missed_in_a_row = 0
         for index, name in enumerate(script.then):
@@ -186,8 +188,9 @@ class Table:
             actual = actual._replace(action=decision.action, rule=decision.rule)
             assert (decision.protection_left or 0) == self.player.protection_left
         assert actual == expected
-        left = math.inf if end.budget_left_ms is None else end.budget_left_ms * MILLISECOND
-        assert left == self.player.budget_left >= 0
+        left = self.player.budget_left
+        assert left >= 0
+        assert end.budget_left_ms == (None if left == math.inf else left // MILLISECOND)
         advice = [output.advice for output in outputs if isinstance(output, SeatAdvice)]
         assert sorted(advice) == sorted(self.player.advice - before.advice)
 
@@ -225,6 +228,13 @@ def test_fallback_refunds_the_budget_and_protection() -> None:
     table.play(Script(FACING_BET, closed_by="fallback"))
     table.play(Script(FACING_BET))
     assert (table.player.budget_left, table.player.protection_left) == (5 * SECOND, 0)
+
+
+def test_next_turn_is_not_charged_for_one_that_ended_by_fallback() -> None:
+    table = Table(POLICIES.by_name["ggpoker"])
+    table.play(Script(FACING_BET, closed_by="fallback"))
+    table.play(Script(FACING_BET, reconnects_first=False))
+    assert table.player.budget_left == 120 * SECOND
 
 
 def test_duplicates_of_forgotten_hands_do_not_refill_the_budget() -> None:
