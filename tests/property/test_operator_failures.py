@@ -9,6 +9,7 @@ No service could detect the following, so they are left out:
 
 A player is owed time to come back only if the failure took away a socket of theirs, and ended
 within the stop of the clock. Any other failure is judged by when they would have acted without it.
+The stop counts once where it overlaps a pause, so only the rest of it makes up for lost time.
 
 A decision that missed the engine's own pause or extension is held by the client, whose tests check
 that. It must cost nothing, but gives no grace period for a disconnect after the earlier end.
@@ -104,9 +105,11 @@ def check_failure(world: World, failures: Callable[[], Failure]) -> None:
     if is_silent and min(ending.decided, could_act) < failure.start + TTL + TRANSIT:
         return
     is_short = failure.end - failure.start < CUT_OFF_STOP // MILLISECOND
-    assert ending.is_held or ending.decided >= (
-        could_act if world.is_cut_off(failure) and is_short else world.action
-    )
+    owed = could_act if world.is_cut_off(failure) and is_short else world.action
+    stop = failure.stop()
+    if paused := stop.overlap(world.pause):
+        owed = min(owed, world.action + stop.overlap(Period(0, NEVER)) - paused)
+    assert ending.is_held or ending.decided >= owed
     for charged, otherwise in zip(ending.charges, without.charges, strict=True):
         assert charged <= otherwise + ROUNDING * bool(otherwise)
 
@@ -156,6 +159,14 @@ def test_without_a_failure_no_time_is_free_or_unreported(name: str, data: st.Dat
         assert charges.time_bank + charges.reported_extra_time >= beyond - ROUNDING
         if world.policy.budget:
             assert charges.time_bank + charges.budget >= beyond - ROUNDING
+
+
+@pytest.mark.parametrize("kind", CUT_OFFS)
+@given(start=st.sampled_from([-1980, 20, 5020]), pause=st.sampled_from([1030, 8030, 16_030]))
+def test_stop_that_overlaps_a_pause(kind: Kind, start: int, pause: int) -> None:
+    policy, sockets = POLICIES.by_name["ggpoker"], [Socket(BEGINNING, NEVER)]
+    world = World(policy, DISCARD, sockets, 120_000, pause=Period(pause, 30_000))
+    check_failure(world, lambda: Failure(kind, start, start + TTL + 100))
 
 
 @given(action=st.sampled_from([34_050, 49_050]))
