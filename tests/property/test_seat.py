@@ -12,7 +12,7 @@ from actors.shard.result import Disposition
 from actors.shard.shard import Shard
 from statecharts.base.time import MILLISECOND
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged, TurnOutput
-from statecharts.policies.policy import Policies, Policy
+from statecharts.policies.policy import CUT_OFF_STOP, Policies, Policy
 from tests.property.harness import (
     END_OF_TIME,
     POLICIES,
@@ -76,7 +76,9 @@ class SeatMachine(RuleBasedStateMachine):
         self.outputs: list[Output] = []
         self.turn_counts = Counter[int]()
         self.bounds = Counter[str]()
-        """The latest possible decision for each turn id, unless the table is paused."""
+        """The latest possible decision for each turn id, without a pause or a stop."""
+        self.stop = 0
+        """For how long a turn's clock can stop. Only a gateway's event can cut a player off."""
 
     # -- Helpers
 
@@ -216,7 +218,16 @@ class SeatMachine(RuleBasedStateMachine):
     @rule(name=st.sampled_from(["gateway.reset", "gateway.heartbeat"]), timing=TIMINGS,
           gateway=st.sampled_from(["/a", "/b"]))  # fmt: skip
     def gateway_event(self, name: str, timing: Timing, gateway: str) -> None:
+        self.stop = CUT_OFF_STOP
         self._send(name, timing, gateway, 0, gateway=gateway, ttl_seconds=2.5)
+        # Only a gateway's latest heartbeat is remembered. An older one that is still dated in the
+        # future looks like a new one from a clock that has stepped forward, and renews the TTL.
+        heartbeat = "gateway.heartbeat", gateway
+        self.repeatable[:-1] = (
+            event
+            for event in self.repeatable[:-1]
+            if event.timestamp <= self.now or (event.type, event.source) != heartbeat
+        )
 
     def teardown(self) -> None:
         if not hasattr(self, "shard"):
@@ -227,7 +238,7 @@ class SeatMachine(RuleBasedStateMachine):
         budget = self.policy.budget.capacity if self.policy.budget else 0
         for decision in decisions:
             assert decision.rule in possible_rules(self.policy)
-            assert self.was_paused or decision.at <= self.bounds[decision.turn_id]
+            assert self.was_paused or decision.at <= self.bounds[decision.turn_id] + self.stop
             assert 0 <= (decision.budget_left_ms or 0) * MILLISECOND <= budget
             assert (decision.protection_left or 0) >= 0
         for seat in (1, 2):
