@@ -61,13 +61,15 @@ async def test_reload_takes_effect_or_fails_and_alerts(tmp_path: Path) -> None:
         assert await reload("--timeout=0", SEATWARDEN_HEALTH=f"{LOCALHOST}:1") == 1
 
 
-def run_from_guide(prefix: str, program: str, server: Postgres, folder: Path) -> None:
+def run_from_guide(
+    prefix: str, program: str, server: Postgres, folder: Path, port: int | None = None
+) -> None:
     """Run the guide's command for a PostgreSQL program, without the platform's prefix."""
     (command,) = set(re.findall(rf"^{prefix}({program} .*)", GUIDE, re.MULTILINE))
     environment = {
         "PATH": f"{server.programs}:{os.defpath}",
         "PGHOST": LOCALHOST,
-        "PGPORT": str(server.port),
+        "PGPORT": str(port or server.port),
         "PGPASSWORD": urlsplit(server.url()).password or "",
     }
     argv = "sh", "-c", command.replace("HOST", shlex.quote(LOCALHOST))
@@ -106,7 +108,7 @@ async def test_restored_archive_keeps_its_roles_and_catches_up(
         latest = await run("reader", "archive", "verify")
         assert latest != head
         with pytest.raises(subprocess.CalledProcessError):  # It must leave the last dump alone.
-            run_from_guide(prefix, "pg_dump", postgres, tmp_path)
+            run_from_guide(prefix, "pg_dump", server, tmp_path, port=1)
 
         run_from_guide(prefix, "pg_restore", server, tmp_path)
         await run("owner", "archive", "migrate")
