@@ -2,9 +2,10 @@
 
 import asyncio
 import re
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from itertools import chain, starmap
+from typing import TypeVar
 from uuid import uuid4
 
 from actors.admin import owners, topology
@@ -38,6 +39,8 @@ from actors.broker.transport import (
 )
 from actors.worker import layout
 from statecharts.base.formatting import pluralize
+
+T = TypeVar("T")
 
 MIN_VERSION = (3, 10)
 NODE_SHARE, SHARD_SHARE = 0.3, 0.6
@@ -100,7 +103,7 @@ async def run_checks(
     deadline = asyncio.get_running_loop().time() + context.timeout
     async with asyncio.TaskGroup() as closing:
         tests = (_test_node(*node, context, closing) for node in nodes.items())
-        results = dict(zip(nodes, await asyncio.gather(*tests), strict=True))
+        results = dict(zip(nodes, await _gather(tests), strict=True))
         usable = {node: ok for node, ok in results.items() if not isinstance(ok, Exception)}
         findings = [
             finding
@@ -116,6 +119,14 @@ async def run_checks(
         for finding in findings:
             is_explained = has_lost_node and finding.remedy == _BUSY
             yield finding._replace(remedy=_LOST_NODE) if is_explained else finding
+
+
+async def _gather(coroutines: Iterable[Coroutine[None, None, T]]) -> list[T]:
+    # After Ctrl-C, `asyncio.gather` would end with its first task. The process would exit while the
+    # others close their connections, and print a traceback for each.
+    async with asyncio.TaskGroup() as group:
+        tasks = [group.create_task(coroutine) for coroutine in coroutines]
+    return [task.result() for task in tasks]
 
 
 async def _test_node(
@@ -183,7 +194,7 @@ async def _run_all(transport: Transport, context: CheckContext, deadline: float)
             remedy = _GRANT_PERMISSIONS if _ACCESS_REFUSED in str(error) else _SEE_LOG
             return [Finding(name, Level.ERROR, str(error), remedy)]
 
-    findings = [*chain(*await asyncio.gather(*starmap(run, CHECKS.items())))]
+    findings = [*chain(*await _gather(starmap(run, CHECKS.items())))]
     if blocked:
         return blocked[:1]  # An alarm distorts the other results.
     if late:

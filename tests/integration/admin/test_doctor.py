@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import json
+import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -329,6 +331,35 @@ def test_text_and_json_output(broker: Broker) -> None:
     report = json.loads(broken.stdout)
     assert report["errors"] == 1
     assert report["findings"][-1]["check"] == "virtual host"
+
+
+def test_ctrl_c_prints_no_traceback(broker: Broker) -> None:
+    """It comes as one of the concurrent connections opens, so the others are at every stage."""
+    program = """
+import gc, itertools, signal, sys
+from actors.broker.rabbitmq import RabbitTransport
+from actors.cli.app import build_app
+
+async def connect(transport, connect=RabbitTransport.connect):
+    connection = await connect(transport)
+    if next(opened) == last:
+        signal.raise_signal(signal.SIGINT)
+    return connection
+
+RabbitTransport.connect = connect
+signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job ignores it.
+urls = ",".join([sys.argv[1], sys.argv[1].replace("127.0.0.1", "localhost")])
+for last in range(8):
+    opened = itertools.count()
+    try:
+        build_app("doctor")(["doctor", "--timeout=60", "--amqp", urls])
+    except SystemExit as error:
+        assert error.code == 130, error.code
+    gc.collect()
+"""
+    command = [sys.executable, "-c", program, broker.url]
+    result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=120)
+    assert (result.returncode, result.stderr) == (0, "")
 
 
 def test_invalid_settings_or_policies_exit_with_status_2(broker: Broker, tmp_path: Path) -> None:
