@@ -61,10 +61,19 @@ async def test_reload_takes_effect_or_fails_and_alerts(tmp_path: Path) -> None:
         assert await reload("--timeout=0", SEATWARDEN_HEALTH=f"{LOCALHOST}:1") == 1
 
 
+def test_backups_are_hidden_from_other_users_and_from_git() -> None:
+    """They hold every password, and are written into the checkout."""
+    section = GUIDE.partition("## Back up")[2].partition("## Restore")[0]
+    (folder,) = re.findall(r"^install -d -m 700 (\S+)$", section, re.MULTILINE)
+    files = re.findall(r"(?:>|-czP?f|\.backup) (\S+)", section)
+    assert {Path(file).parent.name for file in files} == {folder}
+    assert f"/{folder}/" in (DEPLOY.parent / ".gitignore").read_text().splitlines()
+
+
 def run_from_guide(
     prefix: str, program: str, server: Postgres, folder: Path, port: int | None = None
 ) -> None:
-    """Run the guide's command for a PostgreSQL program, without the platform's prefix."""
+    """Run the guide's command for a program, without the platform's prefix."""
     (command,) = set(re.findall(rf"^{prefix}({program} .*)", GUIDE, re.MULTILINE))
     environment = {
         "PATH": f"{server.programs}:{os.defpath}",
@@ -103,6 +112,7 @@ async def test_restored_archive_keeps_its_roles_and_catches_up(
         await run("owner", "archive", "migrate")
         await archive(first)
         head = await run("reader", "archive", "verify")
+        run_from_guide("", "install -d", server, tmp_path)
         run_from_guide(prefix, "pg_dump", server, tmp_path)
         await archive(*later)
         latest = await run("reader", "archive", "verify")
