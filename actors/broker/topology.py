@@ -37,11 +37,6 @@ def is_probe(delivery: Delivery) -> bool:
     return delivery.kind == PROBE_TYPE and not delivery.body
 
 
-def is_stream(queue: str) -> bool:
-    """Return whether a name is that of one of the service's streams."""
-    return queue in {AUDIT, HEARTBEATS, ROSTER} or queue.startswith("seatwarden.journal.")
-
-
 class Retention(NamedTuple):
     """The audit stream's maximum age and size. Old records are dropped when either is exceeded."""
 
