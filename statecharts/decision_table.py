@@ -37,7 +37,7 @@ DECISION_TABLE = (
     _row([when.draw], Action.STAND_PAT, Rule.STOOD_PAT, "covers_draws"),
     # Clause D7 rules out all-in protection, but other policies offer it
     _row([when.forfeited], Action.FOLD, Rule.AWAY_BEFORE_TURN, "disconnected_before_turn"),
-    _row([when.protected], Action.ALL_IN, Rule.ALL_IN_PROTECTED, "all_in_protection"),
+    _row([when.protected], Action.PROTECT, Rule.ALL_IN_PROTECTED, "all_in_protection"),
     # The player is connected (assumption 9), or may be and would then keep their hand
     _row([when.present, when.can_check], Action.CHECK, Rule.TURN_TIMEOUT),
     _row([when.present], Action.FOLD, Rule.TURN_TIMEOUT),

@@ -41,12 +41,12 @@ _HEADLINES: Mapping[str, str] = {
     Action.FOLD: "Folded",
     Action.CHECK: "Checked",
     Action.DISCARD: "Discarded",
-    Action.ALL_IN: "Treated as all-in",
+    Action.PROTECT: "Treated as all-in",
     Action.POST: "Posted the bring-in",
     Action.STAND_PAT: "Stood pat",
 }
 _INFINITIVES: Mapping[str, str] = {
-    Action.ALL_IN: "treat the player as all-in",
+    Action.PROTECT: "treat the player as all-in",
     Action.POST: "post the bring-in",
     Action.STAND_PAT: "stand pat",
 }

@@ -129,7 +129,7 @@ def extract_facts(event: Event) -> dict[str, Any]:
     choice = {} if ending.is_before_decision else decision
     facts = {} if ending.uncovered else data.get("facts") or {}  # The report judges the policy.
     presence, extra_ms = facts.get("presence"), count_extra_ms(data, ending)
-    is_all_in = choice.get("action") == Action.ALL_IN and bool(facts) and ending.by not in REPLACED
+    is_all_in = choice.get("action") == Action.PROTECT and bool(facts) and ending.by not in REPLACED
     is_free = is_all_in and bool(facts["impairment"] or is_outdated(data))
     is_protected = is_all_in and not is_free
     # A silent gateway alone is not a disconnect.

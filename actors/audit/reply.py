@@ -26,7 +26,7 @@ _OUTCOMES: Mapping[str, str] = {
     Action.FOLD: "your hand was folded",
     Action.CHECK: "you checked automatically",
     Action.DISCARD: "a card was discarded",
-    Action.ALL_IN: "all-in protection kept you in the hand",
+    Action.PROTECT: "all-in protection kept you in the hand",
     Action.POST: "your bring-in was posted",
     Action.STAND_PAT: "you kept your cards",
 }

@@ -62,7 +62,7 @@ outputs:
     - {at: 2026-03-01T20:17:18Z, table_id: t1, seat: 6, hand_id: h78, turn_id: h78-3, player_id: p5,
       seq: 3, action: discard, card: 7d, rule: chosen-card, basis: assumed, policy: *adda52,
       connected: true, to_call: null, time_bank_used_ms: 0, late_ms: 0}
-    - {<<: *p9, at: 2026-03-01T21:02:10Z, hand_id: h91, turn_id: h91-7, seq: 31, action: all_in,
+    - {<<: *p9, at: 2026-03-01T21:02:10Z, hand_id: h91, turn_id: h91-7, seq: 31, action: protect,
       card: null, rule: all-in-protected, basis: assumed, policy: *house, connected: false,
       to_call: "2.50", time_bank_used_ms: 4000, late_ms: 2, budget_left_ms: 61500,
       protection_left: 0, trace: {parent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01}}

@@ -18,23 +18,28 @@ class Action(StrEnum):
     DISCARD = "discard"
     POST = "post"
     STAND_PAT = "stand_pat"
-    ALL_IN = "all_in"
+    PROTECT = "protect"
+    """All-in protection. An engine would take the name `all_in` for a bet of the whole stack."""
 
 
 _WORD = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|[^\sA-Za-z_.:-]+")
 _QUALIFIERS = {"action", "auto", "player", "type"}
+_SYNONYMS = {"allin": Action.PROTECT.value}
 
 
 def is_name_of(name: str, action: str) -> bool:
     """Return whether an engine's name for an action certainly means this `Action`.
 
-    >>> [is_name_of(name, "all_in") for name in ("ALLIN", "all-in", "PlayerAction.ALL_IN")]
+    An engine that times a player out as "all in" means all-in protection.
+
+    >>> [is_name_of(name, "protect") for name in ("PROTECT", "all-in", "PlayerAction.ALL_IN")]
     [True, True, True]
     >>> [is_name_of(name, "fold") for name in ("ACTION_CALL", "check_fold", "no fold", "muck")]
     [False, False, False, False]
     """
     words = (word.lower() for word in _WORD.findall(name))
-    return "".join(word for word in words if word not in _QUALIFIERS) == action.replace("_", "")
+    bare = "".join(word for word in words if word not in _QUALIFIERS)
+    return _SYNONYMS.get(bare, bare) == action.replace("_", "")
 
 
 class Basis(StrEnum):

@@ -249,5 +249,5 @@ class Turn:
             and self.connection(at).reason not in policy["all_in_protection"]["not_for_reasons"]
         ):
             self.player.protected += 1
-            return "all_in", "all-in-protected"
+            return "protect", "all-in-protected"
         return "fold", rule

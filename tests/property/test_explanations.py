@@ -32,7 +32,7 @@ from tests.support.audit import archived
 PAST_TENSES = {
     "fold": "Folded",
     "check": "Checked",
-    "all_in": "Treated as all-in",
+    "protect": "Treated as all-in",
     "discard": "Discarded",
 }
 REPLACED = {"player", "engine", "fallback"}
@@ -46,7 +46,7 @@ DROP = (5000, "drop")
 _VALUE = re.compile(
     r"(?P<time>\d\d:\d\d:\d\d\.\d{3})|(?P<amount>[\d.]+) (?P<unit>ms|s|times)\b"
     r"|(?P<gateway>/gateways/\w+)|(?<=Session )(?P<session>[#\w]+)"
-    r"|(?<=\()(?P<action>fold|check|call|all_in|discard|ACTION_\w+|op\d+)(?=\))"
+    r"|(?<=\()(?P<action>fold|check|call|protect|discard|ACTION_\w+|op\d+)(?=\))"
 )
 
 
@@ -100,7 +100,7 @@ def check_outcome(text: str, values: list[Any], table: Table) -> bool | None:
         by or "", ", and was not applied"
     )
     head, _, reason = text.removesuffix(fate).replace(" because ", ": ").partition(": ")
-    infinitive = action.replace("all_in", "treat the player as all-in")
+    infinitive = action.replace("protect", "treat the player as all-in")
     decisions = {
         f"{PAST_TENSES.get(action)} at _": truth.is_applied and values == [truth.acted],
         f"Decided to {infinitive} at _": not (by or is_shadow) and values == [ended],
@@ -350,7 +350,7 @@ def check_reply(reply: str | None, table: Table, *, is_shortened: bool) -> None:
     words = {
         "fold": "was folded",
         "check": "you checked",
-        "all_in": "ll-in protection",
+        "protect": "ll-in protection",
         "discard": "was discarded",
     }
     assert [name for name, text in words.items() if text in rule] == ([action] if action else [])
@@ -426,7 +426,7 @@ def expect_report(tables: list[Table]) -> dict[str, Any]:
         truth, player = table.truth, table.script.player
         by, extra_ms = truth.closing and truth.closing[0], count_extra_time(table)
         decided = (truth.decision or {}).get("action")
-        is_protected = decided == "all_in" and not truth.impairment and by not in REPLACED
+        is_protected = decided == "protect" and not truth.impairment and by not in REPLACED
         is_counted = truth.was_disconnected or extra_ms > 0 or is_protected
         is_back = truth.presence == "connected" or (by == "player" and not decided)
         totals.update(

@@ -27,7 +27,7 @@ SEEDS = range(20 if LONG else 5)
 VERBS = {
     "check": "checked",
     "fold": "folded",
-    "all_in": "all-in",
+    "protect": "all-in",
     "discard": "discarded",
     "post": "posted",
     "stand_pat": "stands pat",

@@ -253,4 +253,4 @@ def test_player_gets_their_time_and_at_most_one_grace_period(
         if is_clearly_connected(policy, turn, sockets) and not may_be_impaired(turn, sockets):
             assert decision.rule == "turn-timeout"
         elif policy.all_in_protection and last_socket(turn.end, sockets).died <= turn.end:
-            assert (decision.action == "all_in") == bool(turn.to_call and turn.contributed)
+            assert (decision.action == "protect") == bool(turn.to_call and turn.contributed)

@@ -192,20 +192,20 @@
   shows: [[0, 20], [21.5, null], [26, 48]]
   ends: [48, decision, fold]
 - name: an early decision is held, and nothing replaces it
-  steps: [[5, receive, decision.made, {action: all_in}], [6, receive, turn.uncovered, {}]]
+  steps: [[5, receive, decision.made, {action: protect}], [6, receive, turn.uncovered, {}]]
   shows: [[0, 20]]
-  ends: [20, decision, all_in]
+  ends: [20, decision, protect]
 - name: the player acts while a decision is held
   steps: [[5, receive, decision.made, {}], [19.9, act, call, {}]]
   ends: [19.9, player, call]
 - name: a pause and an extension move a held decision past the fallback deadline
   steps:
-    - [5, receive, decision.made, {action: all_in}]
+    - [5, receive, decision.made, {action: protect}]
     - [10, publish, table.paused, {}]
     - [110, publish, table.resumed, {}]
     - [115, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 10}]
   shows: [[0, 20], [10, null], [110, 120], [115, 130]]
-  ends: [130, decision, all_in]
+  ends: [130, decision, protect]
 - name: the hand ends while a decision is held
   steps: [[5, receive, decision.made, {}], [6, publish, hand.ended, {hand_id: h1}]]
   ends: [6, cancelled]
@@ -213,9 +213,9 @@
   steps:
     - [19, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 30}]
     - [26, receive, seat.changed, {time: 20, until: 23, act_by: 23}]
-    - [26, receive, decision.made, {action: all_in}]
+    - [26, receive, decision.made, {action: protect}]
   shows: [[0, 20], [19, 50]]
-  ends: [50, decision, all_in]
+  ends: [50, decision, protect]
 - name: an extension too small to show
   steps:
     - [19, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 0.24}]
@@ -276,10 +276,10 @@
   steps:
     - [18, publish, table.paused, {}]
     - [26, receive, seat.changed, {time: 20, until: 23, act_by: 23}]
-    - [26, receive, decision.made, {action: all_in}]
+    - [26, receive, decision.made, {action: protect}]
     - [118, publish, table.resumed, {}]
   shows: [[0, 20], [18, null], [118, 120]]
-  ends: [120, decision, all_in]
+  ends: [120, decision, protect]
 - name: a whole pause during a stalled link, and a decision that a query finds
   steps:
     - [10, publish, table.paused, {}]
@@ -389,8 +389,8 @@
 
 # The backend's own stalls
 - name: a frozen backend reads the decision that was waiting
-  steps: [[19, stall, "", {seconds: 40}], [62, receive, decision.made, {action: all_in}]]
-  ends: [62, decision, all_in]
+  steps: [[19, stall, "", {seconds: 40}], [62, receive, decision.made, {action: protect}]]
+  ends: [62, decision, protect]
 - name: a frozen backend reads the player's action before it applies a decision
   steps: [[19, stall, "", {seconds: 6}], [25, receive, decision.made, {}], [25.3, act, call, {}]]
   ends: [25.3, player, call]
@@ -404,8 +404,8 @@
   steps: [[49, stall, "", {seconds: 6}], [55.8, receive, decision.made, {}]]
   ends: [55.8, decision, fold]
 - name: a flooded backend
-  steps: [[15, stall, "", {seconds: 2, passes: 20}], [60, receive, decision.made, {action: all_in}]]
-  ends: [60, decision, all_in]
+  steps: [[15, stall, "", {seconds: 2, passes: 20}], [60, receive, decision.made, {action: protect}]]
+  ends: [60, decision, protect]
 - name: stalls add at most a minute
   steps: [[1, stall, "", {seconds: 45}], [50, stall, "", {seconds: 45}]]
   ends: [109.5, fallback, fold]

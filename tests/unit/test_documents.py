@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from statecharts.messages.errors import RefusalCode
+from statecharts.policies.rules import Action
 from tests.support.settings import render_reference
 
 ROOT = Path(__file__).parents[2]
@@ -88,3 +89,11 @@ def test_settings_reference_is_current() -> None:
 def test_every_refusal_code_is_documented() -> None:
     protocol = (ROOT / "deploy/clients/protocol.md").read_text("utf-8")
     assert [code for code in RefusalCode if f"`{code}`" not in protocol] == []
+
+
+@pytest.mark.parametrize("name", ["README.md", "protocol.md"])
+def test_client_guides_list_every_action(name: str) -> None:
+    text = (ROOT / "deploy" / "clients" / name).read_text()
+    [table] = re.findall(r"action` \| What .*?\n\n", text, re.DOTALL)
+    first_column = "".join(re.findall(r"^\|[^|]*", table, re.MULTILINE))
+    assert set(re.findall(r"`(\w+)`", first_column)) == set(Action)

@@ -62,7 +62,7 @@ class Table:
                 for position in (0, 1):
                     seat = (button + position) % 2
                     action = seat in self.seats and self.play_turn(hand_id, seat, bets, position)
-                    if action == "fold":
+                    if action in {"fold", "protect"}:  # Neither adds chips, so the betting ends.
                         break
                     bets[position] = BIG_BLIND
                 self.engine.publish(HandEnded(table_id=self.id, hand_id=hand_id))

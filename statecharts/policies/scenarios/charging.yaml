@@ -5,8 +5,8 @@ x-values:
   - &party {<<: *bet, policy: partypoker-classic, connected: false}
   - &protect [0, turn.started, *party]
   - &protect-again [50, turn.started, {<<: *party, hand_id: h2}]
-  - &refunded [[20, all_in], [70, all_in]]
-  - &charged [[20, all_in], [70, fold]]
+  - &refunded [[20, protect], [70, protect]]
+  - &charged [[20, protect], [70, fold]]
   - &magnet {policy: pokermagnet, connected: false}
   - &miss [0, turn.started, *magnet]
   - &miss-again [100, turn.started, {<<: *magnet, hand_id: h2}]

@@ -36,7 +36,7 @@ scenarios:
       - [40, player.connected, {session_id: s2, source: /g1}]
       - [100, turn.started, {<<: *in, hand_id: h2, turn_id: h2-1, policy: partypoker-classic}]
       - [105, player.disconnected, {session_id: s2, source: /g1}]
-    decisions: [[38, all_in], [120, all_in]]
+    decisions: [[38, protect], [120, protect]]
   - name: a deployment gives nothing to a player who had already left
     events:
       - [-60, player.connected, {session_id: s1, source: /g1}]
@@ -126,7 +126,7 @@ scenarios:
   # The action
   - name: a player who is back just before the later end keeps all-in protection
     events: [*connect, [0, turn.started, *party], [17, gateway.reset, *reset], [34, player.connected, *elsewhere]]
-    decisions: [[38, all_in]]
+    decisions: [[38, protect]]
   - name: a player who returns and leaves again keeps the free check
     events:
       - *connect

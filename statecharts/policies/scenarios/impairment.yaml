@@ -78,7 +78,7 @@ scenarios:
       - [20, turn.started, *party]
       - [400, turn.started, {<<: *party, hand_id: h2}]
       - [500, turn.started, {<<: *party, hand_id: h3}]
-    decisions: [[43, all_in], [420, all_in], [520, fold]]
+    decisions: [[43, protect], [420, protect], [520, fold]]
 
   # The time that it gets
   - name: a failure in the buffer restores the time bank
@@ -176,7 +176,7 @@ scenarios:
       - [10, turn.started, *party]
       - [15, player.disconnected, *elsewhere]
       - [40, turn.started, {<<: *party, hand_id: h2}]
-    decisions: [[30, all_in], [60, fold]]
+    decisions: [[30, protect], [60, fold]]
   - name: it counts again if its gateway recovers
     events:
       - *connect

@@ -36,7 +36,7 @@ scenarios:
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], turn_seconds: 10}]
       - [5, player.disconnected, {}]
-    decisions: [[40, all_in, {rule: all-in-protected}]]
+    decisions: [[40, protect, {rule: all-in-protected}]]
   - name: pause is not charged to the budget
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], turn_seconds: 10, protection_left: 0}]
@@ -86,4 +86,4 @@ scenarios:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], connected: false}]
       - [60, turn.acted, {action: fold, by: fallback}]
       - [100, turn.started, {turn_id: h1-2, to_call: 100, contributed: 50, pots: [450], connected: false}]
-    decisions: [[50, all_in], [150, all_in]]
+    decisions: [[50, protect], [150, protect]]

@@ -6,29 +6,29 @@ scenarios:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {reason: ping-timeout}]
     states: [[0, acting, 20], [20, auto_action]]
-    decisions: [[20, all_in, {rule: all-in-protected}]]
+    decisions: [[20, protect, {rule: all-in-protected}]]
   - name: player with no protection left is folded
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
-      - [21, turn.acted, {action: all_in, by: decision}]
+      - [21, turn.acted, {action: protect, by: decision}]
       - [30, turn.started, {hand_id: h2, to_call: 100, contributed: 50, pots: [450]}]
     decisions:
-      - [20, all_in, {rule: all-in-protected}]
+      - [20, protect, {rule: all-in-protected}]
       - [50, fold, {rule: no-grace, turn_id: h2-1}]
   - name: reset restores protection, but its duplicate does not
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
-      - [21, turn.acted, {action: all_in, by: decision}]
+      - [21, turn.acted, {action: protect, by: decision}]
       - [25, protection.reset, {}]
       - [30, turn.started, {hand_id: h2, to_call: 100, contributed: 50, pots: [450]}]
-      - [51, turn.acted, {turn_id: h2-1, action: all_in, by: decision}]
+      - [51, turn.acted, {turn_id: h2-1, action: protect, by: decision}]
       - [25, protection.reset, {arrives: 55}]
       - [60, turn.started, {hand_id: h3, to_call: 100, contributed: 50, pots: [450]}]
     decisions:
-      - [20, all_in, {rule: all-in-protected, turn_id: h1-1}]
-      - [50, all_in, {rule: all-in-protected, turn_id: h2-1}]
+      - [20, protect, {rule: all-in-protected, turn_id: h1-1}]
+      - [50, protect, {rule: all-in-protected, turn_id: h2-1}]
       - [80, fold, {rule: no-grace, turn_id: h3-1}]
   - name: engine's protection_left overrides the service's count
     events:
@@ -36,12 +36,12 @@ scenarios:
       - [5, player.disconnected, {}]
       - [21, turn.acted, {action: fold, by: decision}]
       - [30, turn.started, {hand_id: h2, to_call: 100, contributed: 50, pots: [450], protection_left: 3}]
-      - [51, turn.acted, {turn_id: h2-1, action: all_in, by: decision}]
+      - [51, turn.acted, {turn_id: h2-1, action: protect, by: decision}]
       - [60, turn.started, {hand_id: h3, to_call: 100, contributed: 50, pots: [450], protection_left: 2}]
     decisions:
       - [20, fold, {rule: no-grace, turn_id: h1-1}]
-      - [50, all_in, {rule: all-in-protected, turn_id: h2-1}]
-      - [80, all_in, {rule: all-in-protected, turn_id: h3-1}]
+      - [50, protect, {rule: all-in-protected, turn_id: h2-1}]
+      - [80, protect, {rule: all-in-protected, turn_id: h3-1}]
   - name: player with nothing in the pot is folded
     events:
       - [0, turn.started, {to_call: 100, contributed: 0, pots: [150]}]
@@ -71,18 +71,18 @@ scenarios:
       - [6, turn.started, {seat: 2, turn_id: h1-2, to_call: 100, contributed: 50, pots: [450]}]
       - [7, player.disconnected, {seat: 2}]
     decisions:
-      - [20, all_in, {rule: all-in-protected, seat: 1}]
-      - [26, all_in, {rule: all-in-protected, seat: 2}]
+      - [20, protect, {rule: all-in-protected, seat: 1}]
+      - [26, protect, {rule: all-in-protected, seat: 2}]
   - name: closed connection is protected, since a crash also closes it
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {reason: closed}]
-    decisions: [[20, all_in, {rule: all-in-protected}]]
+    decisions: [[20, protect, {rule: all-in-protected}]]
   - name: unknown disconnect reason is protected
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {reason: battery}]
-    decisions: [[20, all_in, {rule: all-in-protected}]]
+    decisions: [[20, protect, {rule: all-in-protected}]]
   - name: first reported disconnect reason applies
     events:
       - [-1, player.connected, {}]
@@ -92,7 +92,7 @@ scenarios:
     decisions: [[20, fold, {rule: no-grace}]]
   - name: disconnect reported only by the engine is protected
     events: [[0, turn.started, {to_call: 100, contributed: 50, pots: [450], connected: false}]]
-    decisions: [[20, all_in, {rule: all-in-protected}]]
+    decisions: [[20, protect, {rule: all-in-protected}]]
   - name: disconnected player gets no time bank
     events:
       - [0, turn.started, {to_call: 0, pots: [450], time_bank_seconds: 30}]
@@ -103,13 +103,13 @@ scenarios:
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [19, player.disconnected, {session_id: s1, arrives: 21}]
-    decisions: [[23, all_in]]
+    decisions: [[23, protect]]
   - name: reconnect during the wait does not cost the protection
     events:
       - [0, player.connected, {session_id: s1}]
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [22, player.connected, {session_id: s2}]
-    decisions: [[23, all_in]]
+    decisions: [[23, protect]]
   - name: excluded reason also applies to a late disconnect
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]

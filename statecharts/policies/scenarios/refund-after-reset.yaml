@@ -10,4 +10,4 @@ scenarios:
       - [72, turn.cancelled, {turn_id: h2-1}]
       - [100, turn.started, {<<: *b, hand_id: h3}]
       - [150, turn.started, {<<: *b, hand_id: h4}]
-    decisions: [[20, all_in], [70, all_in], [120, all_in], [170, all_in]]
+    decisions: [[20, protect], [70, protect], [120, protect], [170, protect]]

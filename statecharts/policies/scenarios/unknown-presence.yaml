@@ -24,7 +24,7 @@ scenarios:
       - [30, player.disconnected]
       - [31, gateway.heartbeat, {ttl_seconds: 60}]
       - [40, turn.started, {policy: partypoker-classic, hand_id: h2, to_call: 100, contributed: 50, pots: [450]}]
-    decisions: [[38, all_in], [60, all_in]]
+    decisions: [[38, protect], [60, protect]]
   - name: a recovery does not start the shorter time that follows a reconnect
     events:
       - *connect

@@ -36,7 +36,7 @@ scenarios:
       - [5, player.disconnected, {reason: background}]
       - [12, player.disconnected, {reason: ping-timeout}]
       - [8, player.connected, {arrives: 13}]
-    decisions: [[21, all_in, {rule: all-in-protected}]]
+    decisions: [[21, protect, {rule: all-in-protected}]]
   - name: later gateway reset does not replace the reason
     events:
       - [0, player.connected, {source: /gateway}]
@@ -50,4 +50,4 @@ scenarios:
       - [1, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [12, gateway.reset, {gateway: /gateway}]
       - [5, player.disconnected, {reason: background, source: /gateway, arrives: 13}]
-    decisions: [[39, all_in]]  # The reset found the session live, and nothing takes that back.
+    decisions: [[39, protect]]  # The reset found the session live, and nothing takes that back.

@@ -158,3 +158,10 @@ def test_shadow_is_restored_with_a_policy_that_is_no_longer_loaded() -> None:
     state = Run(CONNECTED, started(), LOST, timed_out(10)).shard.state()
     [recording] = round_trip(state).recordings.seats.values()
     assert recording.shadows
+
+
+@pytest.mark.parametrize("action", ["protect", "all_in", "all in", "ALLIN", "ACTION_ALL_IN"])
+def test_timeout_as_all_in_is_the_same_action_as_protection(action: str) -> None:
+    run = Run(CONNECTED, started(policy="partypoker-classic"), LOST, timed_out(10, action=action))
+    data = run.latest["u1"]
+    assert (data["action"], data["result"]) == ("protect", ComparisonResult.SAME_ACTION)

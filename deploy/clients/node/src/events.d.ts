@@ -71,7 +71,8 @@ export type State = Extensible<
 >;
 
 export interface Decision extends TurnOutput {
-  action: Extensible<'check' | 'fold' | 'discard' | 'post' | 'stand_pat' | 'all_in'>;
+  /** `protect` is all-in protection: the player stays in the hand and adds no chips. */
+  action: Extensible<'check' | 'fold' | 'discard' | 'post' | 'stand_pat' | 'protect'>;
   card?: string;
   rule: string;
   basis: 'published' | 'assumed';

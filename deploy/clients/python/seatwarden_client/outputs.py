@@ -36,6 +36,7 @@ class Decision(TurnOutput):
     """The action to take for a player whose time has run out."""
 
     action: str
+    """`check`, `fold`, `discard`, `post`, `stand_pat` or `protect`, which adds no chips."""
     rule: str
     connected: bool
     deadline: datetime
