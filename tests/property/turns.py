@@ -178,8 +178,8 @@ class Truth:
         if self.cut_off is None:
             return union(self.outages + self.pauses)
         end = self.cut_off + STOP
-        for start, stop in self.outages:
-            end += stop - start if self.cut_off <= start < end else 0
+        for start, stop in union(self.outages + self.pauses):
+            end += max(0, stop - max(start, self.cut_off)) if start < end else 0
         return union([*self.outages, *self.pauses, (max(0, self.cut_off), end)])
 
     def reading(self, time: int) -> int:

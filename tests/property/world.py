@@ -61,9 +61,6 @@ class Period(NamedTuple):
     def covers(self, time: int) -> bool:
         return self.start <= time < self.start + self.length
 
-    def overlap(self, other: Period) -> int:
-        return max(0, min(sum(self), sum(other)) - max(self.start, other.start))
-
 
 NO_PERIOD = Period(NEVER, 0)
 
@@ -91,12 +88,6 @@ class Failure(NamedTuple):
     def delay(self, kinds: tuple[Kind, ...], time: int) -> int:
         """Return when a message sent at this time gets past a failure of one of these kinds."""
         return self.end if self.kind in kinds and self.start <= time < self.end else time
-
-    def stop(self) -> Period:
-        """Return when the clock stops for a player whom this failure cuts off."""
-        last_heartbeat = (self.start - 1) // INTERVAL * INTERVAL
-        noticed = self.start if self.kind in GATEWAY_STOPS else last_heartbeat + TTL
-        return Period(noticed + TRANSIT, CUT_OFF_STOP // MILLISECOND)
 
 
 NO_FAILURE = Failure(Kind.ENGINE_STALL, NEVER, NEVER)

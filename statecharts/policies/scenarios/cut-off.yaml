@@ -82,9 +82,9 @@ scenarios:
   - name: it counts from when the service learns of the failure
     events: [*connect, [0, turn.started, *grid], [-30, player.disconnected, {<<: *restart, arrives: 19}]]
     decisions: [[35, fold]]
-  - name: it counts once where it overlaps a pause
+  - name: it does not run during a pause
     events: [*connect, [0, turn.started, *grid], [5, table.paused], [10, gateway.reset, *reset], [20, table.resumed]]
-    decisions: [[40, fold]]
+    decisions: [[50, fold]]
   - name: another player's session in the seat does not cause it
     events: [[-5, player.connected, {player_id: p2}], [0, turn.started, *grid], [5, gateway.reset, *reset]]
     decisions: [[20, fold]]

@@ -53,7 +53,7 @@ EXTENDED = TimedEvent("turn.extended", 6, {"hand_id": "h77", "turn_id": "h77-12"
         pytest.param(NO_GRACE, {}, [cut_off(17), back(18), acted(26, arrives=30)], 6000, id="late"),
         pytest.param(NO_GRACE, {}, [cut_off(5), back(6), acted(19)], 0, id="not needed"),
         pytest.param(NO_GRACE, {}, [cut_off(-5)], 10_000, id="the rest of the stop"),
-        pytest.param(NO_GRACE, {}, [cut_off(5), *pause(10, 60)], 5000, id="not a pause"),
+        pytest.param(NO_GRACE, {}, [cut_off(5), *pause(10, 60)], 15_000, id="not a pause"),
         pytest.param(NO_GRACE, {}, [cut_off(5), EXTENDED], 15_000, id="not an extension"),
         pytest.param(NO_GRACE, {"time_bank_seconds": 10}, [cut_off(5)], 25_000, id="the bank"),
         pytest.param({"buffer_seconds": 3}, {}, [cut_off(5)], 43_000, id="buffer and grace"),
