@@ -302,8 +302,8 @@ class AllInProtection(Section):
 class Advice(Section):
     """Advises the engine, through `seat.advice`, to sit out or remove a player who times out.
 
-    Each entry sets either `after_decisions` or `after_hands` and fires once. An action by the
-    player resets the counts and allows the entry to fire again.
+    Each entry sets either `after_decisions` or `after_hands`. Its advice is repeated at every
+    timeout that counts, from that threshold until an action by the player resets the counts.
     """
 
     advise: Literal["sit_out", "vacate"]

@@ -76,10 +76,12 @@ class Player:
 
     @property
     def advice(self) -> set[str]:
-        """All the advice that is due."""
+        """The advice that follows the latest decision."""
+        _, was_connected = self.missed_hands[-1]
         return {
             advice["advise"]
             for advice in self.policy["advice"]
+            if advice["timeouts"] == "all" or not was_connected
             if len(hands := self._counted_hands(advice)) >= (advice["after_decisions"] or math.inf)
             or len({*hands}) >= (advice["after_hands"] or math.inf)
         }

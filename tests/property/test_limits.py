@@ -105,7 +105,7 @@ class Table:
             self._add("turn.acted", expected.at, **ids)
         else:
             self._add("turn.acted", expected.at + 1, **ids, by=script.closed_by)
-        self._check(self._deliver(), expected, before)
+        self._check(self._deliver(), expected)
         if expected.action and script.closed_by == "fallback":
             self.player = before
             if before.policy["budget"]:  # A later turn must not pay for this one's time either.
@@ -179,7 +179,7 @@ class Table:
         self.events = []
         return outputs
 
-    def _check(self, outputs: list[Output], expected: Ending, before: Player) -> None:
+    def _check(self, outputs: list[Output], expected: Ending) -> None:
         changes = (output for output in outputs if isinstance(output, SeatChanged))
         # A later change refunds the time bank of a turn that ends by fallback.
         end = next(change for change in changes if change.time_bank_used_ms is not None)
@@ -192,7 +192,7 @@ class Table:
         assert left >= 0
         assert end.budget_left_ms == (None if left == math.inf else left // MILLISECOND)
         advice = [output.advice for output in outputs if isinstance(output, SeatAdvice)]
-        assert sorted(advice) == sorted(self.player.advice - before.advice)
+        assert sorted(advice) == sorted(self.player.advice if expected.action else ())
 
 
 def check_turns(policy: Policy, scripts: list[Script]) -> None:

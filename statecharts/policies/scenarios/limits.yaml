@@ -49,7 +49,7 @@ scenarios:
       - [155, player.disconnected, {session_id: s2}]
     decisions: [[180, fold, {turn_id: h1-2}]]
 
-  - name: advice is repeated only after the player has acted
+  - name: advice is repeated until the player acts
     events:
       - [0, player.disconnected, {}]
       - [10, turn.started, {to_call: 0, contributed: 50, pots: [450], turn_seconds: 10}]
@@ -69,7 +69,10 @@ scenarios:
       - [110, turn.started, {hand_id: h6, to_call: 0, contributed: 50, pots: [450], turn_seconds: 10}]
     advice:
       - [32, sit_out, {when: at_once}]
+      - [50, sit_out]
       - [50, vacate, {when: hand_end}]
+      - [70, sit_out]
+      - [70, vacate]
       - [120, sit_out]
       - [120, vacate]
   - name: an action in an uncovered turn resets the counts for advice

@@ -15,7 +15,7 @@ scenarios:
       - [100, turn.started, {hand_id: h2}]
       - [121, turn.acted, {hand_id: h2}]
       - [200, turn.started, {hand_id: h3}]
-    advice: [[120, sit_out], [220, vacate]]
+    advice: [[120, sit_out], [220, sit_out], [220, vacate]]
   - name: an action by the player resets the count of connected timeouts
     events:
       - [-5, player.connected]

@@ -194,3 +194,13 @@ def test_the_keys_of_adda52s_assumptions_are_assumed() -> None:
     keys = set(re.findall(r"`(\w+)`", page.partition("## Assumptions")[2])) & {*Policy.model_fields}
     # Only one of the games in `covers_discards` is an assumption.
     assert keys - {"covers_discards"} <= set(find("adda52", None).default.assumed)
+
+
+def test_repeated_advice_is_no_difference() -> None:
+    def advice_rows(old: int, new: int) -> list[Impact]:
+        keys = [{"advice": [{"advise": "sit_out", "after_decisions": n}]} for n in (old, new)]
+        return [row for row in impacts(*keys) if row.effect.is_advice]
+
+    rows = [*advice_rows(1, 2), *advice_rows(3, 1)]
+    assert rows
+    assert [row for row in rows if row.effect.before == row.effect.after] == []

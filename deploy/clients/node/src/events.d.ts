@@ -98,6 +98,7 @@ export interface SeatChanged extends TurnOutput {
   budget_left_ms?: number;
 }
 
+/** Repeats until the player acts. Ignore it if they are gone, and a `sit_out` if they sit out. */
 export interface SeatAdvice extends TurnOutput {
   policy: Policy;
   advice: 'sit_out' | 'vacate';

@@ -60,7 +60,10 @@ class SeatChanged(TurnOutput):
 
 
 class SeatAdvice(TurnOutput):
-    """The player reached the policy's timeout limit, and should sit out or leave the seat."""
+    """The player reached the policy's timeout limit, and should sit out or leave the seat.
+
+    It repeats until they act. Ignore it if `player_id` is gone, and a `sit_out` if they sit out.
+    """
 
     advice: str
     when: str
