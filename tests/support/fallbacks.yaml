@@ -85,14 +85,14 @@
   ends: [20.5, decision, fold]
 - name: an announced deadline
   steps: [[21, receive, seat.changed, {until: 70, act_by: 90}]]
-  ends: [91.5, fallback, fold]
+  ends: [106.5, fallback, fold]
 - name: an announcement never cuts the turn timer or brings the fallback forward
   steps: [[5, receive, seat.changed, {until: 6, act_by: 6}]]
   shows: [[0, 20], [21.5, null]]
   ends: [49.5, fallback, fold]
 - name: a deadline that only a query reveals
   steps: [[0, state, "", {until: 80, act_by: 80}]]
-  ends: [80.5, fallback, fold]
+  ends: [95.5, fallback, fold]
 - name: a pause by someone else during the turn
   steps:
     - [5, receive, seat.changed, {trigger: table.paused}]
@@ -147,7 +147,7 @@
     - [10, publish, table.paused, {}]
     - [20, publish, table.resumed, {}]
     - [21, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 30}]
-  ends: [131.5, fallback, fold]
+  ends: [146.5, fallback, fold]
 - name: a pause of an uncovered turn
   steps: [[0.1, receive, turn.uncovered, {}], [10, publish, table.paused, {}], [40, publish, table.resumed, {}]]
   ends: [50, fallback, fold]
@@ -185,6 +185,11 @@
   steps: [[22.7, receive, decision.made, {deadline: 20}]]
   shows: [[0, 20], [21.5, null]]
   ends: [22.7, decision, fold]
+- name: a slow worker's protection for a player whose stopped clock has used up the allowance
+  steps:
+    - [10, receive, seat.changed, {to: acting, until: 45, act_by: 48}]
+    - [50.7, receive, decision.made, {deadline: 48, action: protect}]
+  ends: [50.7, decision, protect]
 - name: a slow worker's grace period
   steps:
     - [26, receive, seat.changed, {time: 20, until: 23, act_by: 48}]
@@ -390,26 +395,58 @@
 # The backend's own stalls
 - name: a frozen backend reads the decision that was waiting
   steps: [[19, stall, "", {seconds: 40}], [62, receive, decision.made, {action: protect}]]
-  ends: [62, decision, protect]
-- name: a frozen backend reads the player's action before it applies a decision
-  steps: [[19, stall, "", {seconds: 6}], [25, receive, decision.made, {}], [25.3, act, call, {}]]
-  ends: [25.3, player, call]
-- name: a stall delays a held decision only briefly
+  ends: [74, decision, protect]
+- name: a player who is prompted only after a stall has time to act
+  steps: [[19, stall, "", {seconds: 6}], [25, receive, decision.made, {}], [30.5, act, call, {}]]
+  ends: [30.5, player, call]
+- name: a decision that is due during a stall waits as long again
   steps: [[5, receive, decision.made, {}], [19, stall, "", {seconds: 6}]]
-  ends: [25.5, decision, fold]
-- name: a stall is added to the fallback deadline
+  shows: [[0, 20], [25, 31]]
+  ends: [31, decision, fold]
+- name: so does one that is due soon after a stall
+  steps: [[5, receive, decision.made, {}], [12, stall, "", {seconds: 6}]]
+  shows: [[0, 20], [20, 24]]
+  ends: [24, decision, fold]
+- name: a delay of under half a second is not a stall
+  steps: [[5, receive, decision.made, {}], [19.7, stall, "", {seconds: 0.4}]]
+  shows: [[0, 20]]
+  ends: [20.1, decision, fold]
+- name: an earlier stall is not given back
   steps: [[10, stall, "", {seconds: 6}]]
-  ends: [55.5, fallback, fold]
+  ends: [49.5, fallback, fold]
+- name: stalls in quick succession add up
+  steps: [[5, receive, decision.made, {}], [11.05, stall, "", {seconds: 4}], [16, stall, "", {seconds: 3}]]
+  ends: [25, decision, fold]
 - name: a stall during the last query
   steps: [[49, stall, "", {seconds: 6}], [55.8, receive, decision.made, {}]]
-  ends: [55.8, decision, fold]
+  ends: [61, decision, fold]
 - name: a flooded backend
   steps: [[15, stall, "", {seconds: 2, passes: 20}], [60, receive, decision.made, {action: protect}]]
-  ends: [60, decision, protect]
-- name: stalls add at most a minute
-  steps: [[1, stall, "", {seconds: 45}], [50, stall, "", {seconds: 45}]]
-  ends: [109.5, fallback, fold]
+  ends: [64, decision, protect]
+- name: a decision waits at most 15 seconds in all
+  steps: [[5, receive, decision.made, {}], [19, stall, "", {seconds: 10}], [30, stall, "", {seconds: 8}]]
+  shows: [[0, 20], [29, 39], [39, 44]]
+  ends: [44, decision, fold]
+- name: a pause moves the wait, and does not use up its limit
+  steps:
+    - [5, receive, decision.made, {}]
+    - [19, stall, "", {seconds: 4}]
+    - [24, publish, table.paused, {}]
+    - [124, publish, table.resumed, {}]
+    - [125, stall, "", {seconds: 4}]
+  shows: [[0, 20], [23, 27], [24, null], [124, 127], [129, 133]]
+  ends: [133, decision, fold]
+- name: a fallback waits at most a minute in all
+  steps:
+    - [0.1, receive, turn.uncovered, {}]
+    - [10, stall, "", {seconds: 20}]
+    - [31, stall, "", {seconds: 19}]
+    - [51, stall, "", {seconds: 19}]
+    - [71, stall, "", {seconds: 19}]
+    - [91, stall, "", {seconds: 13}]
+  shows: [[0, 20], [30, 45], [50, 65], [70, 85], [90, 105]]
+  ends: [105, fallback, fold]
 - name: a stall at the end of an uncovered turn
   steps: [[0.1, receive, turn.uncovered, {}], [18, stall, "", {seconds: 6}]]
-  shows: [[0, 20], [24, 26]]
-  ends: [26, fallback, fold]
+  shows: [[0, 20], [24, 30]]
+  ends: [30, fallback, fold]

@@ -8,8 +8,12 @@ import (
 )
 
 const (
-	tick    = 100 * time.Millisecond
-	overdue = 500 * time.Millisecond
+	tick            = 100 * time.Millisecond
+	overdue         = 500 * time.Millisecond
+	margin          = 15 * time.Second // For a decision that is late (duty 13).
+	maxCatchUp      = 15 * time.Second
+	maxDecisionWait = 15 * time.Second
+	maxFallbackWait = time.Minute
 )
 
 // output holds the fields of the service's messages that this example uses.
@@ -44,12 +48,13 @@ type seatState struct {
 // engine ends each turn exactly once, even while the service is down.
 type engine struct {
 	*client
-	mu                  sync.Mutex       // Also guards the turns.
-	turns               map[string]*turn // The open turns, by "<table>/<seat>".
-	paused              map[string]bool
-	takeovers           map[string]chan bool
-	policies            output // The latest table.state.
-	tickedAt, stalledAt time.Time
+	mu        sync.Mutex       // Also guards the turns.
+	turns     map[string]*turn // The open turns, by "<table>/<seat>".
+	paused    map[string]bool
+	takeovers map[string]chan bool
+	policies  output // The latest table.state.
+	tickedAt  time.Time
+	catchUp   time.Duration // How much longer turns stay open after a stall.
 }
 
 // turn is a player's turn. Set the first group of fields, and call start.
@@ -65,7 +70,7 @@ type turn struct {
 	bankEnds, actBy          time.Time // As started and announced, without moved.
 	ends, shown              time.Time // The end of the countdown, and the last value passed to show.
 	queryAt, lastQueryAt     time.Time
-	moved, stalled, retry    time.Duration
+	moved, waited, retry     time.Duration
 	decision                 *output
 	isChosen, isPausedByPeer bool
 	isGivenUp, isUncovered   bool
@@ -100,16 +105,14 @@ func (e *engine) do(change func()) {
 	now := time.Now()
 	elapsed := now.Sub(e.tickedAt)
 	e.tickedAt = now
-	if elapsed > tick+overdue {
-		e.stalledAt = now
+	if lag := elapsed - tick; lag > overdue { // Duty 14.
+		e.catchUp = shorter(e.catchUp+lag, maxCatchUp)
+	} else {
+		e.catchUp -= shorter(e.catchUp, elapsed)
 	}
 	for _, t := range e.turns {
 		if e.paused[tableOf(t.seat)] {
 			t.postpone(elapsed)
-		} else if elapsed > tick+50*time.Millisecond { // Duty 14.
-			if t.stalled += elapsed - tick; t.stalled > time.Minute {
-				t.stalled = time.Minute
-			}
 		}
 	}
 	change()
@@ -226,12 +229,18 @@ func (e *engine) advance(t *turn, now time.Time) {
 	if t.isGivenUp && t.decision == nil && now.After(t.ends) {
 		t.ends = later(t.ends, fallbackAt) // Duty 10.
 	}
+	if !e.paused[table] && !now.Before(t.ends) {
+		if t.decision != nil {
+			t.wait(now, e.catchUp, maxDecisionWait)
+		} else if !now.Before(fallbackAt) {
+			t.wait(now, e.catchUp, maxFallbackWait)
+		}
+	}
 	var countdown time.Time
 	switch {
 	case e.paused[table]:
 	case now.Before(t.ends):
 		countdown = t.ends
-	case now.Sub(e.stalledAt) < overdue: // The player's action may be unread (duty 14).
 	case t.decision != nil: // Duty 11.
 		d := t.decision.Data
 		if t.isChosen {
@@ -244,7 +253,7 @@ func (e *engine) advance(t *turn, now time.Time) {
 			e.query(table)
 			t.queryAt, t.retry = now.Add(t.retry), 2*t.retry
 		}
-	case !t.isGivenUp && t.lastQueryAt.Before(fallbackAt): // Duty 13.
+	case !t.isGivenUp && t.lastQueryAt.Before(later(fallbackAt, t.ends)): // Duty 13.
 		e.query(table)
 		t.lastQueryAt = now
 	case now.Sub(t.lastQueryAt) > time.Second:
@@ -259,7 +268,7 @@ func (e *engine) advance(t *turn, now time.Time) {
 
 // fallbackAt is the formula of duty 13.
 func (e *engine) fallbackAt(t *turn) time.Time {
-	return later(t.actBy, t.bankEnds.Add(e.allowance(t))).Add(t.moved + t.stalled)
+	return later(t.actBy.Add(margin), t.bankEnds.Add(e.allowance(t))).Add(t.moved)
 }
 
 func (e *engine) allowance(t *turn) time.Duration {
@@ -386,9 +395,24 @@ func (t *turn) postpone(by time.Duration) {
 	t.ends, t.moved = t.ends.Add(by), t.moved+by
 }
 
+// wait keeps a turn that is due open while the engine catches up after a stall, because the player's
+// prompt may be unsent, or their action unread (duty 14).
+func (t *turn) wait(now time.Time, catchUp, limit time.Duration) {
+	if wait := shorter(catchUp, limit-t.waited); wait > 0 {
+		t.ends, t.waited = now.Add(wait), t.waited+wait
+	}
+}
+
 func seatOf(table string, s seatState) string { return fmt.Sprint(table, "/", s.Seat) }
 
 func duration(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
+
+func shorter(a, b time.Duration) time.Duration {
+	if a < b {
+		return a
+	}
+	return b
+}
 
 func later(a, b time.Time) time.Time {
 	if a.After(b) {

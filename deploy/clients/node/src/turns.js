@@ -12,9 +12,14 @@ const MAX_QUERIES = 8; // If this many are unanswered, only a fallback is worth 
 const MAX_TIMER_MS = 2 ** 31 - 1;
 const MIN_CHANGE_MS = 250; // A smaller move of a countdown comes from latency or the hosts' clocks.
 const SAMPLE_MS = 100;
-const MIN_LAG_MS = 50; // A healthy event loop's timers can be this late.
-const MAX_LAG_MS = 60_000;
-const STALL_MS = 500; // After a stall of this length, a decision waits as long for the backend to read its sockets.
+const STALL_MS = 500; // A longer lag is a stall.
+const MAX_CATCH_UP_MS = 15_000;
+// Without these limits on a turn's waits, a backend that keeps stalling would never end it.
+const MAX_DECISION_WAIT_MS = 15_000;
+const MAX_FALLBACK_WAIT_MS = 60_000;
+// How late a decision may be after `act_by`. A cut-off player's turn uses the whole allowance, so without
+// this margin a slow worker would turn their all-in protection into a fold.
+const MARGIN_MS = 15_000;
 const OWN_TIME = ['acting', 'discarding', 'time_bank'];
 const GIVEN_UP = ['failed', 'expired']; // The policy covers such a turn, so it keeps its allowance.
 const FORCED_ACTIONS = { bring_in: 'post', draw: 'stand_pat' };
@@ -28,9 +33,8 @@ export const idsOf = ({ table_id, seat, hand_id, turn_id }) => ({ table_id, seat
 
 /** Measures how long the event loop has failed to run, while `isNeeded` returns true. */
 class LoopLag {
-  #totalMs = 0;
   #dueAt = Infinity;
-  #stalledAt = -Infinity;
+  #caughtUpAt = -Infinity;
   #isNeeded;
 
   constructor(isNeeded) {
@@ -43,22 +47,17 @@ class LoopLag {
     setTimeout(() => this.#sample(), SAMPLE_MS).unref();
   }
 
-  /** Return the total. After a stall, a turn's timer may run before the sample's, and must already see the lag. */
-  measure() {
+  /** Return how much longer the loop must run to have run for as long as it has stalled. */
+  catchUpMs() {
+    // After a stall, a turn's timer may run before the sample's, and must already see the lag.
     const lag = now() - this.#dueAt;
-    if (lag > MIN_LAG_MS) [this.#totalMs, this.#dueAt] = [this.#totalMs + lag, now()];
-    if (lag > STALL_MS) this.#stalledAt = now();
-    return this.#totalMs;
-  }
-
-  /** Return whether input that arrived during a stall may still be unread. */
-  hasJustStalled() {
-    this.measure();
-    return now() < this.#stalledAt + STALL_MS;
+    if (lag <= STALL_MS) return Math.max(0, this.#caughtUpAt - now());
+    const earlier = Math.max(0, this.#caughtUpAt - this.#dueAt);
+    return Math.min(earlier + lag, MAX_CATCH_UP_MS);
   }
 
   #sample() {
-    this.measure();
+    this.#caughtUpAt = now() + this.catchUpMs();
     this.#dueAt = Infinity;
     if (this.#isNeeded()) this.start();
   }
@@ -79,11 +78,11 @@ class OpenTurn {
   isCovered = true;
   isOverdue = false; // If so, no deadline is shown.
   wasPaused = false; // Whether the service has announced a pause that began during the turn.
-  hasWaitedForInput = false;
+  waitedMs = 0; // How long it has been kept open after the backend's stalls.
   recheckMs = RECHECK_MS;
 
-  constructor(event, table, allowanceMs, start, onDeadline, lag) {
-    Object.assign(this, { event, table, allowanceMs, start, onDeadline, lag, earlierLagMs: lag.measure() });
+  constructor(event, table, allowanceMs, start, onDeadline) {
+    Object.assign(this, { event, table, allowanceMs, start, onDeadline });
     this.bankMs = (event.time_bank_seconds ?? 0) * 1000;
     // The end of the player's current time. The turn lasts at least until then.
     this.given = this.started + event.turn_seconds * 1000;
@@ -97,18 +96,12 @@ class OpenTurn {
     return this.table.pausedAt !== undefined;
   }
 
-  /** How long the event loop has failed to run during the turn, up to a limit. */
-  get lagMs() {
-    return Math.min(this.lag.measure() - this.earlierLagMs, MAX_LAG_MS);
-  }
-
   /** When to apply the decision or else to fall back, which is infinite during a pause. */
   get endsAt() {
     if (this.isPaused) return Infinity;
     if (this.decision) return this.given;
-    // While the loop was not running, the decision may have been waiting unread.
     const allowed = this.ends + (this.isCovered ? this.allowanceMs : 0);
-    return Math.max(this.given, Math.max(this.actBy, allowed) + this.lagMs);
+    return Math.max(this.given, this.actBy + MARGIN_MS, allowed);
   }
 
   get isDecidable() {
@@ -124,7 +117,7 @@ class OpenTurn {
   postpone(type, milliseconds) {
     this.moves.push({ type, milliseconds });
     for (const time of ['ends', 'actBy', 'offered', 'until', 'expected']) this[time] += milliseconds;
-    this.#give(this.given + milliseconds);
+    this.give(this.given + milliseconds);
   }
 
   /** Apply a `seat.changed`, whose trigger shows which of the engine's events it includes. */
@@ -157,7 +150,7 @@ class OpenTurn {
     // although the player has been shown the earlier, longer countdown.
     const limit = offered < this.offered - MIN_CHANGE_MS ? Math.max(offered + delayMs, now() + NOTICE_MS) : Infinity;
     Object.assign(this, { state, seq: message.seq, offered, until, expected: until });
-    this.#give(Math.max(Math.min(this.given, limit), offered, this.ends - this.bankMs));
+    this.give(Math.max(Math.min(this.given, limit), offered, this.ends - this.bankMs));
   }
 
   /** Keep a decision until the player's time has ended. */
@@ -165,7 +158,7 @@ class OpenTurn {
     this.decision = decision;
     // If it has missed an event, it may have overtaken the announcement of the time bank.
     const isOutdated = this.movesSeen < this.moves.length || this.isPaused;
-    this.#give(isOutdated ? Math.max(this.given, this.ends) : this.given);
+    this.give(isOutdated ? Math.max(this.given, this.ends) : this.given);
     this.wasEarly = this.endsAt > now() + MIN_CHANGE_MS;
   }
 
@@ -191,7 +184,7 @@ class OpenTurn {
     return choice && fits({ ...choice, turn_id: undefined }, this.event) ? choice : undefined;
   }
 
-  #give(time) {
+  give(time) {
     this.given = time;
     this.isOverdue &&= time <= now();
   }
@@ -216,7 +209,7 @@ export class OpenTurns {
     const previous = this.#tables.get(event.table_id)?.turns.get(event.seat);
     if (previous) this.end(previous, CANCELLED);
     const table = this.#table(event.table_id);
-    const turn = new OpenTurn(event, table, this.#allowanceMs(event), start, onDeadline, this.#lag);
+    const turn = new OpenTurn(event, table, this.#allowanceMs(event), start, onDeadline);
     table.turns.set(event.seat, turn);
     this.#openCount++;
     this.#lag.start();
@@ -320,22 +313,19 @@ export class OpenTurns {
 
   async #onTimer(turn) {
     if (now() >= turn.dueAt && !this.#querying.has(turn)) {
-      if (turn.decision) this.#apply(turn);
-      else if (!turn.isDecidable) this.#fallBack(turn);
+      if (!turn.isDecidable) this.#expire(turn);
       else {
-        const { lagMs } = turn;
-        await this.#catchUp(turn);
+        await this.#queryTable(turn);
         // Unanswered queries stay in the service's queue, so ask less and less often.
         if (turn.expected < now()) [turn.expected, turn.recheckMs] = [now() + turn.recheckMs, 2 * turn.recheckMs];
-        const hasStalled = turn.lagMs > lagMs + STALL_MS; // Then the query's timeout proves nothing.
-        if (turn.isOpen && !turn.decision && !hasStalled && now() >= turn.endsAt + OVERDUE_MS) this.#fallBack(turn);
+        if (turn.isOpen && now() >= turn.endsAt + OVERDUE_MS) this.#expire(turn);
       }
     }
     this.#refresh(turn);
   }
 
   /** Query the table, in case a message was lost or went to another consumer. */
-  async #catchUp(turn) {
+  async #queryTable(turn) {
     if (this.#querying.size >= MAX_QUERIES && now() < turn.endsAt) {
       this.#unqueried.add(turn);
       return;
@@ -372,15 +362,22 @@ export class OpenTurns {
   #receiveDecision(turn, decision) {
     this.#unqueried.delete(turn);
     turn.hold(decision);
-    if (now() >= turn.endsAt) this.#apply(turn);
+    if (now() >= turn.endsAt) this.#expire(turn);
+  }
+
+  /** Apply the decision or else fall back, unless the backend is catching up after a stall. */
+  #expire(turn) {
+    // The player's prompt may be unsent, and their action or the decision unread.
+    const limitMs = turn.decision ? MAX_DECISION_WAIT_MS : MAX_FALLBACK_WAIT_MS;
+    const waitMs = Math.min(this.#lag.catchUpMs(), limitMs - turn.waitedMs);
+    if (waitMs > 0) {
+      turn.waitedMs += waitMs;
+      turn.give(now() + waitMs);
+    } else if (turn.decision) this.#apply(turn);
+    else this.#fallBack(turn);
   }
 
   #apply(turn) {
-    if (this.#lag.hasJustStalled() && !turn.hasWaitedForInput) {
-      // The player may have acted in time, on a socket that the backend has yet to read.
-      [turn.hasWaitedForInput, turn.given] = [true, now() + STALL_MS];
-      return;
-    }
     const { decision, event, wasEarly } = turn;
     const choice = turn.findChoice();
     // If the service had this choice and still names another card, a gateway sent a later one.

@@ -36,9 +36,15 @@ MAX_QUERIES = 8
 SAMPLE_SECONDS = 0.1
 MIN_LAG_SECONDS = 0.05
 """A healthy event loop's timers can be this late."""
-MAX_LAG_SECONDS = 60
 STALL_SECONDS = 0.5
-"""After a stall of this length, a decision waits as long for the backend to read its sockets."""
+"""A longer lag is a stall."""
+MAX_CATCH_UP_SECONDS = 15
+MAX_DECISION_WAIT_SECONDS = 15
+MAX_FALLBACK_WAIT_SECONDS = 60
+"""Without these limits on a turn's waits, a backend that keeps stalling would never end it."""
+MARGIN_SECONDS = 15
+"""How late a decision may be after `act_by`. A cut-off player's turn uses the whole allowance, so
+without this margin a slow worker would turn their all-in protection into a fold."""
 
 Reason = Literal["uncovered", "refused", "unavailable"]
 
@@ -84,9 +90,8 @@ class LoopLag:
     ) -> None:
         self._is_needed = is_needed
         self._wait_until_running = wait_until_running
-        self._total = 0.0
         self._due = math.inf
-        self._stalled_at = -math.inf
+        self._caught_up_at = -math.inf
         self._sampler: asyncio.Task[None] | None = None
 
     def start(self) -> None:
@@ -100,37 +105,29 @@ class LoopLag:
         if self._sampler:
             self._sampler.cancel()
 
-    def measure(self) -> float:
-        """Return the total lag in seconds."""
-        # After a stall, a turn's timer may run before the sample's, and must already see the lag.
-        return self._total + self._lateness()
-
     def is_lagging(self) -> bool:
-        """Return whether the backend is late now, or has just stalled."""
-        return bool(self._lateness()) or self.has_just_stalled()
+        """Return whether the backend is late now, or is catching up after a stall."""
+        return monotonic() - self._due > MIN_LAG_SECONDS or self.catch_up_seconds() > 0
 
-    def has_just_stalled(self) -> bool:
-        """Return whether input that arrived during a stall may still be unread."""
-        return self._lateness() > STALL_SECONDS or monotonic() < self._stalled_at + STALL_SECONDS
+    def catch_up_seconds(self) -> float:
+        """Return how much longer the backend must run to have run for as long as it has stalled."""
+        # After a stall, a turn's timer may run before the sample's, and must already see the lag.
+        if (lag := monotonic() - self._due) > STALL_SECONDS:
+            earlier = max(0, self._caught_up_at - self._due)
+            return min(earlier + lag, MAX_CATCH_UP_SECONDS)
+        return max(0, self._caught_up_at - monotonic())
 
     async def wait_until_running(self) -> None:
         """Wait for the end of the backend's stall, up to a limit."""
         with suppress(TimeoutError):
-            async with asyncio.timeout(MAX_LAG_SECONDS):
+            async with asyncio.timeout(MAX_FALLBACK_WAIT_SECONDS):
                 await self._wait_until_running()
-
-    def _lateness(self) -> float:
-        lateness = monotonic() - self._due
-        return lateness if lateness > MIN_LAG_SECONDS else 0
 
     async def _sample(self) -> None:
         while self._due < math.inf:
             await asyncio.sleep(self._due - monotonic())
             await self._wait_until_running()
-            lateness = self._lateness()
-            self._total += lateness
-            if lateness > STALL_SECONDS:
-                self._stalled_at = monotonic()
+            self._caught_up_at = monotonic() + self.catch_up_seconds()
             self._due = monotonic() + SAMPLE_SECONDS if self._is_needed() else math.inf
 
 
@@ -157,6 +154,7 @@ class OpenTurn:
         was_early: Whether it arrived while the countdown was running or paused.
         reason: Why a fallback would apply. Unless it is `unavailable`, no decision will come.
         was_paused: Whether the service has announced a pause that began during the turn.
+        waited: How long it has been kept open after the backend's stalls.
     """
 
     def __init__(
@@ -164,7 +162,6 @@ class OpenTurn:
         event: events.TurnStarted,
         allowance: float,
         is_answering: Callable[[], bool] | None,
-        lag: LoopLag,
     ) -> None:
         """Start the clock. Without `is_answering`, as in shadow mode, there is no fallback."""
         self.event = event
@@ -182,21 +179,16 @@ class OpenTurn:
         self.reason: Reason = "unavailable"
         self.start_id: str | None = None
         self.is_reported = self.is_covered = True
-        self.was_paused = self.was_early = self.has_waited_for_input = False
+        self.was_paused = self.was_early = False
+        self.waited = 0.0
         self.changed = asyncio.Event()
         self.outcome: asyncio.Future[Outcome] = asyncio.Future()
         self._is_answering = is_answering
-        self._lag, self._earlier_lag = lag, lag.measure()
         self._state, self._seq = "", 0
         self._is_overdue = False
         self._shown = math.inf
         self._moved = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
-
-    @property
-    def lag(self) -> float:
-        """How long the backend has failed to run during the turn, up to a limit."""
-        return min(self._lag.measure() - self._earlier_lag, MAX_LAG_SECONDS)
 
     @property
     def deadline(self) -> float:
@@ -205,9 +197,8 @@ class OpenTurn:
             return math.inf
         if self.decision:
             return self.given
-        # While the loop was not running, the decision may have been waiting unread.
         allowed = self.ends + (self.allowance if self.is_covered else 0)
-        return max(self.given, max(self.act_by, allowed) + self.lag)
+        return max(self.given, self.act_by + MARGIN_SECONDS, allowed)
 
     @property
     def awaits_decision(self) -> bool:
@@ -222,7 +213,7 @@ class OpenTurn:
         self.expected += seconds
         self._until += seconds
         self._offered += seconds
-        self._give(self.given + seconds)
+        self.give(self.given + seconds)
 
     def observe_change(self, change: outputs.SeatChanged) -> None:
         """Apply a `seat.changed`, whose trigger shows which of the engine's events it includes."""
@@ -272,14 +263,14 @@ class OpenTurn:
             given = min(given, max(offered + delay, monotonic() + NOTICE_SECONDS))
         self._state, self._seq, self._offered = state, times.seq, offered
         self._until = self.expected = until
-        self._give(max(given, offered, self.ends - self._bank))
+        self.give(max(given, offered, self.ends - self._bank))
 
     def hold(self, decision: outputs.Decision) -> None:
         """Keep a decision until the player's time has ended."""
         self.decision = decision
         # If it has missed an event, it may have overtaken the announcement of the time bank.
         is_outdated = self.moves_seen < len(self.moves) or self.paused_at is not None
-        self._give(max(self.given, self.ends) if is_outdated else self.given)
+        self.give(max(self.given, self.ends) if is_outdated else self.given)
         self.was_early = self.deadline > monotonic() + JITTER_SECONDS
 
     def await_resume(self) -> None:
@@ -316,7 +307,8 @@ class OpenTurn:
         elif shown < math.inf:
             self.given = max(self.given, self._shown)
 
-    def _give(self, time: float) -> None:
+    def give(self, time: float) -> None:
+        """Set the end of the player's time."""
         self.given = time
         self._is_overdue &= time <= monotonic()
         self.update()
@@ -382,7 +374,7 @@ class OpenTurns:
         if previous := self._table(event.table_id).turns.get(event.seat):
             self.end(previous, CANCELLED)
         table = self._table(event.table_id)
-        turn = OpenTurn(event, self._allowance(event), self._is_answering, self._lag)
+        turn = OpenTurn(event, self._allowance(event), self._is_answering)
         table.turns[event.seat] = turn
         turn.paused_at = table.paused_at
         turn.update()
@@ -491,22 +483,16 @@ class OpenTurns:
                     async with asyncio.timeout(None if due == math.inf else due - monotonic()):
                         await turn.changed.wait()
                 continue
-            if turn.decision:
-                await self._apply_after_input(turn, turn.decision)
-                continue
             if is_decidable:
-                lag = turn.lag
-                await self._catch_up(turn)
+                await self._query_table(turn)
                 # Unanswered queries stay in the service's queue, so ask less and less often.
                 if turn.expected < monotonic():
                     turn.expected = monotonic() + recheck_seconds
                     recheck_seconds *= 2
-                if turn.lag > lag + STALL_SECONDS:  # The query timed out because of the stall.
-                    continue
             if not is_decidable or monotonic() >= turn.deadline + OVERDUE_SECONDS:
-                self._fall_back(turn)
+                await self._expire(turn)
 
-    async def _catch_up(self, turn: OpenTurn) -> None:
+    async def _query_table(self, turn: OpenTurn) -> None:
         """Query the table, in case a message was lost or went to another consumer."""
         if self._queries >= MAX_QUERIES and monotonic() < turn.deadline:
             self._unqueried[turn] = None
@@ -547,17 +533,21 @@ class OpenTurns:
         if monotonic() >= turn.deadline and not self._lag.is_lagging():
             self._apply(turn, decision)
 
-    async def _apply_after_input(self, turn: OpenTurn, decision: outputs.Decision) -> None:
-        """Apply a decision that is due or, after a stall, postpone it once."""
-        if turn.has_waited_for_input or not self._lag.is_lagging():
-            self._apply(turn, decision)
+    async def _expire(self, turn: OpenTurn) -> None:
+        """Apply the decision or else fall back, unless the backend is catching up after a stall."""
+        if self._lag.is_lagging():
+            await self._lag.wait_until_running()
+        if turn.outcome.done() or monotonic() < turn.deadline:
             return
-        # The player may have acted in time, on a socket that the backend has yet to read.
-        turn.has_waited_for_input = True
-        await self._lag.wait_until_running()
-        if self._lag.has_just_stalled():
-            turn.given = max(turn.given, monotonic() + STALL_SECONDS)
-            turn.update()
+        # The player's prompt may be unsent, and their action or the decision unread.
+        limit = MAX_DECISION_WAIT_SECONDS if turn.decision else MAX_FALLBACK_WAIT_SECONDS
+        if (seconds := min(self._lag.catch_up_seconds(), limit - turn.waited)) > 0:
+            turn.waited += seconds
+            turn.give(monotonic() + seconds)
+        elif turn.decision:
+            self._apply(turn, turn.decision)
+        else:
+            self._fall_back(turn)
 
     def _apply(self, turn: OpenTurn, decision: outputs.Decision) -> None:
         card, choice = decision.card, self._find_choice(turn.event)
@@ -578,8 +568,6 @@ class OpenTurns:
         return None
 
     def _fall_back(self, turn: OpenTurn) -> None:
-        if turn.decision or turn.outcome.done():  # It happened during the last query.
-            return
         event, card = turn.event, None
         if isinstance(event, events.BettingTurn):
             action = "fold" if float(event.to_call) else "check"
