@@ -1,0 +1,234 @@
+"""Play one turn through a real engine, gateway and worker while they fail.
+
+Times are in seconds from the start of the turn.
+"""
+
+import asyncio
+import logging
+import random
+from collections import Counter
+from collections.abc import Callable, Coroutine, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from datetime import datetime
+from enum import StrEnum, auto
+from typing import Any, NamedTuple, TypeVar
+
+import structlog
+
+from actors.policy import load_bundled
+from actors.worker.options import Options
+from actors.worker.worker import Worker
+from seatwarden_client import BettingTurn, Engine, Gateway, Outcome, TablePaused, TableResumed, Turn
+from statecharts.base.time import SECOND
+from tests.simulation.clients import EPOCH, simulated_clients
+from tests.simulation.loop import LoopClock, SimLoop, process_context
+from tests.simulation.network import SimBroker, SimTransport
+
+POLICIES = load_bundled()
+URL, TABLE, ENGINE = "amqp://broker/", "t1", "engine"
+LATENCY_SECONDS = 0.002
+SETUP_SECONDS = 6
+TURN_SECONDS = 20
+DROP_AT = 5
+"""When the network of a player who drops fails, for good."""
+
+_T = TypeVar("_T")
+
+
+class Kind(StrEnum):
+    """What can happen to a turn."""
+
+    GATEWAY_CRASH = auto()
+    GATEWAY_STOP = auto()
+    GATEWAY_STALL = auto()
+    LINK_STALL = auto()
+    ENGINE_STALL = auto()
+    SLOW_WORKER = auto()
+    WORKER_OUTAGE = auto()
+    PAUSE = auto()
+    EXTENSION = auto()
+
+
+class Fault(NamedTuple):
+    """A failure, a pause or an extension. A process that ends is replaced after `seconds`."""
+
+    kind: Kind
+    start: float
+    seconds: float
+
+    @property
+    def end(self) -> float:
+        return self.start + self.seconds
+
+
+@dataclass(frozen=True)
+class Played:
+    """A turn as its player saw it."""
+
+    outcome: Outcome
+    end: float
+    shown: list[tuple[float, float | None]]
+    """When each countdown appeared, and its deadline."""
+    faults: list[Fault]
+    """Those that began during the turn, in order. A stalled engine pauses and extends late."""
+
+
+def to_seconds(date: datetime) -> float:
+    """Convert a date on the simulation's clock."""
+    return (date - EPOCH).total_seconds() - SETUP_SECONDS
+
+
+class Site:
+    """A broker, a worker, an engine and a gateway with one player, who never acts."""
+
+    def __init__(self, loop: SimLoop, *, drops: bool) -> None:
+        self.transports: dict[str, SimTransport] = {}
+        self._loop = loop
+        self._drops = drops
+        self._clock = LoopClock(loop, int(EPOCH.timestamp()) * SECOND)
+        self._broker = SimBroker(self._clock, lag=None)
+        self._engine = Engine(URL)
+        self._worker = ""
+        self._gateway: tuple[str, Gateway]
+        self._turn: Turn
+        self._active = Counter[str]()
+        self._faults: list[Fault] = []
+
+    async def play(self, policy: str, faults: Sequence[Fault]) -> Played:
+        """Start the processes, and then the turn."""
+        self._start_worker()
+        await asyncio.sleep(1.5)
+        await self._run(self._add_process(ENGINE), self._engine.start())
+        self._start_gateway()
+        await asyncio.sleep(-self._now())
+        async with asyncio.timeout(600), asyncio.TaskGroup() as group:
+            tasks = [group.create_task(self._schedule(fault)) for fault in faults]
+            played = await self._run(ENGINE, self._play_turn(policy))
+            for task in tasks:
+                task.cancel()
+        return played
+
+    async def _play_turn(self, policy: str) -> Played:
+        event = BettingTurn(
+            table_id=TABLE, seat=1, hand_id="h1", turn_id="u1", player_id="p1", policy=policy,
+            format=min(POLICIES.by_name[policy].covers_formats), turn_seconds=TURN_SECONDS,
+            to_call=100, contributed=50, pots=[450], big_blind=100,
+        )  # fmt: skip
+        shown: list[tuple[float, float | None]] = []
+
+        def show(deadline: datetime | None) -> None:
+            shown.append((self._now(), to_seconds(deadline) if deadline else None))
+
+        self._turn = self._engine.start_turn(event, on_deadline=show)
+        return Played(await self._turn, self._now(), shown, [*self._faults])
+
+    # -- Faults
+
+    async def _schedule(self, fault: Fault) -> None:
+        await asyncio.sleep(fault.start - self._now())
+        process = ENGINE if fault.kind in (Kind.PAUSE, Kind.EXTENSION) else ""
+        await self._run(process, self._inject(fault.kind, fault.seconds))
+
+    async def _inject(self, kind: Kind, seconds: float) -> None:
+        self._faults.append(Fault(kind, self._now(), seconds))
+        gateway_process, gateway = self._gateway
+        match kind:
+            case Kind.GATEWAY_CRASH:
+                self._kill(gateway_process)
+                await self._repair("gateway", seconds, self._start_gateway)
+            case Kind.GATEWAY_STOP:
+                self._run(gateway_process, gateway.close())
+                await self._repair("gateway", seconds, self._start_gateway)
+            case Kind.GATEWAY_STALL:
+                await self._stall(gateway_process, seconds)
+            case Kind.LINK_STALL:
+                self._set_link(is_stalled=True)
+                await self._repair("link", seconds, lambda: self._set_link(is_stalled=False))
+            case Kind.ENGINE_STALL:
+                await self._stall(ENGINE, seconds)
+            case Kind.SLOW_WORKER:
+                await self._stall(self._worker, seconds)
+            case Kind.WORKER_OUTAGE:
+                self._kill(self._worker)
+                await self._repair("worker", seconds, self._start_worker)
+            case Kind.PAUSE:
+                self._engine.publish(TablePaused(table_id=TABLE))
+                resume = TableResumed(table_id=TABLE)
+                await self._repair("table", seconds, lambda: self._engine.publish(resume))
+            case Kind.EXTENSION:
+                self._turn.extend(seconds)
+
+    async def _repair(self, target: str, seconds: float, repair: Callable[[], object]) -> None:
+        """Call `repair` after a while, unless another fault of the same target still lasts."""
+        self._active[target] += 1
+        await asyncio.sleep(seconds)
+        self._active[target] -= 1
+        if not self._active[target]:
+            repair()
+
+    async def _stall(self, process: str, seconds: float) -> None:
+        self._loop.freeze(process)
+        await self._repair(process, seconds, lambda: self._loop.thaw(process))
+
+    def _kill(self, process: str) -> None:
+        self._loop.freeze(process)
+        self._active[process] += 1  # The end of a stall must not revive it.
+        for connection in self.transports[process].connections:
+            connection.sever(deliver_sent=True)
+            self._broker.cut(connection, "killed")
+
+    def _set_link(self, *, is_stalled: bool) -> None:
+        self.transports[ENGINE].is_partitioned = is_stalled
+        for connection in self.transports[ENGINE].connections:
+            (connection.stall if is_stalled else connection.resume)()
+
+    # -- Processes
+
+    def _start_worker(self) -> None:
+        name = self._worker = self._add_process(f"worker-{len(self.transports)}")
+        quiet = structlog.make_filtering_bound_logger(logging.CRITICAL)
+        log = structlog.wrap_logger(None, wrapper_class=quiet)
+        worker = Worker(self.transports[name], POLICIES, self._clock, Options(shards=1), log, name)
+        self._run(name, worker.run(asyncio.Event()))
+
+    def _start_gateway(self) -> None:
+        name = self._add_process(f"gateway-{len(self.transports)}")
+        self._gateway = name, Gateway(URL, name=name)
+        self._run(name, self._serve(self._gateway[1]))
+
+    async def _serve(self, gateway: Gateway) -> None:
+        def ping() -> None:
+            if self._is_online():
+                self._loop.call_later(0.02, session.pong)
+
+        await gateway.start()
+        if self._is_online():
+            session = gateway.watch("p1", ping)
+            session.join(TABLE, 1)
+
+    def _is_online(self) -> bool:
+        return not self._drops or self._now() < DROP_AT
+
+    def _add_process(self, name: str) -> str:
+        self.transports[name] = SimTransport(self._broker, lambda: LATENCY_SECONDS, name)
+        return name
+
+    def _run(self, process: str, coroutine: Coroutine[Any, Any, _T]) -> asyncio.Task[_T]:
+        return self._loop.create_task(coroutine, context=process_context(process))
+
+    def _now(self) -> float:
+        return self._loop.time() - SETUP_SECONDS
+
+
+def play(policy: str, faults: Sequence[Fault], *, drops: bool) -> Played:
+    """Play a turn that faces a bet, for a player who stays connected unless `drops` is set."""
+    with closing(SimLoop(random.Random(0), fifo=True, max_steps=600_000)) as loop:
+        site = Site(loop, drops=drops)
+        with simulated_clients(loop, site.transports):
+            try:
+                played = loop.run_until_complete(site.play(policy, faults))
+                assert loop.problems == []
+            finally:
+                loop.cancel_all()
+    return played
