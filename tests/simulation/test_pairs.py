@@ -42,7 +42,7 @@ def seconds_outside(faults: Iterable[Fault], start: float, end: float) -> float:
 
 
 def check_countdowns(played: Played) -> None:
-    """The player gets all the time that any countdown showed, and none of it during a pause."""
+    """Check that the player gets all the time that any countdown showed, not counting pauses."""
     pauses = select(played, Kind.PAUSE)
     assert all(played.end >= pause.end - 0.001 for pause in pauses)
     assert played.end >= (played.shown[-1][1] or 0) - 0.001
@@ -53,7 +53,7 @@ def check_countdowns(played: Played) -> None:
 
 
 def check_time_to_act(played: Played) -> None:
-    """A connected player can act for the turn's whole time."""
+    """Check that a connected player can act for the turn's whole time."""
     decision = played.outcome.decision
     decided = to_seconds(decision.deadline) if decision else played.end
     # Not covered: a gateway's second failure, and one that was not detected before the decision.
@@ -68,7 +68,7 @@ def check_time_to_act(played: Played) -> None:
 
 
 def check_engine_stalls(played: Played) -> None:
-    """An engine's stall is not given back, but the turn stays open as long again, up to a limit."""
+    """Check that the turn stays open as long again, up to a limit. No stall is given back."""
     limit: float = MAX_WAIT_SECONDS
     for stall in select(played, Kind.ENGINE_STALL):
         assert played.end >= stall.end + min(stall.seconds, limit) - TOLERANCE_SECONDS
@@ -77,7 +77,7 @@ def check_engine_stalls(played: Played) -> None:
 
 def check(policy: str, faults: Sequence[Fault], *, drops: bool) -> None:
     played = play(policy, faults, drops=drops)
-    print(f"{policy=} {drops=} {played.faults=} {played.shown=} {played.end=}")
+    print(f"{policy=} {drops=} {played.faults=} {played.shown=} {played.end=}")  # noqa: T201 - shown on failure
     check_countdowns(played)
     check_engine_stalls(played)
     if not drops:
