@@ -19,6 +19,7 @@ from actors.broker.topology import (
     DEAD_LETTERS,
     EVENT_EXCHANGES,
     GIB,
+    HEARTBEATS,
     PROBE_TYPE,
     Layout,
     shared_topology,
@@ -365,8 +366,25 @@ async def check_workers(connection: Connection, context: CheckContext) -> list[F
         return [Finding("workers", Level.ERROR, message, "Start a worker with `seatwarden run`.")]
     if lagging := [each for each in ownership.shards if (each.lag(started) or 0) > STALLED_SECONDS]:
         await asyncio.sleep(PROGRESS_SECONDS)
-        return [_assess_lag(lagging, await owners.read_ownership(connection, active), started)]
-    return [_assess_ownership(ownership, context.clock.now())]
+        later = await owners.read_ownership(connection, active)
+        return [_assess_lag(lagging, later, started), *_assess_heartbeats(later)]
+    return [_assess_ownership(ownership, context.clock.now()), *_assess_heartbeats(ownership)]
+
+
+def _assess_heartbeats(ownership: Ownership) -> list[Finding]:
+    """Report the owners' own probes. A stream can be readable here and not on a worker's node."""
+    shards = [each for each in ownership.shards if each.owner and not each.owner.reads_heartbeats]
+    if not shards:
+        return []
+    message = (
+        f"{_format_owners(shards)} cannot read {HEARTBEATS};\n"
+        "every gateway looks silent, so turns are impaired and missing heartbeats are not checked"
+    )
+    remedy = (
+        f"Check the broker's log and `rabbitmq-streams stream_status --vhost VHOST {HEARTBEATS}`."
+        "\nStop any gateway that floods the stream. If it is damaged, delete it."
+    )
+    return [Finding("heartbeats", Level.ERROR, message, remedy)]
 
 
 def _assess_lag(lagging: list[ShardStatus], later: Ownership, now: int) -> Finding:

@@ -140,10 +140,11 @@ class Traffic:
             is_held = table is not None and table.value.paused_at is not None
             if seat.turn and is_overdue and not is_held:
                 self.stuck[process_name(seat.turn.engine)].append(_subject(seat))
-        sessions = (session for entry in entries for session in entry.value.sessions)
-        self.without_heartbeats += find_without_heartbeats(
-            sessions, state.changes.gateways, state.changes.outages, state.last_tick or 0
-        )
+        if state.owner and state.owner.reads_heartbeats:  # `check_workers` reports the others.
+            sessions = (session for entry in entries for session in entry.value.sessions)
+            self.without_heartbeats += find_without_heartbeats(
+                sessions, state.changes.gateways, state.changes.outages, state.last_tick or 0
+            )
         active = [entry for entry in entries if entry.last_arrival >= self.since]
         self.tables += len({entry.value.table_id for entry in active})
         for entry in active:

@@ -195,6 +195,15 @@ class GatewayMonitor:
         )
         return gateway.seen_at if gateway.status is GatewayStatus.LIVE else date
 
+    def postpone_forgetting(self, now: int) -> None:
+        """Restart `FORGET_AFTER` for the expired gateways, whose heartbeats may only be unread.
+
+        The broker still confirms those, so a live gateway never restates its sessions. If they had
+        ended, its players would count as disconnected even after the repair.
+        """
+        for source in self.silent | self.stopped:
+            self._store(replace(self._gateways[source], expires_at=now + FORGET_AFTER))
+
     def change_clock(self, old: TurnClock, new: TurnClock) -> None:
         """Move every expiry to where the new clock has the reading that the old one had."""
         for gateway in self.snapshot():

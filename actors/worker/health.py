@@ -198,6 +198,7 @@ def _collect(worker: Worker) -> CollectorRegistry:
     metrics.unconfirmed.set(sum(lease.unconfirmed for lease in leases))
     _set_by_process(metrics.stalled, (lease.stalled for lease in leases))
     _set_by_process(metrics.without_heartbeats, (lease.without_heartbeats for lease in leases))
+    metrics.heartbeats_unreadable.set(not worker.reads_heartbeats)
     metrics.ready.set(worker.readiness.is_ready)
     metrics.connected.set(worker.is_connected)
     metrics.blocked.set(worker.is_blocked)

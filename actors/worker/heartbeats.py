@@ -3,7 +3,8 @@
 Sending them through the shards' queues would cost a message per gateway and shard each second.
 They come from one stream instead, and each shard applies them where they would have been in its
 queue: behind the deliveries that had arrived, and behind the ticks that were waiting in a backlog.
-If the stream fails, gateways expire, which can only give their players more time.
+If the stream fails, gateways expire, which can only give their players more time. None is
+forgotten until it is readable again.
 """
 
 from collections import deque

@@ -29,6 +29,7 @@ from actors.worker.heartbeats import DecodedHeartbeat, HeartbeatQueue
 from actors.worker.journal import Journal, LeaseLossReason, LeaseLostError, Owner, Record
 from actors.worker.journal.records import policies_in_use
 from actors.worker.journal.writer import ELECTION_SECONDS
+from actors.worker.live_stream import LiveStream
 from actors.worker.mailbox import Mailbox
 from actors.worker.options import Options
 from actors.worker.outbox import Outbox
@@ -82,6 +83,7 @@ class WorkerContext:
     name: str
     outputs: OutputPublisher
     replies: ReplyPublisher
+    heartbeat_stream: LiveStream
     poison_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Held while a shard processes suspected poison messages."""
 
@@ -308,6 +310,7 @@ class Lease:
         processor = self._processor
         processor.shard.policies = self._context.active.policies
         self._known_policies |= processor.shard.policies.by_digest
+        processor.reads_heartbeats = self._context.heartbeat_stream.is_readable
         now, messages = self._apply_outages()
         for index, delivery in enumerate(batch):
             if index and self._is_batch_full(now):
@@ -425,8 +428,9 @@ class Lease:
         commit = self._processor.take_commit(self._journal.entries_to_rewrite)
         audit = audit_messages.collect(messages, commit.audit)
         entries = self._outbox.add([*messages, *audit_messages.encode(audit, self._known_policies)])
+        owner = self._owner._replace(reads_heartbeats=self._context.heartbeat_stream.is_readable)
         record = replace(
-            commit.record, outbox=entries, sent_through=self._outbox.sent_through, owner=self._owner
+            commit.record, outbox=entries, sent_through=self._outbox.sent_through, owner=owner
         )
         loop, metrics = asyncio.get_running_loop(), self._context.metrics
         started = loop.time()

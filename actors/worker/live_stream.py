@@ -11,6 +11,8 @@ from actors.broker.transport import Connection, Delivery, Headers, Message, clos
 WRITE_SECONDS = 1.0
 MAX_UNREAD = 3
 """Subscribe again when this many own messages are unread: readers can be dropped silently."""
+UNREADABLE_INTERVALS = 5
+"""A stream is unreadable once it has not been read for this many intervals in a row."""
 PREFETCH = 5000
 """Enough for all gateways' heartbeats between two acknowledgements."""
 
@@ -35,11 +37,25 @@ class LiveStream:
         self._on_message = on_message
         self._id = uuid4().hex
         self._sent = self._read_back = self._last_tag = 0
+        self._first = 0
+        """The number of the current subscription's first own message."""
+        self._unread_intervals = 0
 
     @property
     def is_delayed(self) -> bool:
         """Whether reading is more than one interval behind."""
         return self._sent - self._read_back > 1
+
+    @property
+    def is_readable(self) -> bool:
+        """Whether one of the last intervals that `watch` has counted was read whole and in time."""
+        return self._unread_intervals <= UNREADABLE_INTERVALS
+
+    async def watch(self) -> None:
+        """Count the intervals until cancelled. `run` cannot: it may fail or wait for the broker."""
+        while True:
+            await asyncio.sleep(WRITE_SECONDS)
+            self._unread_intervals += 1
 
     async def run(self, connection: Connection, body: Callable[[], bytes] = bytes) -> None:
         """Read the stream, and append `body` or else a probe, until cancelled.
@@ -49,6 +65,7 @@ class LiveStream:
         """
         while True:
             self._read_back, self.read_until, self._last_tag = self._sent, self._clock.now(), 0
+            self._first = self._sent + 1
             reader = await connection.consume(
                 self._name, self._read, since="next", prefetch=PREFETCH
             )
@@ -70,5 +87,9 @@ class LiveStream:
         self._last_tag, headers = delivery.tag, delivery.headers
         if headers.get("writer") == self._id:
             self._read_back, self.read_until = int(headers["number"]), int(headers["time"])
+            # A reader that is dropped every second still gets each subscription's first message,
+            # but may miss all of another writer's.
+            if self._read_back > self._first and not self.is_delayed:
+                self._unread_intervals = 0
         elif not is_probe(delivery):
             self._on_message(delivery)

@@ -103,6 +103,8 @@ class DeliveryProcessor:
         """The send time of the last tick from any owner."""
         self.unfinished_tick = restored.unfinished_tick
         """The send time of a tick with deadlines left. Pass it to `fire` before any delivery."""
+        self.reads_heartbeats = True
+        """Whether the worker can read the heartbeat stream, which the lease keeps up to date."""
         self._metrics = metrics
         self._options = options
         self._slots = slots
@@ -150,9 +152,7 @@ class DeliveryProcessor:
                 return []
             self.last_tick = sent
             self.reporter.unapplied(self._decisions.expire(sent))
-            if abs(sent - self._heartbeats_checked) >= HEARTBEAT_CHECK_INTERVAL:
-                self._heartbeats_checked = sent
-                self.reporter.missing_heartbeats(self.shard.without_heartbeats(sent))
+            self._check_heartbeats(sent, now)
             return self.fire(sent, now)
         if delivery.redelivered:
             self.reporter.count(self._metrics.redeliveries)
@@ -274,6 +274,15 @@ class DeliveryProcessor:
     def process_heartbeat(self, heartbeat: DecodedHeartbeat, now: int) -> list[Message]:
         """Apply a heartbeat from the stream."""
         return self._apply(heartbeat.event, heartbeat.delivery, now)
+
+    def _check_heartbeats(self, tick: int, now: int) -> None:
+        """Report the gateways without heartbeats, unless the worker cannot read any."""
+        if not self.reads_heartbeats:
+            self.shard.gateways.postpone_forgetting(now)
+            self.reporter.missing_heartbeats({})
+        elif abs(tick - self._heartbeats_checked) >= HEARTBEAT_CHECK_INTERVAL:
+            self._heartbeats_checked = tick
+            self.reporter.missing_heartbeats(self.shard.without_heartbeats(tick))
 
     def apply_outage(self, outage: Outage, now: int) -> list[Message]:
         """Stop the turns' clocks, and return the messages that announce their new deadlines."""

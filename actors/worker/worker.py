@@ -211,6 +211,7 @@ class Worker:
             self._name,
             self._outputs,
             self._replies,
+            self._heartbeat_stream,
         )
         self.supervisors = [
             ShardSupervisor(
@@ -232,6 +233,7 @@ class Worker:
                     tasks.create_task(_consume_probes(connection)),
                     tasks.create_task(roster.run(connection, live)),
                     tasks.create_task(self._read_heartbeats()),
+                    tasks.create_task(self._heartbeat_stream.watch()),
                     tasks.create_task(rebalance(connection, roster, self.supervisors)),
                     tasks.create_task(
                         self._maintain_topology(connection, active_layout, is_assumed)
@@ -335,6 +337,11 @@ class Worker:
     def is_connected(self) -> bool:
         """Whether there is a connection to the broker."""
         return self._connection is not None
+
+    @property
+    def reads_heartbeats(self) -> bool:
+        """Whether the heartbeat stream is readable, or was until the broker was lost."""
+        return self._heartbeat_stream.is_readable
 
     async def backlogs(self) -> dict[int, int]:
         """Return the number of waiting messages for each owned shard.

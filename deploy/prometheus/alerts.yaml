@@ -87,6 +87,14 @@ groups:
           summary: "{{ $labels.gateway }} reports sessions but no heartbeats, so its players can lose their grace periods."
           runbook: deploy/runbooks.md#gatewaywithoutheartbeats
 
+      - alert: HeartbeatsUnreadable
+        expr: seatwarden_heartbeats_unreadable == 1 and seatwarden_connected == 1 and seatwarden_blocked == 0
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read the gateways' heartbeats, so every turn on its shards is impaired."
+          runbook: deploy/runbooks.md#heartbeatsunreadable
+
       - alert: OutputsStalled
         expr: sum by (recipient) (seatwarden_stalled_messages) > 0
         for: 30s

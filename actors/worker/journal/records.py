@@ -67,6 +67,8 @@ class Owner(NamedTuple):
 
     worker: str
     since: int
+    reads_heartbeats: bool = True
+    """Whether it could read the heartbeat stream, for `doctor`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -164,6 +164,9 @@ class Metrics:
         self.without_heartbeats = gauge(
             "sessions_without_heartbeats", "Sessions whose gateway sends none", ["gateway"]
         )
+        self.heartbeats_unreadable = gauge(
+            "heartbeats_unreadable", "Whether the worker cannot read the heartbeat stream"
+        )
         self.ready = gauge("ready", "Whether the worker is ready")
         self.connected = gauge("connected", "Whether the worker is connected to the broker")
         self.blocked = gauge("blocked", "Whether the broker has blocked the connection")

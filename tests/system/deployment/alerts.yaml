@@ -167,6 +167,26 @@ tests:
     alert_rule_test:
       - {eval_time: 2m, alertname: GatewayWithoutHeartbeats}
 
+  - name: one worker cannot read the heartbeats, while the broker blocks another and is lost to a third
+    interval: 30s
+    input_series:
+      - {series: 'seatwarden_heartbeats_unreadable{instance="w1"}', values: 0 1x3 0x2}
+      - {series: 'seatwarden_connected{instance="w1"}', values: 1x7}
+      - {series: 'seatwarden_blocked{instance="w1"}', values: 0x7}
+      - {series: 'seatwarden_heartbeats_unreadable{instance="w2"}', values: 1x7}
+      - {series: 'seatwarden_connected{instance="w2"}', values: 1x7}
+      - {series: 'seatwarden_blocked{instance="w2"}', values: 1x7}
+      - {series: 'seatwarden_heartbeats_unreadable{instance="w3"}', values: 1x7}
+      - {series: 'seatwarden_connected{instance="w3"}', values: 0x7}
+      - {series: 'seatwarden_blocked{instance="w3"}', values: 0x7}
+    promql_expr_test:
+      - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing", alertname=~"Heartbeats.*"})
+        eval_time: 2m
+        exp_samples: [{labels: '{alertname="HeartbeatsUnreadable", instance="w1", severity="page"}', value: 1}]
+    alert_rule_test:
+      - {eval_time: 30s, alertname: HeartbeatsUnreadable}
+      - {eval_time: 3m, alertname: HeartbeatsUnreadable}
+
   - name: a gateway reports disconnects late
     interval: 1m
     input_series:
