@@ -25,7 +25,7 @@ from actors.broker.transport import (
     Topology,
     TransportError,
 )
-from seatwarden_client import _connection, _publisher, _turns, client, engine, gateway
+from seatwarden_client import _connection, _countdown, _publisher, _turns, client, engine, gateway
 from tests.simulation.loop import PROCESS, SimLoop
 from tests.simulation.network import SimConnection, SimTransport
 
@@ -134,9 +134,9 @@ def simulated_clients(loop: SimLoop, transports: Mapping[str, SimTransport]) -> 
         return PikaConnection(connection, f"amq.reply-{next(connections)}")
 
     with pytest.MonkeyPatch.context() as patch:
-        for module in (_turns, client, engine, gateway):
+        for module in (_countdown, _turns, client, engine, gateway):
             patch.setattr(module, "monotonic", monotonic)
-        for module in (_turns, _publisher):
+        for module in (_countdown, _turns, _publisher):
             patch.setattr(module, "datetime", VirtualDatetime)
         patch.setattr(_connection, "aio_pika", SimpleNamespace(connect=connect))
         patch.setattr(_connection, "random", random.Random(0))

@@ -25,6 +25,19 @@
     - [45, receive, decision.made, {}]
   shows: [[0, 20], [20.1, 30], [30.1, 48], [35, 45]]
   ends: [45, decision, fold]
+- name: the timeline that opens the countdown's module
+  turn: {time_bank_seconds: 10}
+  steps:
+    - [5, publish, table.paused, {}]
+    - [10, publish, table.resumed, {}]
+    - [10, receive, seat.changed, {trigger: table.resumed, to: acting, until: 25, act_by: 38}]
+    - [25, receive, seat.changed, {to: time_bank, until: 35, act_by: 38}]
+    - [35, receive, seat.changed, {until: 38, act_by: 63}]
+    - [38, receive, seat.changed, {to: disconnection_grace, until: 63, act_by: 63}]
+    - [49, receive, seat.changed, {time: 45, to: returned, until: 55, act_by: 55}]
+    - [55, receive, decision.made, {}]
+  shows: [[0, 20], [5, null], [10, 25], [25, 35], [35, 63], [49, 59]]
+  ends: [59, decision, fold]
 - name: a pause and an extension are shown once
   steps:
     - [5, publish, table.paused, {}]

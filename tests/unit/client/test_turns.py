@@ -12,7 +12,15 @@ from unittest.mock import Mock
 
 import pytest
 
-from seatwarden_client import Outcome, TableState, UnavailableError, _turns, events, outputs
+from seatwarden_client import (
+    Outcome,
+    TableState,
+    UnavailableError,
+    _countdown,
+    _turns,
+    events,
+    outputs,
+)
 from tests.simulation.loop import SimLoop
 from tests.support.clients import FALLBACK_CASES, to_model
 
@@ -37,9 +45,10 @@ def loop(monkeypatch: pytest.MonkeyPatch) -> Iterator[SimLoop]:
     """Provide a loop whose virtual time is also the client's monotonic and wall clock."""
     ticks = count()
     with closing(SimLoop(random.Random(0), fifo=True, max_steps=100_000)) as loop:
-        # A real clock has always passed a timer's time when it fires.
-        monkeypatch.setattr(_turns, "monotonic", lambda: loop.time() + next(ticks) * 1e-7)
-        monkeypatch.setattr(_turns, "datetime", Mock(now=lambda _: START + timedelta(0, now())))
+        for module in (_countdown, _turns):
+            # A real clock has always passed a timer's time when it fires.
+            monkeypatch.setattr(module, "monotonic", lambda: loop.time() + next(ticks) * 1e-7)
+            monkeypatch.setattr(module, "datetime", Mock(now=lambda _: START + timedelta(0, now())))
         yield loop
         assert loop.problems == []
 

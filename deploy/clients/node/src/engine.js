@@ -36,7 +36,7 @@ export class Engine extends Client {
       event: structuredClone(event),
       outcome: turn.result.promise,
       get deadline() {
-        return turn.deadline;
+        return turn.countdown.date;
       },
       act: (action, more) => {
         const outcome = { by: 'player', ...checkCall('act', { action }, more) };

@@ -1,16 +1,15 @@
-// The open turns of an engine, their countdowns, and the timeout that ends them if the service does not.
+// The open turns of an engine, and the queries, decisions and fallbacks that end them.
 // Neither a decision nor a fallback ends a turn before its countdown does. The service's messages may be
 // late, out of order, or older than the engine's own events, so a decision is held until then.
 // Times are on the monotonic clock. A pause moves all of a turn's times when it ends.
+import { Countdown, JITTER_MS, now } from './countdown.js';
 import { deferred, describe } from './errors.js';
 
 const OVERDUE_MS = 500; // How late a message may be before the table is queried.
 const QUERY_MS = 1000; // With OVERDUE_MS, the longest that a turn outlasts its fallback deadline.
-const NOTICE_MS = OVERDUE_MS + QUERY_MS; // The least time that remains when a countdown is shortened.
 const RECHECK_MS = 2000;
 const MAX_QUERIES = 8; // If this many are unanswered, only a fallback is worth another.
 const MAX_TIMER_MS = 2 ** 31 - 1;
-const MIN_CHANGE_MS = 250; // A smaller move of a countdown comes from latency or the hosts' clocks.
 const SAMPLE_MS = 100;
 const STALL_MS = 500; // A longer lag is a stall.
 const MAX_CATCH_UP_MS = 15_000;
@@ -20,13 +19,11 @@ const MAX_FALLBACK_WAIT_MS = 60_000;
 // How late a decision may be after `act_by`. A cut-off player's turn uses the whole allowance, so without
 // this margin a slow worker would turn their all-in protection into a fold.
 const MARGIN_MS = 15_000;
-const OWN_TIME = ['acting', 'discarding', 'time_bank'];
 const GIVEN_UP = ['failed', 'expired']; // The policy covers such a turn, so it keeps its allowance.
 const FORCED_ACTIONS = { bring_in: 'post', draw: 'stand_pat' };
 
 export const CANCELLED = Object.freeze({ by: 'cancelled' });
 
-const now = () => performance.now();
 const toMonotonic = (time, reference = Date.now()) => now() + (new Date(time) - new Date(reference));
 
 export const idsOf = ({ table_id, seat, hand_id, turn_id }) => ({ table_id, seat, hand_id, turn_id });
@@ -63,6 +60,7 @@ class LoopLag {
   }
 }
 
+/** One turn: what the service has sent for it, and when to query, apply or fall back. */
 class OpenTurn {
   started = now();
   actBy = -Infinity; // The latest deadline that the service has announced.
@@ -70,26 +68,20 @@ class OpenTurn {
   moves = []; // The engine's resumes and extensions.
   movesSeen = 0; // How many of them the service is known to have applied.
   seq = 0;
-  decision; // It is held until `given`.
+  decision; // It is held until the countdown ends.
   wasEarly = false; // Whether it arrived while the countdown was running or paused.
   result = deferred();
   notified = Promise.resolve(); // The latest call of `onDeadline`.
   isOpen = true;
   isCovered = true;
-  isOverdue = false; // If so, no deadline is shown.
   wasPaused = false; // Whether the service has announced a pause that began during the turn.
   waitedMs = 0; // How long it has been kept open after the backend's stalls.
   recheckMs = RECHECK_MS;
 
   constructor(event, table, allowanceMs, start, onDeadline) {
     Object.assign(this, { event, table, allowanceMs, start, onDeadline });
-    this.bankMs = (event.time_bank_seconds ?? 0) * 1000;
-    // The end of the player's current time. The turn lasts at least until then.
-    this.given = this.started + event.turn_seconds * 1000;
-    this.ends = this.given + this.bankMs;
-    this.offered = this.given; // The same, according to the service's latest message.
-    this.until = this.given; // The end of the seat's state, when the service's next message is due.
-    this.expected = this.given; // The same, but postponed after each query.
+    this.countdown = new Countdown(event.turn_seconds * 1000, (event.time_bank_seconds ?? 0) * 1000);
+    this.messageDue = this.countdown.end; // When the service should send its next message. Each query postpones it.
   }
 
   get isPaused() {
@@ -99,9 +91,9 @@ class OpenTurn {
   /** When to apply the decision or else to fall back, which is infinite during a pause. */
   get endsAt() {
     if (this.isPaused) return Infinity;
-    if (this.decision) return this.given;
-    const allowed = this.ends + (this.isCovered ? this.allowanceMs : 0);
-    return Math.max(this.given, this.actBy + MARGIN_MS, allowed);
+    if (this.decision) return this.countdown.end;
+    const allowed = this.countdown.bankEnd + (this.isCovered ? this.allowanceMs : 0);
+    return Math.max(this.countdown.end, this.actBy + MARGIN_MS, allowed);
   }
 
   get isDecidable() {
@@ -110,14 +102,15 @@ class OpenTurn {
 
   /** When to query the table or, if no decision can come, to end the turn. */
   get dueAt() {
-    return this.isDecidable ? Math.min(this.endsAt, this.expected) + OVERDUE_MS : this.endsAt;
+    return this.isDecidable ? Math.min(this.endsAt, this.messageDue) + OVERDUE_MS : this.endsAt;
   }
 
   /** Move every time, because the engine has published an event of this type. */
   postpone(type, milliseconds) {
     this.moves.push({ type, milliseconds });
-    for (const time of ['ends', 'actBy', 'offered', 'until', 'expected']) this[time] += milliseconds;
-    this.give(this.given + milliseconds);
+    this.actBy += milliseconds;
+    this.messageDue += milliseconds;
+    this.countdown.postpone(milliseconds);
   }
 
   /** Apply a `seat.changed`, whose trigger shows which of the engine's events it includes. */
@@ -141,16 +134,8 @@ class OpenTurn {
     const actBy = toMonotonic(message.act_by ?? message.until, time) + unseenMs;
     this.actBy = Math.max(this.actBy, actBy);
     if (message.seq < this.seq) return;
-    let offered = OWN_TIME.includes(state) ? until : actBy;
-    // A buffer with no grace period after it is not shown, or it would count 2, 1, 0, 3, 2, 1, 0.
-    // But if a failure has stopped the clock, the player can use that time.
-    const wasStopped = this.isOverdue || (this.state === state && until > this.until + NOTICE_MS);
-    if (state === 'buffer' && actBy <= until + MIN_CHANGE_MS && !wasStopped) offered = Math.min(this.offered, until);
-    // "10 seconds from now" may arrive 12 seconds late. Taking its date would end the turn at once,
-    // although the player has been shown the earlier, longer countdown.
-    const limit = offered < this.offered - MIN_CHANGE_MS ? Math.max(offered + delayMs, now() + NOTICE_MS) : Infinity;
-    Object.assign(this, { state, seq: message.seq, offered, until, expected: until });
-    this.give(Math.max(Math.min(this.given, limit), offered, this.ends - this.bankMs));
+    [this.seq, this.messageDue] = [message.seq, until];
+    this.countdown.offer(state, until, actBy, delayMs);
   }
 
   /** Keep a decision until the player's time has ended. */
@@ -158,22 +143,20 @@ class OpenTurn {
     this.decision = decision;
     // If it has missed an event, it may have overtaken the announcement of the time bank.
     const isOutdated = this.movesSeen < this.moves.length || this.isPaused;
-    this.give(isOutdated ? Math.max(this.given, this.ends) : this.given);
-    this.wasEarly = this.endsAt > now() + MIN_CHANGE_MS;
+    this.countdown.extendTo(isOutdated ? this.countdown.bankEnd : this.countdown.end);
+    this.wasEarly = this.endsAt > now() + JITTER_MS;
   }
 
   /** Move on from a countdown that has run out, and return when to do so next. */
   advance(isAnswering) {
     if (this.decision) return Infinity;
     const time = now();
-    let dueAt = this.given;
-    if (!this.isDecidable) {
-      if (time >= dueAt) dueAt = this.given = this.endsAt;
-      this.isOverdue &&= time >= dueAt;
-    } else if (time >= dueAt) {
-      // Wait for the service's next message only if one is likely.
-      if (isAnswering) dueAt = Math.max(dueAt, this.until) + NOTICE_MS;
-      this.isOverdue ||= time >= dueAt;
+    let dueAt = this.countdown.end;
+    if (this.isDecidable) dueAt = this.countdown.checkOverdue(time, isAnswering);
+    else {
+      // No decision will come, so the time until the fallback is the player's too.
+      if (time >= dueAt) dueAt = this.endsAt;
+      this.countdown.extendTo(dueAt);
     }
     return time < dueAt ? dueAt : Infinity;
   }
@@ -182,11 +165,6 @@ class OpenTurn {
   findChoice() {
     const choice = this.table.choices.get(this.event.seat);
     return choice && fits({ ...choice, turn_id: undefined }, this.event) ? choice : undefined;
-  }
-
-  give(time) {
-    this.given = time;
-    this.isOverdue &&= time <= now();
   }
 }
 
@@ -291,20 +269,13 @@ export class OpenTurns {
     if (!turn.isOpen) return;
     const isTimed = !turn.isPaused && !this.#client._options.shadow;
     const advanceAt = isTimed && turn.advance(this.#client.isAnswering);
-    this.#show(turn, turn.isPaused || turn.isOverdue ? Infinity : turn.given);
+    if (turn.countdown.show(turn.isPaused)) this.#notify(turn, turn.countdown.date);
     if (!isTimed) return;
     const delay = Math.min(advanceAt, this.#querying.has(turn) ? Infinity : turn.dueAt) - now();
     turn.timer = setTimeout(() => this.#onTimer(turn), Math.min(Math.max(0, delay), MAX_TIMER_MS));
   }
 
-  #show(turn, shown) {
-    if (shown === turn.shown) return;
-    if (Math.abs(shown - turn.shown) < MIN_CHANGE_MS) {
-      turn.given = Math.max(turn.given, turn.shown);
-      return;
-    }
-    const deadline = shown === Infinity ? null : new Date(Date.now() + shown - now());
-    Object.assign(turn, { shown, deadline });
+  #notify(turn, deadline) {
     // Call the backend later, because it may use a turn that `startTurn` has yet to return.
     turn.notified = turn.notified
       .then(() => turn.isOpen && turn.onDeadline?.(deadline))
@@ -317,7 +288,7 @@ export class OpenTurns {
       else {
         await this.#queryTable(turn);
         // Unanswered queries stay in the service's queue, so ask less and less often.
-        if (turn.expected < now()) [turn.expected, turn.recheckMs] = [now() + turn.recheckMs, 2 * turn.recheckMs];
+        if (turn.messageDue < now()) [turn.messageDue, turn.recheckMs] = [now() + turn.recheckMs, 2 * turn.recheckMs];
         if (turn.isOpen && now() >= turn.endsAt + OVERDUE_MS) this.#expire(turn);
       }
     }
@@ -344,7 +315,7 @@ export class OpenTurns {
       if (!this.#unqueried.size) return;
       const [waiting] = this.#unqueried; // One decision was missing, so others may be.
       this.#unqueried.delete(waiting);
-      waiting.expected = -Infinity;
+      waiting.messageDue = -Infinity;
       this.#onTimer(waiting);
       return;
     }
@@ -352,8 +323,9 @@ export class OpenTurns {
     if (reply.data.paused && !turn.isPaused) {
       this.#client._log('warn', `Table ${table_id} is paused, but not by this engine: resume it`);
       if (!turn.wasPaused) return; // Nobody would end an older pause, which `recover` missed.
-      turn.actBy = Math.max(turn.actBy, now() + turn.event.turn_seconds * 1000 + turn.bankMs + turn.allowanceMs);
-      turn.isOverdue = true;
+      const longestMs = turn.event.turn_seconds * 1000 + turn.countdown.bankMs + turn.allowanceMs;
+      turn.actBy = Math.max(turn.actBy, now() + longestMs);
+      turn.countdown.isOverdue = true;
     } else {
       turn.announce(state.state, state, reply.time);
     }
@@ -372,7 +344,7 @@ export class OpenTurns {
     const waitMs = Math.min(this.#lag.catchUpMs(), limitMs - turn.waitedMs);
     if (waitMs > 0) {
       turn.waitedMs += waitMs;
-      turn.give(now() + waitMs);
+      turn.countdown.extendTo(now() + waitMs);
     } else if (turn.decision) this.#apply(turn);
     else this.#fallBack(turn);
   }

@@ -1,4 +1,4 @@
-"""The open turns of an engine, their countdowns, and the timeout that ends them.
+"""The open turns of an engine, and the queries, decisions and fallbacks that end them.
 
 Neither a decision nor a fallback ends a turn before its countdown does. The service's messages may
 be late, out of order, or older than the engine's own events, so a decision is held until then.
@@ -12,13 +12,14 @@ import math
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from time import monotonic
 from typing import Literal, NamedTuple
 
 from seatwarden_client import events, outputs
 from seatwarden_client._backend import Backend
 from seatwarden_client._connection import log
+from seatwarden_client._countdown import JITTER_SECONDS, Countdown
 from seatwarden_client._publisher import Publisher
 from seatwarden_client.errors import ClientError
 
@@ -26,11 +27,7 @@ OVERDUE_SECONDS = 0.5
 """How late a message may be before the table is queried."""
 QUERY_SECONDS = 1
 """With `OVERDUE_SECONDS`, the longest that a turn outlasts its fallback deadline."""
-NOTICE_SECONDS = OVERDUE_SECONDS + QUERY_SECONDS
-"""The least time that remains when a countdown is shortened."""
 RECHECK_SECONDS = 2
-JITTER_SECONDS = 0.25
-"""A countdown ignores smaller changes."""
 MAX_QUERIES = 8
 """If this many are unanswered, the service is busy, and only a fallback is worth another."""
 SAMPLE_SECONDS = 0.1
@@ -139,18 +136,16 @@ class _Move(NamedTuple):
 
 
 class OpenTurn:
-    """One turn's deadlines.
+    """One turn: what the service has sent for it, and when to query, apply or fall back.
 
     Attributes:
+        countdown: The player's time.
         allowance: The most that the policy can add after the turn and the time bank.
-        ends: When the turn and the time bank end.
         act_by: The latest deadline that the service has announced.
-        expected: When the service should send its next message.
-        given: When the time that the player currently has ends. The turn lasts at least until then.
-        countdown: `given` as a date, or `None` during a pause and while the service is overdue.
+        message_due: When the service should send its next message. Each query postpones it.
         moves: The engine's resumes and extensions.
         moves_seen: How many of them the service is known to have applied.
-        decision: The service's decision, which is held until `given`.
+        decision: The service's decision, which is held until the countdown ends.
         was_early: Whether it arrived while the countdown was running or paused.
         reason: Why a fallback would apply. Unless it is `unavailable`, no decision will come.
         was_paused: Whether the service has announced a pause that began during the turn.
@@ -167,12 +162,9 @@ class OpenTurn:
         self.event = event
         self.allowance = allowance
         self.started = monotonic()
-        self._bank: float = getattr(event, "time_bank_seconds", 0)
-        self.ends = self.started + event.turn_seconds + self._bank
+        self.countdown = Countdown(event.turn_seconds, getattr(event, "time_bank_seconds", 0))
         self.act_by = -math.inf
-        self.expected = self.given = self._offered = self._until = self.ends - self._bank
-        self.countdown: datetime | None = None
-        self.paused_at: float | None = None
+        self.message_due = self.countdown.end
         self.moves: list[_Move] = []
         self.moves_seen = 0
         self.decision: outputs.Decision | None = None
@@ -184,21 +176,19 @@ class OpenTurn:
         self.changed = asyncio.Event()
         self.outcome: asyncio.Future[Outcome] = asyncio.Future()
         self._is_answering = is_answering
-        self._state, self._seq = "", 0
-        self._is_overdue = False
-        self._shown = math.inf
+        self._seq = 0
         self._moved = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
 
     @property
     def deadline(self) -> float:
         """When to apply the decision or else to fall back, which is infinite during a pause."""
-        if self.paused_at is not None:
+        if self.countdown.is_paused:
             return math.inf
         if self.decision:
-            return self.given
-        allowed = self.ends + (self.allowance if self.is_covered else 0)
-        return max(self.given, self.act_by + MARGIN_SECONDS, allowed)
+            return self.countdown.end
+        allowed = self.countdown.bank_end + (self.allowance if self.is_covered else 0)
+        return max(self.countdown.end, self.act_by + MARGIN_SECONDS, allowed)
 
     @property
     def awaits_decision(self) -> bool:
@@ -208,12 +198,10 @@ class OpenTurn:
     def postpone(self, name: str, seconds: float) -> None:
         """Move every time, because the engine has published an event of this name."""
         self.moves.append(_Move(name, seconds))
-        self.ends += seconds
         self.act_by += seconds
-        self.expected += seconds
-        self._until += seconds
-        self._offered += seconds
-        self.give(self.given + seconds)
+        self.message_due += seconds
+        self.countdown.postpone(seconds)
+        self.update()
 
     def observe_change(self, change: outputs.SeatChanged) -> None:
         """Apply a `seat.changed`, whose trigger shows which of the engine's events it includes."""
@@ -246,38 +234,25 @@ class OpenTurn:
         until = _to_monotonic(times.until, now) + unseen
         act_by = _to_monotonic(times.act_by or times.until, now) + unseen
         self.act_by = max(self.act_by, act_by)
-        if times.seq < self._seq:
-            return
-        if state in ("acting", "discarding", "time_bank"):
-            offered = until
-        elif state != "buffer" or act_by > until + JITTER_SECONDS:
-            offered = act_by
-        elif self._is_overdue or (self._state == state and until > self._until + NOTICE_SECONDS):
-            offered = until  # A failure has stopped the clock, and the player can use that time.
-        else:  # The buffer only waits for messages in transit, so it is not the player's time.
-            offered = min(self._offered, until)
-        given = self.given
-        if offered < self._offered - JITTER_SECONDS:
-            # "10 seconds from now" may arrive 12 seconds late. Taking its date would end the turn
-            # at once, although the player has been shown the earlier, longer countdown.
-            given = min(given, max(offered + delay, monotonic() + NOTICE_SECONDS))
-        self._state, self._seq, self._offered = state, times.seq, offered
-        self._until = self.expected = until
-        self.give(max(given, offered, self.ends - self._bank))
+        if times.seq >= self._seq:
+            self._seq, self.message_due = times.seq, until
+            self.countdown.offer(state, until, act_by, delay)
+            self.update()
 
     def hold(self, decision: outputs.Decision) -> None:
         """Keep a decision until the player's time has ended."""
         self.decision = decision
         # If it has missed an event, it may have overtaken the announcement of the time bank.
-        is_outdated = self.moves_seen < len(self.moves) or self.paused_at is not None
-        self.give(max(self.given, self.ends) if is_outdated else self.given)
+        is_outdated = self.moves_seen < len(self.moves) or self.countdown.is_paused
+        self.countdown.extend_to(self.countdown.bank_end if is_outdated else self.countdown.end)
+        self.update()
         self.was_early = self.deadline > monotonic() + JITTER_SECONDS
 
     def await_resume(self) -> None:
         """Wait for another process to end its pause, which the service will announce."""
-        longest = self.event.turn_seconds + self._bank + self.allowance
+        longest = self.event.turn_seconds + self.countdown.bank_seconds + self.allowance
         self.act_by = max(self.act_by, monotonic() + longest)
-        self._is_overdue = True
+        self.countdown.is_overdue = True
         self.update()
 
     def update(self) -> None:
@@ -288,37 +263,24 @@ class OpenTurn:
         if self.outcome.done():
             self._moved.set()
             return
-        date, now = datetime.now(UTC), monotonic()
-        if self._is_answering and self.paused_at is None and not self.decision:
-            due = self.given
-            if not self.awaits_decision:
-                due = self.given = self.deadline if now >= due else due
-                self._is_overdue &= now >= due
-            elif now >= due:  # Wait for the service's next message only if one is likely.
-                due = max(due, self._until) + NOTICE_SECONDS if self._is_answering() else due
-                self._is_overdue |= now >= due
+        countdown, now = self.countdown, monotonic()
+        if self._is_answering and not countdown.is_paused and not self.decision:
+            if self.awaits_decision:
+                due = countdown.check_overdue(now, is_answering=self._is_answering())
+            else:  # No decision will come, so the time until the fallback is the player's too.
+                due = self.deadline if now >= countdown.end else countdown.end
+                countdown.extend_to(due)
             if now < due:
                 self._timer = asyncio.get_running_loop().call_later(due - now, self.update)
-        shown = math.inf if self._is_overdue or self.paused_at is not None else self.given
-        if not math.isclose(shown, self._shown, rel_tol=0, abs_tol=JITTER_SECONDS):
-            self._shown = shown
-            self.countdown = None if shown == math.inf else date + timedelta(seconds=shown - now)
+        if countdown.show():
             self._moved.set()
-        elif shown < math.inf:
-            self.given = max(self.given, self._shown)
-
-    def give(self, time: float) -> None:
-        """Set the end of the player's time."""
-        self.given = time
-        self._is_overdue &= time <= monotonic()
-        self.update()
 
     async def follow(self, on_deadline: Callable[[datetime | None], Awaitable[object]]) -> None:
         """Pass on the countdown and its changes until the turn ends."""
         while not self.outcome.done():
             self._moved.clear()
             try:
-                await on_deadline(self.countdown)
+                await on_deadline(self.countdown.date)
             except Exception:  # noqa: BLE001 - the backend's code
                 log.exception("on_deadline failed in turn %s", self.event.turn_id)
             await self._moved.wait()
@@ -376,7 +338,7 @@ class OpenTurns:
         table = self._table(event.table_id)
         turn = OpenTurn(event, self._allowance(event), self._is_answering)
         table.turns[event.seat] = turn
-        turn.paused_at = table.paused_at
+        turn.countdown.paused_at = table.paused_at
         turn.update()
         if not self._shadow:
             self._lag.start()
@@ -474,10 +436,10 @@ class OpenTurns:
         recheck_seconds = RECHECK_SECONDS
         while not turn.outcome.done():
             turn.changed.clear()
-            is_decidable = turn.awaits_decision and turn.paused_at is None
+            is_decidable = turn.awaits_decision and not turn.countdown.is_paused
             due = turn.deadline
             if is_decidable:
-                due = min(due, turn.expected) + OVERDUE_SECONDS
+                due = min(due, turn.message_due) + OVERDUE_SECONDS
             if monotonic() < due:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(None if due == math.inf else due - monotonic()):
@@ -486,8 +448,8 @@ class OpenTurns:
             if is_decidable:
                 await self._query_table(turn)
                 # Unanswered queries stay in the service's queue, so ask less and less often.
-                if turn.expected < monotonic():
-                    turn.expected = monotonic() + recheck_seconds
+                if turn.message_due < monotonic():
+                    turn.message_due = monotonic() + recheck_seconds
                     recheck_seconds *= 2
             if not is_decidable or monotonic() >= turn.deadline + OVERDUE_SECONDS:
                 await self._expire(turn)
@@ -514,11 +476,11 @@ class OpenTurns:
             self._receive_decision(turn, state.decision)
             if self._unqueried:  # One decision was missing, so others may be.
                 del self._unqueried[waiting := next(iter(self._unqueried))]
-                waiting.expected = -math.inf
+                waiting.message_due = -math.inf
                 waiting.changed.set()
             return
         turn.moves_seen = max(turn.moves_seen, moves)
-        if table.paused and turn.paused_at is None:
+        if table.paused and not turn.countdown.is_paused:
             log.warning("table %s is paused, but not by this engine; resume it", table_id)
             if turn.was_paused:  # Nobody would end an older pause, which `recover` missed.
                 turn.await_resume()
@@ -543,7 +505,8 @@ class OpenTurns:
         limit = MAX_DECISION_WAIT_SECONDS if turn.decision else MAX_FALLBACK_WAIT_SECONDS
         if (seconds := min(self._lag.catch_up_seconds(), limit - turn.waited)) > 0:
             turn.waited += seconds
-            turn.give(monotonic() + seconds)
+            turn.countdown.extend_to(monotonic() + seconds)
+            turn.update()
         elif turn.decision:
             self._apply(turn, turn.decision)
         else:
@@ -648,14 +611,14 @@ def _choose(table: _Table, event: events.CardChosen, confirmation: asyncio.Futur
 def _pause(table: _Table, time: float) -> None:
     table.paused_at = time if table.paused_at is None else min(time, table.paused_at)
     for turn in table.turns.values():
-        turn.paused_at = table.paused_at
+        turn.countdown.paused_at = table.paused_at
         turn.update()
 
 
 def _resume(table: _Table) -> None:
     if table.paused_at is not None:
         for turn in table.turns.values():
-            turn.paused_at = None
+            turn.countdown.paused_at = None
             seconds = monotonic() - max(table.paused_at, turn.started)
             turn.postpone(events.TableResumed.name, seconds)
     table.paused_at = None

@@ -55,7 +55,7 @@ class Turn:
         or refused turn, it then becomes the time of the fallback. No decision or fallback ends the
         turn before it.
         """
-        return self._state.countdown
+        return self._state.countdown.date
 
     def act(
         self,

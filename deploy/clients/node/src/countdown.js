@@ -1,0 +1,96 @@
+// The countdown that a player sees, before whose end no decision or fallback ends their turn.
+//
+// This turn has 20 seconds and a time bank of 10. The player disconnects, and returns at 45 s, which
+// under this policy leaves them 10 seconds. Each row gives the times that change:
+//
+//     at  event                            bankEnd   stateEnd   offeredEnd   end   shownEnd
+//      0  the turn starts                       30         20           20    20         20
+//      5  the engine pauses                                                            none
+//     10  the engine resumes                    35         25           25    25         25
+//     25  time_bank until 35                               35           35    35         35
+//     35  buffer until 38, act_by 63                       38           63    63         63
+//     38  disconnection_grace until 63                     63
+//     49  returned until 55, sent at 45                    55           55    59         59
+//     55  the decision arrives
+//
+// The message that shortens the countdown is 4 seconds late, so the player gets their 10 seconds from
+// its arrival, and the decision is held until 59 s. Had none come, the service would have been overdue
+// at 60.5 s, and no countdown would be shown.
+//
+// In the code, times are in milliseconds on the monotonic clock.
+
+const NOTICE_MS = 1500; // The least time that remains when a countdown is shortened, and how late the service may be.
+const OWN_TIME = ['acting', 'discarding', 'time_bank'];
+export const JITTER_MS = 250; // A countdown ignores smaller changes, which come from latency or the hosts' clocks.
+
+export const now = () => performance.now();
+
+/** Combines the engine's pauses and extensions with the deadlines that the service announces. */
+export class Countdown {
+  end; // When the time that the player currently has ends. The turn lasts at least until then.
+  bankEnd; // When the turn's timer and the time bank have both run out.
+  isOverdue = false; // Whether the service's next deadline is late. If so, none is shown.
+  date; // What the player is shown, or null.
+  #state;
+  #stateEnd; // When the seat leaves that state, and so when the service's next message is due.
+  #offeredEnd; // When the player's time ends according to the service's latest message.
+  #shownEnd; // `date` on the monotonic clock, or Infinity if there is none.
+
+  constructor(turnMs, bankMs) {
+    this.end = this.#stateEnd = this.#offeredEnd = now() + turnMs;
+    this.bankEnd = this.end + bankMs;
+    this.bankMs = bankMs;
+  }
+
+  /** Move every time, for an extension or at the end of a pause. */
+  postpone(milliseconds) {
+    this.bankEnd += milliseconds;
+    this.#stateEnd += milliseconds;
+    this.#offeredEnd += milliseconds;
+    this.extendTo(this.end + milliseconds);
+  }
+
+  /** Give the player at least until a time. */
+  extendTo(time) {
+    this.end = Math.max(this.end, time);
+    this.isOverdue &&= this.end <= now();
+  }
+
+  /** Apply the service's latest message, which took `delayMs` to arrive. */
+  offer(state, until, actBy, delayMs) {
+    let offered = OWN_TIME.includes(state) ? until : actBy;
+    // A buffer with no grace period after it is not shown, or it would count 2, 1, 0, 3, 2, 1, 0.
+    // But if a failure has stopped the clock, the player can use that time.
+    const wasStopped = this.isOverdue || (this.#state === state && until > this.#stateEnd + NOTICE_MS);
+    if (state === 'buffer' && actBy <= until + JITTER_MS && !wasStopped) offered = Math.min(this.#offeredEnd, until);
+    if (offered < this.#offeredEnd - JITTER_MS) {
+      // "10 seconds from now" may arrive 12 seconds late. Taking its date would end the turn at once,
+      // although the player has been shown the earlier, longer countdown.
+      this.end = Math.min(this.end, Math.max(offered + delayMs, now() + NOTICE_MS));
+    }
+    [this.#state, this.#stateEnd, this.#offeredEnd] = [state, until, offered];
+    this.extendTo(Math.max(offered, this.bankEnd - this.bankMs));
+  }
+
+  /** Set `isOverdue` if the service's next message is late. Return when to check again. */
+  checkOverdue(time, isAnswering) {
+    let dueAt = this.end;
+    // Wait for the message only if one is likely.
+    if (time >= dueAt && isAnswering) dueAt = Math.max(dueAt, this.#stateEnd) + NOTICE_MS;
+    this.isOverdue ||= time >= dueAt;
+    return dueAt;
+  }
+
+  /** Bring `date` up to date, and return whether it has changed. */
+  show(isPaused) {
+    const end = isPaused || this.isOverdue ? Infinity : this.end;
+    if (end === this.#shownEnd) return false;
+    if (Math.abs(end - this.#shownEnd) < JITTER_MS) {
+      this.end = Math.max(end, this.#shownEnd); // The player still sees the old end, which may be the later one.
+      return false;
+    }
+    this.#shownEnd = end;
+    this.date = end === Infinity ? null : new Date(Date.now() + end - now());
+    return true;
+  }
+}

@@ -1,0 +1,111 @@
+"""The countdown that a player sees, before whose end no decision or fallback ends their turn.
+
+This turn has 20 seconds and a time bank of 10. The player disconnects, and returns at 45 s, which
+under this policy leaves them 10 seconds. Each row gives the times that change:
+
+    at  event                           bank_end  state_end  offered_end   end  shown_end
+     0  the turn starts                       30         20           20    20         20
+     5  the engine pauses (paused_at)                                                none
+    10  the engine resumes                    35         25           25    25         25
+    25  time_bank until 35                               35           35    35         35
+    35  buffer until 38, act_by 63                       38           63    63         63
+    38  disconnection_grace until 63                     63
+    49  returned until 55, sent at 45                    55           55    59         59
+    55  the decision arrives
+
+The message that shortens the countdown is 4 seconds late, so the player gets their 10 seconds from
+its arrival, and the decision is held until 59 s. Had none come, the service would have been overdue
+at 60.5 s, and no countdown would be shown.
+
+Times are in seconds on the monotonic clock.
+"""
+
+import math
+from datetime import UTC, datetime, timedelta
+from time import monotonic
+
+NOTICE_SECONDS = 1.5
+"""The least time that remains when a countdown is shortened, and how late the service may be."""
+JITTER_SECONDS = 0.25
+"""A countdown ignores smaller changes, which come from latency or the hosts' clocks."""
+
+
+class Countdown:
+    """Combines the engine's pauses and extensions with the deadlines that the service announces.
+
+    Attributes:
+        end: When the time that the player currently has ends. The turn lasts at least until then.
+        bank_end: When the turn's timer and the time bank have both run out.
+        paused_at: When the engine paused the table, if it is paused.
+        is_overdue: Whether the service's next deadline is late. If so, none is shown.
+        date: What the player is shown.
+    """
+
+    def __init__(self, turn_seconds: float, bank_seconds: float) -> None:
+        self.end = monotonic() + turn_seconds
+        self.bank_end = self.end + bank_seconds
+        self.bank_seconds = bank_seconds
+        self.paused_at: float | None = None
+        self.is_overdue = False
+        self.date: datetime | None = None
+        self._state = ""
+        self._state_end = self.end
+        """When the seat leaves `_state`, and so when the service's next message is due."""
+        self._offered_end = self.end
+        """When the player's time ends according to the service's latest message."""
+        self._shown_end = math.inf
+        """`date` on the monotonic clock, or infinity if there is none."""
+
+    @property
+    def is_paused(self) -> bool:
+        """Whether the engine has paused the table."""
+        return self.paused_at is not None
+
+    def postpone(self, seconds: float) -> None:
+        """Move every time, for an extension or at the end of a pause."""
+        self.bank_end += seconds
+        self._state_end += seconds
+        self._offered_end += seconds
+        self.extend_to(self.end + seconds)
+
+    def extend_to(self, time: float) -> None:
+        """Give the player at least until a time."""
+        self.end = max(self.end, time)
+        self.is_overdue &= self.end <= monotonic()
+
+    def offer(self, state: str, until: float, act_by: float, delay: float) -> None:
+        """Apply the service's latest message, which took `delay` seconds to arrive."""
+        if state in ("acting", "discarding", "time_bank"):
+            offered = until
+        elif state != "buffer" or act_by > until + JITTER_SECONDS:
+            offered = act_by
+        elif self.is_overdue or (self._state == state and until > self._state_end + NOTICE_SECONDS):
+            offered = until  # A failure has stopped the clock, and the player can use that time.
+        else:  # The buffer only waits for messages in transit, so it is not the player's time.
+            offered = min(self._offered_end, until)
+        if offered < self._offered_end - JITTER_SECONDS:
+            # "10 seconds from now" may arrive 12 seconds late. Taking its date would end the turn
+            # at once, although the player has been shown the earlier, longer countdown.
+            self.end = min(self.end, max(offered + delay, monotonic() + NOTICE_SECONDS))
+        self._state, self._state_end, self._offered_end = state, until, offered
+        self.extend_to(max(offered, self.bank_end - self.bank_seconds))
+
+    def check_overdue(self, now: float, *, is_answering: bool) -> float:
+        """Set `is_overdue` if the service's next message is late. Return when to check again."""
+        due = self.end
+        if now >= due and is_answering:  # Wait for the message only if one is likely.
+            due = max(due, self._state_end) + NOTICE_SECONDS
+        self.is_overdue |= now >= due
+        return due
+
+    def show(self) -> bool:
+        """Bring `date` up to date, and return whether it has changed."""
+        end = math.inf if self.is_overdue or self.is_paused else self.end
+        if math.isclose(end, self._shown_end, rel_tol=0, abs_tol=JITTER_SECONDS):
+            if end < math.inf:  # The player still sees the old end, which may be the later one.
+                self.end = max(end, self._shown_end)
+            return False
+        self._shown_end, self.date = end, None
+        if end < math.inf:
+            self.date = datetime.now(UTC) + timedelta(seconds=end - monotonic())
+        return True
