@@ -2,11 +2,12 @@
 
 import asyncio
 import gc
+import json
 
 import pytest
 from aio_pika.abc import AbstractChannel
 
-from actors.broker.topology import GATEWAY_EVENTS
+from actors.broker.topology import DECISIONS, GATEWAY_EVENTS
 from seatwarden_client import AccessDeniedError, Engine, Gateway
 from tests.conftest import Broker
 from tests.support.clients import until, watch
@@ -23,6 +24,38 @@ async def test_silent_broker_is_given_as_the_cause(url: str, proxy: Proxy) -> No
     proxy.blackhole()
     async with Gateway(url) as gateway:
         assert str(gateway.last_error).partition(": ")[2]
+
+
+async def test_start_does_not_wait_for_each_silent_node(
+    url: str, proxy: Proxy, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("seatwarden_client._connection.CONNECT_TIMEOUT_SECONDS", 600)
+    proxy.blackhole()
+    async with (
+        asyncio.timeout(30),
+        Gateway(["amqp://127.0.0.1:1", url], drain_seconds=0) as gateway,
+    ):
+        watch(gateway, "p1").join("t1", 1)
+        assert gateway.pending
+
+
+async def test_failing_consumer_leaves_the_publisher_connected(
+    url: str,
+    channel: AbstractChannel,
+    caplog: pytest.LogCaptureFixture,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """A new publishing connection would be a gap, after which a gateway sends another reset."""
+    monkeypatch.setattr("seatwarden_client.gateway.LATE_SECONDS", 600)
+    await channel.exchange_delete(DECISIONS)
+    queue = await channel.declare_queue("events", durable=True)
+    await queue.bind(GATEWAY_EVENTS, "#")
+    types: list[str] = []
+    async with asyncio.timeout(60), Gateway(url), queue.iterator(no_ack=True) as incoming:
+        while types.count("seatwarden.gateway.heartbeat.v1") < 3:
+            types.append(json.loads((await anext(incoming)).body)["type"])
+    assert types.count("seatwarden.gateway.reset.v1") == 1
+    assert "NOT_FOUND" in caplog.text
 
 
 async def test_closing_leaves_nothing_behind(

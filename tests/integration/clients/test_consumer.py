@@ -9,13 +9,8 @@ import pytest
 from aio_pika import Message
 from aio_pika.abc import AbstractChannel
 
-from actors.broker.topology import DECISIONS, ENGINE_EVENTS
-from seatwarden_client import (
-    Engine,
-    OutputEvent,
-    TableClosed,
-    _consumer,
-)
+from actors.broker.topology import DECISIONS
+from seatwarden_client import Engine, OutputEvent, _consumer
 from tests.support.clients import until
 from tests.support.rabbitmq.proxy import Proxy
 
@@ -166,13 +161,12 @@ async def test_deleted_queue_is_declared_again(
     url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
 ) -> None:
     handler = Handler()
-    async with Engine(url, on_event=handler) as engine:
-        await (await channel.declare_queue(exclusive=True)).bind(ENGINE_EVENTS, "#")
+    async with Engine(url, on_event=handler), asyncio.timeout(60):
         await channel.queue_delete(QUEUE)
         await until(lambda: "cancelled the consumer" in caplog.text)
-        await engine.publish(TableClosed(table_id="t1"))  # Confirmed after the reconnect.
-        await send(channel, "a")
-        await handler.wait_for("a")
+        while not handler.finished:  # It is lost until the queue is bound again.
+            await send(channel, "a")
+            await asyncio.sleep(0.05)
 
 
 async def test_unhandled_refusal_is_logged(

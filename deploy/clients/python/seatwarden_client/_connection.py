@@ -7,12 +7,13 @@ use a plain connection instead of the transparent recovery of `aio_pika.connect_
 import asyncio
 import logging
 import random
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
+from contextlib import asynccontextmanager
 from typing import Any, NoReturn, TypeVar
 from urllib.parse import parse_qs, unquote, urlsplit
 
 import aio_pika
-from aio_pika.abc import AbstractChannel, AbstractConnection
+from aio_pika.abc import AbstractChannel
 from aio_pika.exceptions import (
     CONNECTION_EXCEPTIONS,
     AuthenticationError,
@@ -73,14 +74,12 @@ class Tasks:
 
 
 class Link:
-    """One connection, its publishing channel, and the first error that made it unusable."""
+    """The only channel of a connection, and the first error that made it unusable."""
 
-    def __init__(
-        self, connection: AbstractConnection, channel: AbstractChannel, user: str | None
-    ) -> None:
-        self.connection = connection
+    def __init__(self, url: str, channel: AbstractChannel) -> None:
+        self.url = url
         self.channel = channel
-        self.user = user
+        self.user = unquote(urlsplit(url).username or "") or None
         self._error: asyncio.Future[BaseException] = asyncio.Future()
         channel.close_callbacks.add(lambda _, error: self.fail(error))
 
@@ -99,8 +98,25 @@ class Link:
         raise await self._error
 
 
+@asynccontextmanager
+async def open_link(url: str, name: str) -> AsyncIterator[Link]:
+    """Open a connection, under a name that the broker shows to operators."""
+    connection = await aio_pika.connect(
+        url,
+        timeout=CONNECT_TIMEOUT_SECONDS,
+        client_properties={"connection_name": f"seatwarden client {name}"},
+    )
+    async with connection:
+        async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
+            link = Link(url, await connection.channel(on_return_raises=True))
+        try:
+            yield link
+        finally:
+            link.fail(None)
+
+
 class Connector:
-    """Opens a link to the next URL whenever the previous one fails.
+    """Opens a publishing link to the next URL whenever the previous one fails.
 
     Attributes:
         source: The client's source, once it has been opened.
@@ -131,40 +147,43 @@ class Connector:
             denials = 0
             for url in self.urls:
                 try:
-                    await self._connect(url, use_link)
+                    async with open_link(url, self.source) as link:
+                        await use_link(link)
                 except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - retried
                     raise_if_cancelled()
-                    reason = _denial_reason(url, error)
-                    # A wrong virtual host looks the same as one that is stopped or full.
-                    denials += reason is not None and not isinstance(error, InvalidFrameError)
-                    # Later, a refusal proves nothing: a node with a full disk refuses any password.
-                    if denials == len(self.urls) and not self.settled.is_set():
-                        self.denial = AccessDeniedError(reason)
+                    denials += self.settle_unless_denied(url, error)
+                    if denials == len(self.urls):
+                        self.denial = AccessDeniedError(_denial_reason(url, error))
                         self.settled.set()
                         return
-                    expected = isinstance(error, (*CONNECTION_EXCEPTIONS, asyncio.CancelledError))
-                    detail = str(error) or ("the broker did not answer" if expected else "")
-                    description = reason or f"{type(error).__name__}: {detail}"
-                    self.report(description, None if expected else error)
-            self.settled.set()
+                    self.report(*describe(url, error))
             await self._backoff.sleep()
 
-    async def _connect(self, url: str, use_link: Callable[[Link], Awaitable[None]]) -> None:
-        connection = await aio_pika.connect(
-            url,
-            timeout=CONNECT_TIMEOUT_SECONDS,
-            client_properties={"connection_name": f"seatwarden client {self.source}"},
-        )
-        async with connection:
-            async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
-                channel = await connection.channel(on_return_raises=True)
-            await use_link(Link(connection, channel, unquote(urlsplit(url).username or "") or None))
+    def settle_unless_denied(self, url: str, error: BaseException) -> bool:
+        """Return whether a failure is a node's denial during start-up.
+
+        Any other failure ends start-up, because waiting for each silent node in turn would keep a
+        gateway's players out. Later denials prove nothing: a node with a full disk refuses any
+        password.
+        """
+        # A wrong virtual host looks the same as one that is stopped or full.
+        if _denial_reason(url, error) is None or isinstance(error, InvalidFrameError):
+            self.settled.set()
+        return not self.settled.is_set()
 
     def report(self, description: str, traceback: BaseException | None = None) -> None:
         """Log a failure, unless it repeats the previous one."""
         if description != self.last_error:
             log.warning("%s: %s; retrying", self.source, description, exc_info=traceback)
         self.last_error = description
+
+
+def describe(url: str, error: BaseException) -> tuple[str, BaseException | None]:
+    """Describe a link's failure, and return the error too if its traceback is worth logging."""
+    expected = isinstance(error, (*CONNECTION_EXCEPTIONS, asyncio.CancelledError))
+    detail = str(error) or ("the broker did not answer" if expected else "")
+    description = _denial_reason(url, error) or f"{type(error).__name__}: {detail}"
+    return description, None if expected else error
 
 
 def _denial_reason(url: str, error: BaseException) -> str | None:

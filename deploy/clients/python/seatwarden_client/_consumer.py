@@ -11,7 +11,17 @@ from aio_pika.abc import AbstractIncomingMessage
 from aio_pika.exceptions import CONNECTION_EXCEPTIONS
 from pydantic import ValidationError
 
-from seatwarden_client._connection import Link, Tasks, log, raise_if_cancelled
+from seatwarden_client._connection import (
+    CONNECT_TIMEOUT_SECONDS,
+    Backoff,
+    Connector,
+    Link,
+    Tasks,
+    describe,
+    log,
+    open_link,
+    raise_if_cancelled,
+)
 from seatwarden_client._publisher import Role
 from seatwarden_client.outputs import OutputEvent, decode_all
 
@@ -39,9 +49,21 @@ class Consumer:
     A table's outputs are handled one at a time, and different tables concurrently. A handler's
     exception is logged. Messages are acknowledged on receipt, because no other process will read
     this queue.
+
+    It has its own connection, because RabbitMQ closes one that tries to consume a queue without a
+    leader. The client can then still publish, and gets its decisions by querying.
     """
 
-    def __init__(self, observe: Callable[[OutputEvent], None], handler: Handler | None) -> None:
+    def __init__(
+        self,
+        connector: Connector,
+        role: Role,
+        observe: Callable[[OutputEvent], None],
+        handler: Handler | None,
+    ) -> None:
+        self._connector = connector
+        self._role = role
+        self._was_bound = False
         self._observe = observe
         self._handler = handler
         self._started = asyncio.Event()
@@ -49,7 +71,38 @@ class Consumer:
         self._backlogs: dict[str, deque[OutputEvent]] = {}
         self._handlers = Tasks()
 
-    async def attach(self, link: Link, role: Role, source: str) -> None:
+    async def run(self, publishing: Link, may_publish: asyncio.Event) -> None:
+        """Consume on the node of a publishing link, and reconnect until cancelled.
+
+        Args:
+            publishing: The link. Only a denial during start-up fails it.
+            may_publish: Set at once if the queue has ever been bound, and otherwise after one
+                attempt, so that the outputs of the first events are not lost.
+        """
+        url, source = publishing.url, self._connector.source
+        backoff, last_error = Backoff(), None
+        if self._was_bound:
+            may_publish.set()
+        while True:
+            try:
+                async with open_link(url, f"{source} outputs") as link:
+                    async with asyncio.timeout(2 * CONNECT_TIMEOUT_SECONDS):  # It may be electing.
+                        await self._subscribe(link, self._role, source)
+                    backoff, last_error = Backoff(), None
+                    may_publish.set()
+                    await link.wait()
+            except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - retried
+                raise_if_cancelled()
+                if self._connector.settle_unless_denied(url, error):
+                    publishing.fail(error)
+                cause, traceback = describe(url, error)
+                if cause != last_error and not publishing.failed:
+                    log.warning("%s: no outputs: %s; retrying", source, cause, exc_info=traceback)
+                last_error = cause
+            may_publish.set()
+            await backoff.sleep()
+
+    async def _subscribe(self, link: Link, role: Role, source: str) -> None:
         """Subscribe to the queue. It may have expired during an outage, so declare it each time."""
 
         async def deliver(message: AbstractIncomingMessage) -> None:
@@ -66,8 +119,7 @@ class Consumer:
             except CONNECTION_EXCEPTIONS as error:
                 link.fail(error)
 
-        # aio-pika's close callbacks last only as long as the channel object.
-        channel = self._channel = await link.connection.channel()
+        channel = link.channel
         await channel.set_qos(prefetch_count=PREFETCH)
         queue = await channel.declare_queue(
             f"{role}.{source}",
@@ -75,7 +127,7 @@ class Consumer:
             arguments={"x-queue-type": "quorum", "x-expires": EXPIRES_MS},
         )
         await queue.bind(EXCHANGE, ("*.*.*.*." if role == "engine" else "gateway.") + token(source))
-        channel.close_callbacks.add(lambda _, error: link.fail(error))
+        self._was_bound = True
         (await channel.get_underlay_channel()).on_consumer_cancel_callbacks.add(
             lambda _: link.fail(ConnectionError("the broker cancelled the consumer"))
         )

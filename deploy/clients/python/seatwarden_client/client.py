@@ -1,4 +1,4 @@
-"""What engines and gateways share: the connection, publishing, queries and health."""
+"""What engines and gateways share: the connections, publishing, queries and health."""
 
 import asyncio
 import math
@@ -79,7 +79,10 @@ class Client:
         self._backend.check("on_event", on_event)
         self._connector = Connector(url)
         self._consumer = Consumer(
-            self._observe, (lambda event: self._backend.call(on_event, event)) if on_event else None
+            self._connector,
+            self._role,
+            self._observe,
+            (lambda event: self._backend.call(on_event, event)) if on_event else None,
         )
         self._publisher = Publisher(
             self._connector,
@@ -103,7 +106,7 @@ class Client:
         await self.close()
 
     async def start(self) -> Self:
-        """Wait for the first attempt to connect, and return the client.
+        """Wait for the first attempt to connect and to bind the queue, and return the client.
 
         It returns even if the broker or the service is down. The client retries that failure, and
         every later one, until it is closed.
@@ -178,7 +181,7 @@ class Client:
 
     @property
     def last_error(self) -> str | None:
-        """The latest failure of the broker connection, cleared by the next confirm."""
+        """The latest failure to connect or to publish, cleared by the next confirm."""
         return self._connector.last_error
 
     def publish(
@@ -253,13 +256,20 @@ class Client:
             self._observe(reply)
 
     async def _use_link(self, link: Link) -> None:
+        may_publish = asyncio.Event()
+        consuming = self._connection.start(self._consumer.run(link, may_publish))
         try:
-            async with asyncio.timeout(2 * CONNECT_TIMEOUT_SECONDS):  # A queue may be electing.
-                await self._consumer.attach(link, self._role, self.source)
-                await self._publisher.attach(link)
+            await may_publish.wait()
+            if not link.failed:
+                async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
+                    await self._publisher.attach(link)
             await link.wait()
         finally:
             link.fail(None)
+            # The consumer moves too. An isolated node would keep it connected and deliver nothing,
+            # which only a missing confirm reveals.
+            if not consuming.cancelling():
+                consuming.cancel()
             await self._publisher.detach()
 
     async def _start_role(self) -> None:
