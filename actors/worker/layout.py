@@ -42,9 +42,10 @@ class LayoutError(Exception):
 async def find(connection: Connection) -> Layout | None:
     """Count the shards that have a queue or a journal. Return None on a new broker."""
     names, shards = Layout(SLOTS), 0
-    while await connection.queue_stats(names.queue(shards)) or await streams.exists(
-        connection, names.journal(shards)
-    ):
+    # `streams.exists` takes a slow answer for a yes. On a busy broker that would add shards to the
+    # count, and the first worker would claim that number instead of its setting.
+    lookup = connection.queue_stats
+    while await lookup(names.queue(shards)) or await lookup(names.journal(shards)):
         shards += 1
     return Layout(shards) if shards else None
 

@@ -19,7 +19,7 @@ from actors.broker.topology import (
     Layout,
     Retention,
 )
-from actors.broker.transport import Exchange, Message, Queue, Topology
+from actors.broker.transport import Exchange, Message, Queue, QueueStats, Topology
 from actors.worker import layout
 from actors.worker.journal import Journal
 from actors.worker.journal.records import RECORD
@@ -125,6 +125,25 @@ async def test_number_of_shards_survives_deletions(
     assert await check(connection)
     assert await layout.find_or_create(connection, 8, DEFAULT_RETENTION) == Layout(4)
     assert await check(connection) == []
+
+
+@pytest.mark.parametrize("existing", [None, Layout(2)])
+async def test_slow_answer_is_not_counted_as_a_shard(
+    connection: MemoryConnection, existing: Layout | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    queue_stats = MemoryConnection.queue_stats
+
+    async def answer_slowly(connection: MemoryConnection, name: str) -> QueueStats | None:
+        if name in {Layout(8).journal(0), Layout(8).journal(2)}:
+            await asyncio.sleep(0.05)
+        return await queue_stats(connection, name)
+
+    if existing:
+        await apply(connection, Options(shards=existing.shards))
+    monkeypatch.setattr("actors.broker.streams.LOOKUP_SECONDS", 0.01)
+    monkeypatch.setattr(MemoryConnection, "queue_stats", answer_slowly)
+    assert await layout.find(connection) == existing
+    assert await layout.find_or_create(connection, 8, DEFAULT_RETENTION) == (existing or Layout(8))
 
 
 async def test_check_reports_different_queue_arguments(connection: MemoryConnection) -> None:
