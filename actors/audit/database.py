@@ -249,9 +249,13 @@ def _postgres_engine(url: sa.URL, *, writable: bool) -> sa.Engine:
         "keepalives_interval": "10",
         "tcp_user_timeout": "30000",
     }
+    if writable:  # After a switchover, the old primary still accepts connections as a standby.
+        defaults["target_session_attrs"] = "read-write"
     try:
         return sa.create_engine(
             url.set(drivername="postgresql+psycopg", query={**defaults, **url.query}),
+            # Behind PgBouncer, prepared statements outlive a process and clash with the next one's.
+            connect_args={"prepare_threshold": None},
             pool_pre_ping=True,
             hide_parameters=True,
             execution_options={"postgresql_readonly": not writable},

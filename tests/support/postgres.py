@@ -1,5 +1,6 @@
 """A private PostgreSQL server on the loopback interface."""
 
+import copy
 import os
 import secrets
 import shutil
@@ -87,6 +88,22 @@ class Postgres:
             process.leader.send_signal(signal.SIGQUIT)
             process.leader.wait(TIMEOUT_SECONDS)
             process.kill()
+
+    @contextmanager
+    def switched_over(self, port: int) -> Iterator[None]:
+        """Restart as a standby, and run a copy as the primary on another port."""
+        self.stop()
+        primary = copy.copy(self)
+        primary.port, primary._directory = port, self._directory / "primary"  # noqa: SLF001
+        (self._directory / "primary").mkdir()
+        subprocess.run(["/bin/cp", "-Rp", "data", "primary"], cwd=self._directory, check=True)
+        (self._directory / "data/standby.signal").touch()
+        try:
+            self.start()
+            primary.start()
+            yield
+        finally:
+            primary.stop()
 
     @contextmanager
     def frozen(self) -> Iterator[None]:
