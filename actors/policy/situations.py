@@ -118,6 +118,8 @@ class Outcome(NamedTuple):
     """The time from the end of the turn timer to the action."""
     advice: tuple[SeatAdvice, ...]
     """All advice up to and including this turn."""
+    bank_used: float = 0
+    """The time bank that this turn used."""
 
 
 # -- Deriving situations
@@ -408,7 +410,8 @@ def _play(events: Sequence[EventEntry], policy: Policy) -> list[Outcome]:
         ending = endings.get(turn_id)
         if isinstance(ending, DecisionMade):
             given = tuple(item for item in advice if item.at <= ending.at)
-            outcomes.append(Outcome(ending.action, (ending.at - timer_end) / SECOND, given))
+            seconds = (ending.at - timer_end) / SECOND
+            outcomes.append(Outcome(ending.action, seconds, given, ending.time_bank_used_ms / 1000))
         else:
             outcomes.append(Outcome(None, 0, ()))
     return outcomes

@@ -113,6 +113,30 @@ def test_a_loss_that_needs_a_circumstance_is_listed(
     )
 
 
+@pytest.mark.parametrize(
+    ("old", "verdict"),
+    [
+        ({"grace": [], "buffer_seconds": 0}, Verdict.MIXED),
+        ({"grace": [{"seconds": 20}]}, Verdict.MIXED),
+        ({"grace": [{"seconds": 50}]}, Verdict.LOSS),  # The fold comes at the same time.
+        ({"grace": [{"seconds": 90}]}, Verdict.LOSS),
+    ],
+)
+def test_using_more_time_bank_is_shown_and_is_no_plain_gain(
+    old: dict[str, Any], verdict: Verdict
+) -> None:
+    rows = impacts({**old, "time_bank_while_disconnected": "never"}, {"grace": [{"seconds": 20}]})
+    effects = {
+        (item.turn, item.stake): row.effect
+        for row in rows
+        for item in row.situations
+        if item.time_bank == 30
+    }
+    assert effects["check", "forced"].verdict is Verdict.MIXED
+    assert effects["bet", "forced"].verdict is verdict
+    assert all(re.search(r"30 s .*bank", effect.summary) for effect in effects.values())
+
+
 def test_identical_rules_have_no_table() -> None:
     assert len(invoke("policy", "diff", "relax", "relax").stdout.splitlines()) == 1
 
