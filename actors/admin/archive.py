@@ -11,6 +11,10 @@ from statecharts.base.time import SECOND, to_rfc3339
 
 MAX_LAG = 60 * SECOND
 """A working archiver stays within 20 s of the present, even if no turns are played."""
+_BUSY = (
+    "The database or this machine may be overloaded. To wait longer, use --timeout.\n"
+    "If that does not help, check the database's host, disk and log."
+)
 _SEE_ARCHIVER = (
     "Check that the archiver is running, and its log for `archive_retrying`.\n"
     "Decisions are unaffected, but recent turns cannot be explained."
@@ -23,11 +27,12 @@ async def check_archive(url: str | None, context: CheckContext) -> Finding:
         return Finding("archive", Level.OK, "not checked: SEATWARDEN_ARCHIVE_URL is not set")
     started = context.clock.now()
     try:
+        # Importing the driver can take a busy machine longer than the whole timeout.
+        archive = await start_thread(lambda: Archive(url))
         async with asyncio.timeout(context.timeout):
-            until = await start_thread(lambda: _read_covered_until(url))
+            until = await start_thread(lambda: _read_covered_until(archive))
     except TimeoutError:
-        message = f"the database did not respond in {context.timeout:g} s"
-        return Finding("archive", Level.ERROR, message, "Check the database's host, disk and log.")
+        return Finding("archive", Level.ERROR, f"not checked within {context.timeout:g} s", _BUSY)
     except ArchiveError as error:
         remedy = "Check the database, and SEATWARDEN_ARCHIVE_URL or SEATWARDEN_ARCHIVE_URL_FILE."
         return Finding("archive", Level.ERROR, str(error), remedy)
@@ -39,8 +44,8 @@ async def check_archive(url: str | None, context: CheckContext) -> Finding:
     return Finding("archive", Level.OK, f"up to date: it ends at {to_rfc3339(until)}")
 
 
-def _read_covered_until(url: str) -> int | None:
-    with Archive(url) as archive:
+def _read_covered_until(archive: Archive) -> int | None:
+    with archive:
         archive.check()
         with archive.read() as db:
             until: int | None = db.scalar(sa.select(state.c.covered_until))

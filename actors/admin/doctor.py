@@ -61,7 +61,8 @@ _GRANT_PERMISSIONS = (
 _SYNC_CLOCKS = "Synchronize the clocks of the workers, the broker and this machine with NTP."
 _SEE_LOG = "Check the broker's log."
 _BUSY = (
-    "The broker is probably overloaded: check its CPU, disk and log. To wait longer, use --timeout."
+    "The broker or this machine may be overloaded. To wait longer, use --timeout.\n"
+    "If that does not help, check the broker's CPU, disk and log."
 )
 _LOST_NODE = (
     "Run `rabbitmq-diagnostics cluster_status` to see which nodes are down or cut off, and restore"
@@ -190,10 +191,10 @@ async def _run_all(transport: Transport, context: CheckContext, deadline: float)
             blocked.append(Finding("resources", Level.ERROR, str(error), remedy))
             return []
         except ConnectError as error:  # The same login has just worked.
-            return [Finding(name, Level.ERROR, str(error), _REPAIR_NODE)]
+            return [Finding(name, Level.ERROR, f"not checked: {error}", _REPAIR_NODE)]
         except BROKER_ERRORS as error:
             remedy = _GRANT_PERMISSIONS if _ACCESS_REFUSED in str(error) else _SEE_LOG
-            return [Finding(name, Level.ERROR, str(error), remedy)]
+            return [Finding(name, Level.ERROR, f"not checked: {error}", remedy)]
 
     findings = [*chain(*await _gather(starmap(run, CHECKS.items())))]
     if blocked:
@@ -349,8 +350,12 @@ async def check_journals(connection: Connection, context: CheckContext) -> list[
         "No worker can run this shard. If the journal cannot be recovered, run\n"
         "`seatwarden topology recreate --force`. This abandons all open turns."
     )
+    missing = await topology.find_missing(connection, map(active.journal, range(active.shards)))
+    result = (
+        f"not checked: {', '.join(missing)} missing" if missing else f"{active.shards} readable"
+    )
     return [Finding("journals", Level.ERROR, error, remedy) for error in errors] or [
-        Finding("journals", Level.OK, f"{active.shards} readable")
+        Finding("journals", Level.OK, result)
     ]
 
 

@@ -34,7 +34,8 @@ class CheckContext(NamedTuple):
     """The worker configuration that the broker is checked against."""
 
     options: Options
-    policies: Policies
+    policies: Policies | None
+    """None if they could not be loaded."""
     clock: Clock
     timeout: float = TIMEOUT_SECONDS
     """The seconds allowed for all checks together."""

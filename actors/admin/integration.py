@@ -15,6 +15,7 @@ from actors.admin.findings import CheckContext, Finding, Level
 from actors.audit.ending import find_ending
 from actors.audit.facts import Event, has_no_session
 from actors.broker.streams import StreamMissingError
+from actors.broker.topology import AUDIT
 from actors.broker.transport import Connection
 from actors.shard.gateways import GatewayStatus, find_without_heartbeats
 from actors.shard.shard import ENGINE_TIMEOUT
@@ -83,6 +84,7 @@ class Traffic:
         recorded_policies: The names of the recorded turns' policies, by digest.
         defaults: The digests of those that applied because a turn named no policy.
         unreadable: The number of journals and audit records that could not be read.
+        unchecked: Why some evidence is lacking. Other checks report these causes as errors.
     """
 
     since: int
@@ -101,6 +103,7 @@ class Traffic:
     recorded_policies: dict[str, str] = field(default_factory=dict)
     defaults: set[str] = field(default_factory=set)
     unreadable: int = 0
+    unchecked: set[str] = field(default_factory=set)
 
     def add_disruptions(self, state: Record, now: int) -> None:
         """Add a shard's outages and backlog. Call this for every shard before adding evidence."""
@@ -140,10 +143,13 @@ class Traffic:
             is_held = table is not None and table.value.paused_at is not None
             if seat.turn and is_overdue and not is_held:
                 self.stuck[process_name(seat.turn.engine)].append(_subject(seat))
-        if state.owner and state.owner.reads_heartbeats:  # `check_workers` reports the others.
+        if state.owner and not state.owner.reads_heartbeats:
+            self.unchecked.add("a worker cannot read the gateways' heartbeats")
+        else:
+            changes, resets = state.changes, state.changes.resets_by_gateway()
             sessions = (session for entry in entries for session in entry.value.sessions)
             self.without_heartbeats += find_without_heartbeats(
-                sessions, state.changes.gateways, state.changes.outages, state.last_tick or 0
+                sessions, changes.gateways, resets, changes.outages, state.last_tick or 0
             )
         active = [entry for entry in entries if entry.last_arrival >= self.since]
         self.tables += len({entry.value.table_id for entry in active})
@@ -225,7 +231,6 @@ async def check_integration(connection: Connection, context: CheckContext) -> li
     if traffic is None:
         return []
     findings = [
-        *_find_other_policies(traffic, context.policies),
         *_find_refusals(traffic),
         *_find_missing_sessions(traffic),
         *_find_missing_heartbeats(traffic),
@@ -238,9 +243,13 @@ async def check_integration(connection: Connection, context: CheckContext) -> li
         message = f"journals and audit records that could not be checked: {traffic.unreadable}"
         remedy = "Resolve any journal errors above, and run the same version as the workers."
         findings.append(Finding("integration", Level.WARNING, message, remedy))
+    if traffic.unchecked:
+        message = f"not checked: {'; '.join(sorted(traffic.unchecked))}"
+        findings.append(Finding("integration", Level.OK, message))
     tables = traffic.tables
     result = f"no mistakes at {pluralize(tables, 'table')}" if tables else "not checked: no turns"
-    return [*_limit(findings)] or [Finding("integration", Level.OK, f"{result} {RECENTLY}")]
+    findings = findings or [Finding("integration", Level.OK, f"{result} {RECENTLY}")]
+    return [*_find_other_policies(traffic, context.policies), *_limit(findings)]
 
 
 async def _observe(connection: Connection, context: CheckContext) -> Traffic | None:
@@ -250,7 +259,10 @@ async def _observe(connection: Connection, context: CheckContext) -> Traffic | N
         return None
     now = context.clock.now()
     traffic, states = Traffic(now - LOOKBACK_MINUTES * 60 * SECOND), []
-    for journal in map(active.journal, range(active.shards)):
+    journals = [*map(active.journal, range(active.shards))]
+    if missing := await topology.find_missing(connection, [*journals, AUDIT]):
+        traffic.unchecked.add(f"{', '.join(missing)} missing")
+    for journal in journals:
         try:
             states.append(await topology.read_journal(connection, journal, context.policies))
         except JournalError:
@@ -289,10 +301,13 @@ def _format_seats(seats: Iterable[str]) -> str:
     return ", ".join(unique[:MAX_EXAMPLES]) + more
 
 
-def _find_other_policies(traffic: Traffic, configured: Policies) -> Iterator[Finding]:
+def _find_other_policies(traffic: Traffic, configured: Policies | None) -> Iterator[Finding]:
     def describe(digests: Iterable[str]) -> str:
         return ", ".join(sorted(f"{traffic.recorded_policies[each]} ({each})" for each in digests))
 
+    if configured is None:
+        yield Finding("policy usage", Level.OK, "not checked: the policies could not be loaded")
+        return
     default = configured.default
     if unknown := traffic.recorded_policies.keys() - configured.by_digest.keys():
         message = f"workers used policies that are not configured here: {describe(unknown)}"
@@ -305,7 +320,8 @@ def _find_other_policies(traffic: Traffic, configured: Policies) -> Iterator[Fin
         return
     remedy = (
         "Run doctor with the workers' SEATWARDEN_POLICY and SEATWARDEN_POLICIES.\n"
-        "If the workers are out of date, run `seatwarden reload` for each, or restart them."
+        "If the workers are out of date, run `seatwarden reload` for each.\n"
+        "Only a change of these settings needs a restart."
     )
     yield Finding("policy usage", Level.WARNING, message, remedy)
 

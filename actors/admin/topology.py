@@ -1,7 +1,7 @@
 """Describe, create, inspect and recreate the broker topology."""
 
 import asyncio
-from collections.abc import AsyncIterator, Collection, Iterator
+from collections.abc import AsyncIterator, Collection, Iterable, Iterator
 from typing import Any
 
 from actors.admin.formatting import format_slots
@@ -23,6 +23,7 @@ from actors.broker.transport import (
     PublishResult,
     Topology,
 )
+from actors.policy import load_bundled
 from actors.shard.snapshots import ShardSnapshot
 from actors.timeline import audit_messages
 from actors.worker import layout
@@ -121,8 +122,13 @@ async def differences(connection: Connection, active: Layout, audit: Retention) 
     return problems
 
 
+async def find_missing(connection: Connection, names: Iterable[str]) -> list[str]:
+    """Return those of the named queues and streams that do not exist."""
+    return [name for name in names if await connection.queue_stats(name) is None]
+
+
 async def journal_errors(
-    connection: Connection, active: Layout, policies: Policies
+    connection: Connection, active: Layout, policies: Policies | None
 ) -> dict[int, str]:
     """Try to restore every journal, and return the errors by shard number."""
     errors = {}
@@ -134,7 +140,7 @@ async def journal_errors(
     return errors
 
 
-async def read_journal(connection: Connection, journal: str, policies: Policies) -> Record:
+async def read_journal(connection: Connection, journal: str, policies: Policies | None) -> Record:
     """Return the state that a shard's next owner would restore, without taking ownership.
 
     Raises:
@@ -143,7 +149,8 @@ async def read_journal(connection: Connection, journal: str, policies: Policies)
     if await connection.queue_stats(journal) is not None:
         end = await find_end_offset(connection, journal)
         if last := await reader.find_last_record(connection, journal, end):
-            return (await reader.restore(connection, journal, last, policies)).record
+            loaded = policies or load_bundled()  # A journal includes the policies that it uses.
+            return (await reader.restore(connection, journal, last, loaded)).record
     return Record(ShardSnapshot({}, {}))
 
 

@@ -183,7 +183,7 @@ def doctor(
         raise typer.Exit(status or EXIT_FAILURE)
 
 
-def _check_context(settings: Settings, loaded: Policies) -> CheckContext:
+def _check_context(settings: Settings, loaded: Policies | None) -> CheckContext:
     shards = settings.shards if "shards" in settings.model_fields_set else None
     return CheckContext(settings.options, loaded, SystemClock(), shards=shards)
 
@@ -210,21 +210,22 @@ def _run_checks(amqp_url: str | None, timeout: float, report: Callable[[Finding]
         report(Finding("settings", Level.WARNING, warning, "Rename or remove it."))
     if not warnings:
         report(Finding("settings", Level.OK, "valid"))
-    status = 0
     try:
         loaded_policies = policies.load_for_service(settings.policy, settings.policies)
         report(
             Finding("policies", Level.OK, f"valid; the default is {loaded_policies.default.name}")
         )
     except PolicyError as error:
-        remedy = "Correct the policy and verify it with `seatwarden policy check FILE|DIR`."
+        remedy = (
+            "Correct the policy and verify it with `seatwarden policy check FILE|DIR`.\n"
+            "Until then, keep the workers running: they cannot start with an invalid policy."
+        )
         report(Finding("policies", Level.ERROR, str(error), remedy))
-        # The broker checks can still run, because journals embed the policies they use.
-        loaded_policies, status = policies.load_bundled(), EXIT_USAGE
+        loaded_policies = None
     context = _check_context(settings, loaded_policies)._replace(timeout=timeout)
 
     asyncio.run(_check_servers(settings, context, report))
-    return status
+    return EXIT_USAGE if loaded_policies is None else 0
 
 
 async def _check_servers(

@@ -262,6 +262,7 @@ class GatewayMonitor:
 def find_without_heartbeats(
     sessions: Iterable[Session],
     gateways: Iterable[Gateway],
+    resets: SessionResets,
     outages: tuple[Interval, ...],
     now: int,
 ) -> Counter[str]:
@@ -273,6 +274,7 @@ def find_without_heartbeats(
     Args:
         sessions: A shard's sessions.
         gateways: The gateways whose heartbeats it remembers.
+        resets: The resets that it remembers.
         outages: Its outages, in which it has missed the heartbeats but not the sessions.
         now: The shard's time. In a backlog, a heartbeat may still be waiting in its queue.
     """
@@ -282,11 +284,21 @@ def find_without_heartbeats(
         else _add_running_time(each.seen_at, each.ttl, outages)
         for each in gateways
     }
+
+    def may_have_missed_heartbeats(session: Session) -> bool:
+        # A gateway's last heartbeats are discarded if its reset overtakes them on a busy worker.
+        has_stopped = any(session.latest <= reset.date for reset in resets.get(session.source, ()))
+        return has_stopped or any(start <= session.latest <= end for start, end in outages)
+
     return Counter(
         session.source
         for session in sessions
-        if covered_until.get(session.source, -math.inf) < session.latest <= now - HEARTBEAT_DUE
-        and (session.is_open or _has_just_ended(session, now))
+        if covered_until.get(session.source, -math.inf) < session.latest
+        and _add_running_time(session.latest, HEARTBEAT_DUE, outages) <= now
+        and (
+            session.is_open
+            or (_has_just_ended(session, now) and not may_have_missed_heartbeats(session))
+        )
     )
 
 

@@ -95,7 +95,8 @@ class Shard:
     def without_heartbeats(self, now: int) -> Counter[str]:
         """Return the result of `find_without_heartbeats` for this shard."""
         sessions = (session for actor in self._store.actors() for session in actor.seat.sessions)
-        return find_without_heartbeats(sessions, self.gateways.snapshot(), self.outages, now)
+        gateways, resets = self.gateways.snapshot(), self.gateways.resets
+        return find_without_heartbeats(sessions, gateways, resets, self.outages, now)
 
     def gateways_at(self, table_id: str) -> tuple[str, ...]:
         """Return the gateways that hold an open session at a table, or a seat's latest session."""

@@ -1,10 +1,14 @@
 """`doctor` reports an archive that is stale or does not respond, even without a broker."""
 
 import json
+import time
 from pathlib import Path
+from typing import Any
 
 import pytest
+import sqlalchemy as sa
 
+from actors.admin.findings import Finding
 from actors.audit.schema import state
 from actors.broker.clock import SystemClock
 from statecharts.base.time import SECOND
@@ -13,11 +17,11 @@ from tests.support.cli import invoke
 from tests.support.postgres import Postgres
 
 
-def archive_level(url: str, timeout: int = 60) -> str:
+def check(url: str, timeout: int = 60) -> Finding:
     arguments = "doctor", "--json", f"--timeout={timeout}", "--amqp", "amqp://127.0.0.1:1/"
     findings = json.loads(invoke(*arguments, SEATWARDEN_ARCHIVE_URL=url).stdout)["findings"]
-    [level] = [finding["level"] for finding in findings if finding["check"] == "archive"]
-    return str(level)
+    [finding] = [Finding(**each) for each in findings if each["check"] == "archive"]
+    return finding
 
 
 @pytest.mark.parametrize(("lag", "level"), [(0, "ok"), (300, "warning"), (None, "warning")])
@@ -25,14 +29,31 @@ def test_stale_archive(archive_url: str, lag: int | None, level: str) -> None:
     with new_archive(archive_url) as archive, archive.write() as db:
         until = None if lag is None else SystemClock().now() - lag * SECOND
         db.execute(state.update().values(covered_until=until))
-    assert archive_level(archive_url) == level
+    assert check(archive_url).level == level
 
 
 def test_missing_archive(tmp_path: Path) -> None:
-    assert archive_level(str(tmp_path / "archive.db")) == "error"
+    assert check(str(tmp_path / "archive.db")).level == "error"
 
 
 def test_frozen_database(postgres: Postgres) -> None:
     url = postgres.create_database()
     with new_archive(url), postgres.frozen():
-        assert archive_level(url, timeout=1) == "error"
+        finding = check(url, timeout=1)
+    assert finding.level == "error"
+    assert finding.message.startswith("not checked"), "a slow machine looks the same"
+
+
+def test_loading_the_driver_does_not_count_against_the_database(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    create_engine = sa.create_engine
+
+    def load_slowly(*arguments: Any, **options: Any) -> sa.Engine:
+        time.sleep(3.5)
+        return create_engine(*arguments, **options)
+
+    with new_archive(path := tmp_path / "archive.db") as archive, archive.write() as db:
+        db.execute(state.update().values(covered_until=SystemClock().now()))
+    monkeypatch.setattr(sa, "create_engine", load_slowly)
+    assert check(str(path), timeout=3).level == "ok"

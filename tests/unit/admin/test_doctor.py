@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Mapping
+from pathlib import Path
 
 import pytest
 
 from actors import policy as policies
 from actors.admin.doctor import (
     check_disk,
+    check_journals,
     check_workers,
     run_checks,
 )
@@ -32,6 +35,7 @@ from statecharts.base.time import SECOND
 from statecharts.policies.policy import Policies
 from tests.support.audit import audit_with
 from tests.support.broker import FaultyBroker
+from tests.support.cli import invoke
 from tests.support.clock import VirtualClock
 from tests.support.recorded import RecordedShard
 from tests.support.timelines import (
@@ -42,7 +46,7 @@ from tests.support.timelines import (
     TimedEvent,
     play,
 )
-from tests.support.workers import running_worker
+from tests.support.workers import WorkerHarness, running_worker
 
 
 def context(seconds: float = 120, policy_set: Policies | None = None) -> CheckContext:
@@ -135,6 +139,44 @@ async def test_empty_or_missing_audit_stream() -> None:
     [finding] = await check_integration(await MemoryTransport(broker).connect(), context())
     assert finding.level is Level.OK
     assert "not checked" in finding.message
+
+
+def test_invalid_policy_file_leaves_only_policy_usage_unchecked(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def play_turns() -> WorkerHarness:
+        async with running_worker(policy_set=with_custom_default()) as harness:
+            await harness.start_turn("u1", turn_seconds=1)
+            await harness.start_turn("u2", "t2/1")
+            await harness.advance(6)
+        return harness
+
+    harness = asyncio.run(play_turns())
+    nodes = {"node": MemoryTransport(harness.broker)}
+    monkeypatch.setattr("actors.cli.admin.create_node_transports", lambda _: nodes)
+    monkeypatch.setattr("actors.cli.admin.SystemClock", lambda: harness.clock)
+    (tmp_path / "night.yaml").write_text("name: night\ngrace: [{seconds: 9}]\n")
+    (tmp_path / "typo.yaml").write_text("name: typo\ngrase: []\n")
+    result = invoke("doctor", "--json", "--timeout=60", SEATWARDEN_POLICIES=str(tmp_path))
+    findings = {each["check"]: each for each in json.loads(result.stdout)["findings"]}
+    assert result.exit_code == 2
+    assert findings["policy usage"]["message"].startswith("not checked")
+    assert not findings["policy usage"]["remedy"]
+    assert (findings["journals"]["level"], findings["sessions"]["level"]) == ("ok", "warning")
+
+
+@pytest.mark.parametrize("stream", [AUDIT, Layout(2).journal(0), Layout(2).journal(1)])
+async def test_missing_stream_is_not_checked(stream: str) -> None:
+    async with running_worker(shards=2) as harness:
+        await harness.disconnect_player()
+        await harness.advance(2)
+    harness.broker.delete(stream)
+    connection = await MemoryTransport(harness.broker).connect()
+    [integration] = await check_integration(connection, context()._replace(clock=harness.clock))
+    [journals] = await check_journals(connection, context()._replace(clock=harness.clock))
+    assert integration.message.startswith("not checked")
+    assert stream in integration.message
+    assert journals.message.startswith("not checked") == (stream != AUDIT)
 
 
 class FailingTransport:

@@ -122,3 +122,34 @@ async def test_gateway_that_ended_while_no_worker_read_its_heartbeats_is_not_rep
     harness.start()
     await wait(harness, 45)
     assert not await is_reported(harness)
+
+
+@pytest.mark.parametrize("was_known", [False, True])
+async def test_gateway_whose_reset_overtook_its_heartbeats_is_not_reported(
+    harness: WorkerHarness, was_known: bool
+) -> None:
+    if was_known:
+        await heartbeat(harness, 2.5)
+    await wait(harness, 5)
+    await report(harness, "connected")
+    await wait(harness, 1)
+    await report(harness, "disconnected")
+    await reset(harness)
+    await wait(harness, 45)
+    assert not await is_reported(harness)
+
+
+@pytest.mark.parametrize("event", ["connected", "disconnected"])
+async def test_heartbeats_are_not_due_in_an_outage(harness: WorkerHarness, event: str) -> None:
+    await harness.start_turn(subject="t2/1", turn_seconds=300)
+    await wait(harness, 2)
+    await harness.kill()
+    await wait(harness, 1)
+    await report(harness, event)
+    await wait(harness, 60)
+    harness.start()
+    await wait(harness, 3)
+    assert not await is_reported(harness)
+    await wait(harness, 45)
+    # Only a reset can end an open session of a gateway that the workers never knew.
+    assert await is_reported(harness) == (event == "connected")
