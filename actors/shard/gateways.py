@@ -90,6 +90,15 @@ def _add_running_time(start: int, duration: int, outages: tuple[Interval, ...]) 
     return TurnClock(Instant(start), outages).instant(Reading(duration))
 
 
+def _backdate(date: int, seen_at: int, outages: tuple[Interval, ...]) -> int:
+    """Move a reset's date back to its gateway's last heartbeat, but not across an outage.
+
+    No heartbeats are read in an outage. If one starts at 10 s and the gateway stops at 60 s, the
+    last that was read would show its players as cut off for 50 s in which they were connected.
+    """
+    return min(date, max([seen_at, *(end for start, end in outages if start < date)]))
+
+
 class GatewayMonitor:
     """Tracks the gateways' heartbeats and resets. It has no access to seats."""
 
@@ -184,7 +193,7 @@ class GatewayMonitor:
         if gateway is None:
             return date
         if date <= gateway.timestamp:
-            return min(date, gateway.previous_seen_at or date)
+            return _backdate(date, gateway.previous_seen_at or date, outages)
         # A heartbeat of the old process may still be in transit. It would make the gateway live
         # again, and its clean stop would then be reported as a crash.
         outdated_until = date - 1
@@ -193,7 +202,8 @@ class GatewayMonitor:
         self._store(
             replace(gateway, timestamp=outdated_until, status=status, expires_at=expires_at)
         )
-        return gateway.seen_at if gateway.status is GatewayStatus.LIVE else date
+        was_live = gateway.status is GatewayStatus.LIVE
+        return _backdate(date, gateway.seen_at, outages) if was_live else date
 
     def postpone_forgetting(self, now: int) -> None:
         """Restart `FORGET_AFTER` for the expired gateways, whose heartbeats may only be unread.

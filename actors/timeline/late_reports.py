@@ -197,7 +197,7 @@ def follow(
     for known in (item for item in timeouts if outcome.at <= item.ended_at + RETENTION):
         timeout, sender = known, (event.name.value, event.gateway, user_of(event))
         report = LateReport(seat.table_id, seat.number, outcome.at, known, *sender, outcome.date)
-        is_earlier = known.is_connected and outcome.date <= known.ended_at
+        is_earlier = known.is_connected and _happened_by(outcome, event, known.ended_at)
         if is_earlier and (end := known.find_disconnect(seat.sessions)):
             timeout = replace(known, is_connected=False, lost_at=end.date)
             report = report._replace(date=end.date, missed=known.missed(end))
@@ -208,6 +208,15 @@ def follow(
             reports.append(report)
         remaining.append(timeout)
     return tuple(remaining), reports
+
+
+def _happened_by(outcome: Outcome, event: Event, time: int) -> bool:
+    """Return whether what an event reports is known to have happened by a time."""
+    # An expiry is dated at the last heartbeat that was read, but the gateway may have served its
+    # players throughout an outage that followed.
+    is_inferred = event.name in (Trigger.GATEWAY_EXPIRED, Trigger.GATEWAY_FORGOTTEN)
+    is_unobserved = any(start < time <= end for start, end in outcome.context.outages)
+    return outcome.date <= time and not (is_inferred and is_unobserved)
 
 
 def _find_opened(outcome: Outcome, event: Event) -> Session | None:

@@ -120,3 +120,36 @@ def test_turn_keeps_its_first_impairment(shard: Shard, reconnects: bool) -> None
     steps += shard.fire(START + 99 * SECOND).steps
     causes = [step.impairment for step in steps if isinstance(step, Outcome) and step.impairment]
     assert causes == [Impairment.HANDOVER if reconnects else Impairment.GATEWAY_RESET]
+
+
+@pytest.mark.parametrize("is_overtaken", [False, True])
+@pytest.mark.parametrize(
+    ("outage", "lost_at"), [((1, 4), 5), ((6, 30), 12), ((6, 11), 11), ((13, 30), 5)]
+)
+def test_reset_is_not_backdated_across_an_outage(
+    shard: Shard, outage: tuple[int, int], lost_at: int, is_overtaken: bool
+) -> None:
+    apply(shard, 5, "gateway.heartbeat", ttl_seconds=10)
+    start, end = (START + seconds * SECOND for seconds in outage)
+    shard.apply_outage(Outage(start, end), START + 30 * SECOND)
+    if is_overtaken:
+        heartbeat(shard, 13)
+    reset = encode_event("r", START + 12 * SECOND, "gateway.reset", {"gateway": "/scenario"})
+    shard.apply(decode(reset), START + 30 * SECOND)
+    assert [item.end.date for item in shard.snapshot().resets] == [START + lost_at * SECOND]
+
+
+@pytest.mark.parametrize(
+    ("policy", "rule"), [("adda52", "grace-expired"), ("partypoker-classic", "all-in-protected")]
+)
+def test_later_date_of_a_reset_costs_the_player_nothing(policy: str, rule: str) -> None:
+    """The gateway may have crashed at 19 s, before the end of the turn."""
+    shard = Shard(load_bundled())
+    apply(shard, 0, "player.connected")
+    apply(shard, 0, "turn.started", to_call=100, contributed=50, pots=[450], policy=policy)
+    heartbeat(shard, 19)
+    shard.fire(START + 21 * SECOND)
+    shard.apply_outage(Outage(START + 21 * SECOND, START + 30 * SECOND), START + 27 * SECOND)
+    apply(shard, 28, "gateway.reset", gateway="/scenario")
+    outputs = shard.fire(START + 200 * SECOND).outputs
+    assert [output.rule for output in outputs if isinstance(output, DecisionMade)] == [rule]

@@ -9,15 +9,18 @@ import pytest
 import structlog
 from structlog.testing import capture_logs
 
+from actors.audit.reply import write_reply
 from actors.broker.memory import MemoryConnection, MemoryConsumer
 from actors.broker.slots import BROADCAST_KEY, HEARTBEAT_KEY
-from actors.broker.topology import GATEWAY_EVENTS, HEARTBEATS
+from actors.broker.topology import AUDIT, GATEWAY_EVENTS, HEARTBEATS
 from actors.broker.transport import Delivery
+from actors.timeline import late_reports, timeline
 from actors.worker.heartbeats import HeartbeatDecoder
 from actors.worker.options import Options
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.payloads import Role
+from tests.support.audit import audit_records
 from tests.support.clients import until
 from tests.support.publishers import backend_queue, backend_topology
 from tests.support.workers import START, WorkerHarness, encode_event, running_worker
@@ -267,3 +270,26 @@ async def test_countdowns_reach_only_the_gateways_of_their_table() -> None:
         assert states("previous") == states("elsewhere") == set()
         assert states("latest") == states("opponent") == states("second.tab")
         assert states("latest") == {"buffer", "disconnection_grace", "auto_action"}
+
+
+@pytest.mark.parametrize("stops_at", [20, 60, None], ids=["in the turn", "later", "unknown"])
+async def test_unread_heartbeats_are_no_evidence_of_lost_contact(stops_at: int | None) -> None:
+    async with running_worker() as harness:
+        await start_gateway_and_turn(harness)
+        await send_heartbeats(harness, 3)
+        await harness.kill()
+        harness.clock.advance(60 * SECOND)
+        fallback = {"hand_id": "h1", "turn_id": "u1", "action": "fold", "by": "fallback"}
+        await harness.publish("turn.acted", fallback, seconds=55)
+        if stops_at:
+            reset = {"gateway": GATEWAY["source"]}
+            await harness.publish("gateway.reset", reset, key=BROADCAST_KEY, seconds=stops_at)
+        harness.start()
+        await harness.advance(320)  # The gateway expires, and is forgotten.
+    [turn] = audit_records(harness.broker.messages(AUDIT), timeline.TYPE)
+    late = audit_records(harness.broker.messages(AUDIT), late_reports.DISCONNECT_TYPE)
+    reply = write_reply(late_reports.merge(turn, late)["data"])
+    assert reply is not None
+    assert len(late) == (stops_at == 20)
+    assert ("12:00:20" in reply) == (stops_at == 20)
+    assert "12:00:03" not in reply
