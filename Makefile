@@ -63,7 +63,7 @@ test-oldest: .venv/oldest/ready ## Test the Python client with the oldest depend
 		-o seatwarden_command=.venv/bin/seatwarden tests/integration/clients tests/unit/client \
 		$(patsubst %,--ignore-glob='*/test_%.py',arguments contract fixture package) $(ARGS)
 
-clients: .venv/ready ## Test the Node.js client, AMQP 1.0, the examples and the reference backend
+clients: .venv/ready ## Test the Node.js client, the contract, the examples and the reference backend
 	@tests/setup.sh rabbitmq node go
 	$(PYTEST) tests/system/clients tests/system/contract $(ARGS)
 

@@ -1,4 +1,4 @@
-"""Convert AMQP 1.0 bodies and binary-mode CloudEvents to structured mode.
+"""Convert binary-mode CloudEvents to structured mode.
 
 Transports convert each message on receipt. The body alone then holds the whole event, which
 deduplication, rerouting and dead letters rely on. Validation is left to the decoder.
@@ -16,11 +16,6 @@ import pydantic_core
 _MAX_BYTES = 1 << 20
 """A larger body is refused anyway, and converting it would delay other messages."""
 _ATTRIBUTE = re.compile(r"(?:cloudevents[_:]|ce[-_])(?!data$)([a-z0-9]+)", re.IGNORECASE)
-_AMQP_VALUE = re.compile(rb"\x00\x53\x77(?:[\xa0\xa1](.)|[\xb0\xb1](.{4})|\x40)", re.DOTALL)
-"""The start of an `amqp-value` section: bytes or a string with a short or long length, or null.
-
-RabbitMQ unwraps only `data` sections for AMQP 0-9-1 consumers.
-"""
 
 
 def to_structured(body: bytes, headers: Mapping[str, object]) -> bytes:
@@ -29,8 +24,6 @@ def to_structured(body: bytes, headers: Mapping[str, object]) -> bytes:
     >>> to_structured(b'{"player_id": "p9"}', {"cloudEvents_id": "7"})
     b'{"id": "7", "data": {"player_id": "p9"}}'
     """
-    if section := _AMQP_VALUE.match(body):
-        body = body[section.end() :][: int.from_bytes(section[1] or section[2] or b"")]
     if not headers or len(body) > _MAX_BYTES:
         return body
     attributes = {

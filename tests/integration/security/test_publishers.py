@@ -235,7 +235,7 @@ async def test_amqp_1_0_is_off(deployed: DeployedBroker) -> None:
 
 @pytest.fixture
 def gateway_url(deployed: DeployedBroker) -> Iterator[str]:
-    """Turn AMQP 1.0 on, as a site may."""
+    """Turn AMQP 1.0 on, as it is on a broker without the bundled `advanced.config`."""
     if deployed.node.installation.version < (4, 0):
         pytest.skip("AMQP 1.0 is built in from RabbitMQ 4")
     setting = "rabbit, session_max_per_connection"

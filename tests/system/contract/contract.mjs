@@ -5,14 +5,11 @@
 //   asyncapi  Parse each document with the AsyncAPI parser.
 //   schemas   Validate messages against their schemas with Ajv.
 //   events    Serialize `events` and parse `outputs` with the CloudEvents SDK, singly and in batches.
-//   publish   Send each of `events` over AMQP 1.0, in the encoding that its key names.
 
-import { once } from "node:events";
 import { text } from "node:stream/consumers";
 import { CloudEvent, HTTP } from "cloudevents";
 import { Parser } from "@asyncapi/parser";
 import Ajv from "ajv/dist/2020.js";
-import rhea from "rhea";
 
 const STRUCTURED = { "content-type": "application/cloudevents+json; charset=utf-8" };
 const BATCH = { "content-type": "application/cloudevents-batch+json" };
@@ -42,45 +39,7 @@ const operations = {
       batchedOutputs: HTTP.toEvent({ headers: BATCH, body: `[${outputs.join(",")}]` }).map(read),
     };
   },
-
-  async publish(input) {
-    const { url, events } = JSON.parse(input);
-    const { hostname: host, port, username, password, pathname } = new URL(url);
-    const hostname = `vhost:${pathname.slice(1)}`;
-    const connection = rhea.connect({ host, port, username, password, hostname, reconnect: false });
-    const sender = connection.open_sender("/exchanges/seatwarden.events.engine/0");
-    await once(sender, "sendable");
-    for (const [name, json] of Object.entries(events)) {
-      sender.send({ durable: true, ...encodings(json)[name] });
-      await once(sender, "accepted");
-    }
-    connection.close();
-    return null;
-  },
 };
-
-function encodings(json) {
-  const { data_section, data_sections } = rhea.message;
-  const { data, ...attributes } = JSON.parse(json);
-  const [bytes, payload] = [Buffer.from(json), JSON.stringify(data)];
-  const binary = (body, prefix, time = attributes.time) => ({
-    body,
-    application_properties: Object.fromEntries(
-      Object.entries({ ...attributes, time }).map(([name, value]) => [prefix + name, value]),
-    ),
-  });
-  return {
-    string: { body: json },
-    bytes: { body: bytes },
-    section: { body: data_section(bytes) },
-    sections: { body: data_sections([bytes.subarray(0, 9), bytes.subarray(9)]) },
-    map: { body: JSON.parse(json) },
-    binary: binary(data_section(Buffer.from(payload)), "cloudEvents_"),
-    binaryString: binary(payload, "cloudEvents:"),
-    timestamp: binary(payload, "cloudEvents:", new Date(attributes.time)),
-    empty: binary(undefined, "cloudEvents_"),
-  };
-}
 
 async function parseDocument(input) {
   const { document, diagnostics } = await new Parser().parse(input);

@@ -1,4 +1,4 @@
-"""Check the contract with Ajv, the AsyncAPI parser, rhea and the CloudEvents SDK for JavaScript."""
+"""Check the contract with Ajv, the AsyncAPI parser and the CloudEvents SDK for JavaScript."""
 
 from __future__ import annotations
 
@@ -11,18 +11,14 @@ from typing import Any
 
 import pytest
 
-from actors.broker.clock import SystemClock
 from actors.contract import asyncapi, examples
 from actors.contract.messages import BATCH, DEAD_LETTER, NAMES, OUTPUTS
 from statecharts.messages import batches
 from statecharts.messages.events import decode
 from statecharts.messages.payloads import EVENT_TYPES, full_type
-from tests.conftest import Broker
 from tests.support.invalid_events import INVALID_EVENTS
 from tests.support.schemas import event_name, is_valid, load_schema
-from tests.support.service import Service
 from tests.support.tools import run_tool
-from tests.support.workers import TURN, encode_event
 
 pytestmark = pytest.mark.slow
 
@@ -89,28 +85,3 @@ def test_cloudevents_sdk_writes_inputs_and_reads_outputs(project: Path) -> None:
         assert datetime.fromisoformat(parsed["time"]) == datetime.fromisoformat(output["time"])
         for name in ("id", "source", "type", "subject", "data", "traceparent"):
             assert parsed.get(name) == output.get(name)
-
-
-async def test_amqp_1_0_publisher(project: Path, broker: Broker) -> None:
-    if broker.node.installation.version < (4, 0):
-        pytest.skip("AMQP 1.0 is built in from RabbitMQ 4")
-    accepted = ["string", "bytes", "section", "sections", "binary", "binaryString", "timestamp"]
-    data = {**TURN, "turn_id": "u1", "turn_seconds": 1, "to_call": 0}
-    async with Service(broker.url, {"SEATWARDEN_SHARDS": "1"}) as service:
-        await service.wait_for("ready")
-        now = SystemClock().now()
-        events = {
-            "empty": encode_event("table.closed", "empty", {}, "桌", now).decode(),
-            **{
-                name: encode_event("turn.started", name, data, f"{name}桌/0", now).decode()
-                for name in ("map", *accepted)
-            },
-        }
-        call(project, "publish", {"url": broker.url, "events": events})
-        seen = 0
-        for _ in accepted:
-            decision = await service.wait_for("decision", after=seen)
-            seen = service.log_lines().index(decision) + 1
-        assert {line["table"][:-1] for line in service.logged("decision")} == set(accepted)
-        (refusal,) = service.logged("event_refused")
-        assert refusal["code"] == "malformed"
