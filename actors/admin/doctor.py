@@ -238,7 +238,7 @@ async def check_version(connection: Connection, _: CheckContext) -> list[Finding
         return [Finding("version", Level.WARNING, message, "Use RabbitMQ 3.10 or later.")]
     if parsed < MIN_VERSION:
         message = f"RabbitMQ {version} is not supported; 3.10 or later is required"
-        return [Finding("version", Level.ERROR, message, "Upgrade RabbitMQ, preferably to 4.x.")]
+        return [Finding("version", Level.ERROR, message, "Upgrade RabbitMQ, preferably to 4.2.")]
     return [Finding("version", Level.OK, f"RabbitMQ {version}")]
 
 

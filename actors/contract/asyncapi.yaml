@@ -17,7 +17,7 @@ servers:
     host: localhost:5672
     protocol: amqp
     protocolVersion: 0-9-1
-    description: RabbitMQ 3.10 to 4.x.
+    description: RabbitMQ, tested on 3.10 and 4.2.
 
 channels:
   engineEvents:

@@ -1,4 +1,4 @@
-"""The transport interface on RabbitMQ 3.10 to 4.x, built on aio-pika and its aiormq channels.
+"""The transport interface on RabbitMQ, built on aio-pika and its aiormq channels.
 
 A process that consumes messages should call `actors.broker.pamqp_patch.patch_pamqp` at start-up.
 """
