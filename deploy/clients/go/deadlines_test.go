@@ -1,0 +1,33 @@
+package main
+
+import (
+	"testing"
+	"time"
+)
+
+func TestFallbackLeavesAMarginAfterActBy(t *testing.T) {
+	actBy := time.Now()
+	if margin := new(engine).fallbackAt(&turn{actBy: actBy}).Sub(actBy); margin != 15*time.Second {
+		t.Errorf("the margin is %v", margin)
+	}
+}
+
+func TestStallsKeepADueTurnOpenUpToALimit(t *testing.T) {
+	for waits, decision := range map[int]*output{1: {}, 4: nil} {
+		e := &engine{client: newClient("engine", "test"), turns: map[string]*turn{}, tickedAt: time.Now()}
+		var shown time.Time
+		due := &turn{seat: "t1/1", seconds: 600, data: fields{"to_call": 1}, show: func(end time.Time) { shown = end }}
+		e.start(due)
+		due.decision, due.isGivenUp = decision, decision == nil
+		for stalls := 1; stalls <= waits+1; stalls++ {
+			past := time.Now().Add(-time.Hour)
+			e.tickedAt, due.ends, due.bankEnds = past, past, past
+			e.do(func() {})
+			if hasEnded := len(due.outcome) > 0; hasEnded != (stalls > waits) {
+				t.Fatalf("after stall %d of %d, hasEnded is %v", stalls, waits+1, hasEnded)
+			} else if left := shown.Sub(e.tickedAt); !hasEnded && left != 15*time.Second {
+				t.Fatalf("after stall %d, the countdown shows %v", stalls, left)
+			}
+		}
+	}
+}
