@@ -14,5 +14,6 @@ def test_guide_is_short() -> None:
 def test_excerpts_are_in_the_backend() -> None:
     backend = (CLIENTS / "python" / "backend.py").read_text()
     *excerpts, _test = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
+    excerpts = [text for text in excerpts if "class TimeBanks" not in text]  # It has its own tests.
     assert excerpts
     assert [line for line in "".join(excerpts).splitlines() if line.strip() not in backend] == []
