@@ -107,7 +107,7 @@ lock: .venv/created ## Update the lock files from pyproject.toml (ARGS=--upgrade
 		--no-annotate --output-file deploy/requirements.lock
 	$(COMPILE) --group bench --no-annotate --output-file tests/bench/requirements.lock $(ARGS)
 
-readme: .venv/ready ## Play the README's disputed turn again, and update its output and picture
+readme: .venv/ready ## Play the turns in the README and explain.md again, and update their output and picture
 	@tests/setup.sh rabbitmq browser
 	.venv/bin/python -m tests.system.browser.readme
 

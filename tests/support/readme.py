@@ -1,4 +1,4 @@
-"""The disputed turn that the README and the support guide show. `make readme` plays it."""
+"""The turns that the README and the support guide show. `make readme` plays them."""
 
 import json
 import re
@@ -11,8 +11,9 @@ from rich.console import Console
 from actors.cli.explain import print_turns
 
 ROOT = Path(__file__).parents[2]
-RECORD = Path(__file__).with_name("readme_turn.json")
-"""The turn's timeline, as `explain --json` returned it."""
+ORDINARY = Path(__file__).with_name("ordinary_turn.json")
+DISPUTED = Path(__file__).with_name("disputed_turn.json")
+"""Each turn's timeline, as `explain --json` returned it."""
 _BLOCK = re.compile(r"\$ seatwarden explain .*?```", re.DOTALL)
 _WIDTH = 100
 
@@ -22,21 +23,27 @@ def search_arguments(minute: str) -> list[str]:
     return ["--player", "p9", "--since", f"{minute}:00Z"]
 
 
-def render_documents() -> dict[Path, str]:
-    """Return each document's text, with its example replaced by the output for `RECORD`."""
-    record: Any = json.loads(RECORD.read_text("utf-8"))
+def _explain(path: Path) -> str:
+    """Return the command that finds a recorded turn, followed by its output."""
+    record: Any = json.loads(path.read_text("utf-8"))
     [decision] = (entry for entry in record["data"]["entries"] if entry["kind"] == "decision")
     command = " ".join(["$ seatwarden explain", *search_arguments(decision["deadline"][:16])])
     output = StringIO()
     console = Console(file=output, force_terminal=True, color_system=None, width=_WIDTH, height=25)
     print_turns([record], console)
-    answer, _, timeline = output.getvalue().split("\n\n")
+    return f"{command}\n{output.getvalue()}"
+
+
+def render_documents() -> dict[Path, str]:
+    """Return each document's text, with its example replaced by the output for its turn."""
+    answer, _, timeline = _explain(ORDINARY).split("\n\n")
+    command, outcome, *_ = answer.splitlines()
     rows = timeline[timeline.rindex("\n", 0, timeline.index("Player disconnected")) + 1 :]
     examples = {
-        ROOT / "README.md": f"{answer.splitlines()[0]}\n...\n{rows}",
-        ROOT / "deploy" / "explain.md": output.getvalue(),
+        ROOT / "README.md": f"{command}\n{outcome}\n...\n{rows}",
+        ROOT / "deploy" / "explain.md": _explain(DISPUTED),
     }
     return {
-        path: _BLOCK.sub(f"{command}\n{example}```", path.read_text("utf-8"), count=1)
+        path: _BLOCK.sub(f"{example}```", path.read_text("utf-8"), count=1)
         for path, example in examples.items()
     }

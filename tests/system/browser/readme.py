@@ -1,34 +1,45 @@
-"""Play the README's dispute on default settings, and update the documents and the picture.
+"""Play the documented turns on default settings, and update the documents and the picture.
 
-It takes about a minute, because the turn runs in real time.
+It takes about two minutes, because the turns run in real time.
 """
 
 import asyncio
 import json
 import shutil
+from datetime import datetime
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from playwright.async_api import FloatRect, async_playwright
 
+from seatwarden_client import Engine, Gateway
 from tests.support.cli import invoke
 from tests.support.clients import betting_turn
 from tests.support.console.client import TOKEN
 from tests.support.rabbitmq.nodes import Node, find
-from tests.support.readme import RECORD, ROOT, render_documents, search_arguments
+from tests.support.readme import DISPUTED, ORDINARY, ROOT, render_documents, search_arguments
 from tests.system.browser.conftest import FLAGS
 from tests.system.browser.tab import DESKTOP, Tab
-from tests.system.clients.disputes import Json, Site, open_site, return_unnoticed
+from tests.system.clients.disputes import (
+    Json,
+    Site,
+    open_site,
+    return_unnoticed,
+    sit_down,
+    wait_for_end,
+    wait_until_sent,
+)
 
 TURN = betting_turn(seat=4, hand_id="h77", turn_id="h77-12", player_id="p9", pots=[450, 120])
 MARGIN = 8
 
 
-async def find_record(site: Site, minute: str) -> Json:
-    """Return the turn's timeline once the archive has its late reconnect."""
+async def find_record(site: Site, fold: datetime, last: str) -> Json:
+    """Return the turn's timeline once the archive has its `last` kind or type of entry."""
+    minute = fold.isoformat()[:16]
     arguments = "explain", *search_arguments(minute), "--json", "--archive", site.archive
     async with asyncio.timeout(30):
-        while '"late_reconnect"' not in (output := invoke(*arguments).stdout):  # noqa: ASYNC110 - no event
+        while f'"{last}"' not in (output := invoke(*arguments).stdout):  # noqa: ASYNC110 - no event
             await asyncio.sleep(0.5)
     return dict(json.loads(output)["timeline"])
 
@@ -55,18 +66,38 @@ async def take_picture(site: Site, path: Path) -> None:
         await chromium.close()
 
 
-async def play(url: str, directory: Path) -> Json:
-    async with open_site(url, directory) as site:
-        _, fold = await return_unnoticed(site, TURN, lead=0.5)
-        record = await find_record(site, fold.isoformat()[:16])
+async def play_ordinary(url: str, directory: Path) -> Json:
+    """Play and photograph a turn whose player disconnects and does not come back."""
+    async with (
+        open_site(url, directory) as site,
+        Engine(url, name="ring-3") as engine,
+        Gateway(url, name="eu-1") as gateway,
+    ):
+        session = sit_down(gateway, TURN)
+        await wait_until_sent(gateway, TURN)
+        turn = engine.start_turn(TURN)
+        await asyncio.sleep(TURN.turn_seconds / 3)
+        session.close("socket-closed")
+        _, fold = await wait_for_end(turn)
+        record = await find_record(site, fold, "turn.acted")
         await take_picture(site, ROOT / "deploy" / "console.png")
     return record
 
 
+async def play_disputed(url: str, directory: Path) -> Json:
+    async with open_site(url, directory) as site:
+        _, fold = await return_unnoticed(site, TURN, lead=0.5)
+        return await find_record(site, fold, "late_reconnect")
+
+
 def main() -> None:
-    with Node.running(find()) as node, node.vhost() as url, TemporaryDirectory() as directory:
-        record = asyncio.run(play(url, Path(directory)))
-    RECORD.write_text(json.dumps(record, indent=1) + "\n", "utf-8")
+    with Node.running(find()) as node:
+        for path, play in ((ORDINARY, play_ordinary), (DISPUTED, play_disputed)):
+            print(f"Playing {path.name}, which takes a minute", flush=True)  # noqa: T201
+            with node.vhost() as url, TemporaryDirectory() as directory:
+                record = asyncio.run(play(url, Path(directory)))
+            assert not record["data"]["facts"]["impairment"], "run this on an idle machine"
+            path.write_text(json.dumps(record, indent=1) + "\n", "utf-8")
     for path, text in render_documents().items():
         path.write_text(text, "utf-8")
 
