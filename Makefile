@@ -15,7 +15,7 @@ INSTALL := .venv/bin/uv pip install --quiet --python .venv
 COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
 	--no-emit-index-url --custom-compile-command "make lock"
 
-.PHONY: help demo dev reference test test-all test-python test-oldest clients deployment browser chaos sim fuzz bench lint audit lock readme diagrams schemas clean
+.PHONY: help demo dev reference test properties test-all test-python test-oldest clients deployment alerts browser chaos sim fuzz bench lint audit lock readme diagrams schemas clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-11s %s\n", $$1, $$2 }' Makefile
@@ -35,7 +35,10 @@ reference: .venv/demo ## Run the reference backend, installing RabbitMQ and Node
 
 test: .venv/ready ## Run the fast tests, installing RabbitMQ and PostgreSQL if necessary
 	@tests/setup.sh rabbitmq postgresql
-	$(PYTEST) -m "not slow" tests/integration tests/simulation tests/property tests/unit $(ARGS)
+	$(PYTEST) -m "not slow" tests/integration tests/unit $(ARGS)
+
+properties: .venv/ready ## Run the property tests and the simulations; needs no servers
+	$(PYTEST) -m "not slow" tests/simulation tests/property $(ARGS)
 
 # Chaos tests run separately: on an overloaded machine a slow worker looks like a failed one.
 # RabbitMQ 3.10 repeats only what depends on the broker's version, in the short form.
@@ -70,6 +73,10 @@ clients: .venv/ready ## Test the Node.js client, the contract, the examples and 
 deployment: .venv/ready ## Run the shipped programs, broker users and database roles as local processes
 	@tests/setup.sh rabbitmq postgresql
 	$(PYTEST) $(patsubst %,tests/system/deployment/test_%.py,platforms files permissions users archive upgrades) $(ARGS)
+
+alerts: .venv/ready ## Test the Prometheus alert rules
+	@tests/setup.sh promtool
+	.venv/bin/pytest tests/system/deployment/test_alerts.py $(ARGS)
 
 browser: .venv/ready ## Test the web console in Chromium
 	@tests/setup.sh rabbitmq browser

@@ -12,6 +12,7 @@
 #   node            Node.js and npm
 #   go              Go and Go's AMQP library
 #   namespaces      iproute2 and nftables, for the tests that root can run in network namespaces
+#   promtool        Prometheus's checker, for the alert rules
 #   tools           Graphviz, Node.js, promtool and systemd-analyze
 #
 # Debian packages are installed only for root. A component that cannot be installed is reported and
@@ -111,6 +112,11 @@ require() {
     has "$1" || apt_install "$2" || missing "$1" "install the package $2"
 }
 
+require_promtool() {
+    has promtool || apt_install_server prometheus ||
+        missing promtool "install the package prometheus"
+}
+
 for component; do
     if [ "$component" = rabbitmq ] && [ -n "${SEATWARDEN_TEST_RABBITMQ:-}" ]; then
         component=rabbitmq-$SEATWARDEN_TEST_RABBITMQ
@@ -166,12 +172,14 @@ for component; do
         require ip iproute2
         require nft nftables
         ;;
+    promtool)
+        require_promtool
+        ;;
     tools)
         require dot graphviz
         require npm npm
         [ "$(uname)" != Linux ] || require systemd-analyze systemd
-        has promtool || apt_install_server prometheus ||
-            missing promtool "install the package prometheus"
+        require_promtool
         ;;
     *)
         echo "Unknown component: $component" >&2

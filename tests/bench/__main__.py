@@ -13,9 +13,16 @@ from pathlib import Path
 from rich.console import Console
 
 from seatwarden_client import ClientError
-from tests.bench.parts import DISTURBED, PARTS, Benchmark, Size
+from tests.bench.parts import DISTURBED, PARTS, Benchmark, Results, Size
 from tests.bench.peers import task_queues
-from tests.bench.report import BenchmarkError, Figure, Result, tabulate_figures, tabulate_results
+from tests.bench.report import (
+    BenchmarkError,
+    Figure,
+    Result,
+    show_progress,
+    tabulate_figures,
+    tabulate_results,
+)
 from tests.support.rabbitmq.nodes import BrokerMissingError, find
 
 QUICK = Size(
@@ -48,6 +55,12 @@ def parse_arguments() -> argparse.Namespace:
     return arguments
 
 
+def run_rounds(benchmark: Benchmark, part: str, rounds: int) -> Results:
+    for number in range(1, rounds + 1):
+        show_progress(f"{part}: round {number} of {rounds}")
+        yield from PARTS[part](benchmark)
+
+
 def main() -> None:
     arguments = parse_arguments()
     # The clients would warn that no service answers them while the relay runs or a queue fills.
@@ -67,7 +80,7 @@ def main() -> None:
         benchmark = Benchmark(QUICK if arguments.quick else Size(), arguments.profile, cleanup)
         for part in arguments.parts or PARTS:
             start = time.monotonic()
-            items = [item for _ in range(arguments.rounds) for item in PARTS[part](benchmark)]
+            items = [*run_rounds(benchmark, part, arguments.rounds)]
             title = f"{part} ({time.monotonic() - start:.0f} s)"
             console.print(tabulate_results(title, (r for r in items if isinstance(r, Result))), "")
             figures += (item for item in items if isinstance(item, Figure))

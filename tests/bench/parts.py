@@ -18,7 +18,7 @@ from tests.bench import archive, baselines
 from tests.bench.backend import EVENTS_PER_TURN, TURNS_AHEAD, Table, open_backend
 from tests.bench.harness import Counters, Service, open_service, wait_for
 from tests.bench.peers import task_queues
-from tests.bench.report import Arrival, BenchmarkError, Figure, Result, percentile
+from tests.bench.report import Arrival, BenchmarkError, Figure, Result, percentile, show_progress
 from tests.support.rabbitmq.nodes import Node, find
 
 LATENCY_SHARE = 1 / 3
@@ -131,6 +131,7 @@ class Benchmark:
         if task_queues.are_installed():
             designs = defaultdict[str, list[Result]](list)
             for peer in task_queues.PEERS:
+                show_progress(f"  comparing with {peer.name}")
                 arrivals = _run(task_queues.run_storm(self.node, peer, schedule(), turns))
                 designs[peer.design].append(_worst_latency(peer.name, arrivals))
             for design, results in designs.items():

@@ -1,6 +1,8 @@
 """Benchmark results and their presentation."""
 
 import math
+import sys
+import time
 from collections import defaultdict
 from collections.abc import Iterable
 from statistics import median
@@ -108,3 +110,8 @@ def _number(value: float) -> str:
 
 def _range(samples: list[float]) -> str:
     return f"({_number(min(samples))} to {_number(max(samples))})" if len(samples) > 1 else ""
+
+
+def show_progress(step: str) -> None:
+    """Announce a step on standard error, apart from the results."""
+    print(f"{time.strftime('%H:%M:%S')} {step}", file=sys.stderr, flush=True)  # noqa: T201

@@ -3,13 +3,15 @@
 import json
 import subprocess
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
+from tests.bench.__main__ import run_rounds
 from tests.bench.backend import open_backend, wrong_turns
 from tests.bench.harness import Service, open_service
-from tests.bench.parts import PARTS
+from tests.bench.parts import PARTS, Benchmark, Size
 from tests.bench.peers import task_queues
 from tests.bench.report import BenchmarkError, Figure, Result, median_figure
 from tests.support.rabbitmq.nodes import Node
@@ -21,6 +23,14 @@ def test_wrong_decisions_are_detected() -> None:
     decided = [(turn, "check") for turn in ("same", "extra", "twice", "twice")]
     wrong = wrong_turns([*decided, ("changed", "fold")], expected)
     assert wrong == ["changed", "extra", "missing", "twice"]
+
+
+def test_each_round_is_announced_before_it_runs(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setitem(PARTS, "storm", lambda _: iter([Result(capsys.readouterr().err, 0)]))
+    results = run_rounds(Benchmark(Size(), None, ExitStack()), "storm", 2)
+    assert ["storm" in result.name for result in results] == [True, True]
 
 
 def test_figure_is_compared_with_its_target() -> None:
