@@ -83,7 +83,7 @@ browser: .venv/ready ## Test the web console in Chromium
 	$(PYTEST) tests/system/browser $(ARGS)
 
 chaos: .venv/ready ## Kill, freeze and disconnect real workers and brokers
-	@tests/setup.sh rabbitmq postgresql namespaces
+	@tests/setup.sh rabbitmq postgresql node go namespaces
 	$(PYTEST) tests/system/chaos $(ARGS)
 
 sim: .venv/ready ## Run the crash simulation with many seeds (SEEDS=n, FROM=n)

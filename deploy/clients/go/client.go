@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -30,11 +31,13 @@ type event struct {
 	time          time.Time // Zero for now.
 }
 
-// client is what engines and gateways share: one connection, and one ordered queue of events.
+// client is what engines and gateways share: two connections, and one ordered queue of events.
 type client struct {
 	role, source string
-	link         atomic.Pointer[link] // Nil while there is no connection.
-	hasWorked    bool
+	link         atomic.Pointer[link] // The publishing connection, or nil.
+	wasBound     atomic.Bool
+	startup      context.Context // Done after the first heartbeat, or a failure other than a denial.
+	endStartup   func()
 
 	mu       sync.Mutex
 	lastJob  chan struct{}
@@ -54,6 +57,7 @@ type link struct {
 func newClient(role, name string) *client {
 	source := "/" + role + "s/" + name + "@" + newID()[:12] // Duty 1.
 	c := &client{role: role, source: source, lastJob: make(chan struct{})}
+	c.startup, c.endStartup = context.WithCancel(context.Background())
 	close(c.lastJob)
 	return c
 }
@@ -63,66 +67,109 @@ func (c *client) run(urls string, handle func(output)) {
 	nodes := strings.Split(urls, ",")
 	for attempt := 0; ; attempt++ {
 		err := c.serve(nodes[attempt%len(nodes)], handle)
-		var cause *amqp.Error
-		if !c.hasWorked && errors.As(err, &cause) && cause.Code == amqp.AccessRefused {
-			log.Fatal(err)
+		if !isDenial(err) {
+			c.endStartup()
+		} else if attempt == len(nodes)-1 && c.startup.Err() == nil {
+			log.Fatal(err) // Every node has refused the first attempt.
 		}
 		log.Printf("%s is reconnecting: %v", c.source, err)
 		time.Sleep(retryDelay)
 	}
 }
 
+// isDenial excludes a refused virtual host, which may only be stopped or full.
+func isDenial(err error) bool {
+	var cause *amqp.Error
+	return errors.As(err, &cause) && cause.Code == amqp.AccessRefused && cause != amqp.ErrVhost
+}
+
+// serve publishes and consumes on one node, until the publishing connection fails.
 func (c *client) serve(url string, handle func(output)) error {
+	// The consumer moves too, because only a missing confirm reveals an isolated node (duty 5).
+	node, leave := context.WithCancel(context.Background())
+	defer leave()
+	l := &link{}
+	answers, err := l.connect(node, url, l.open)
+	if err != nil {
+		return err
+	}
+	attempted := make(chan error, 1)
+	mustWait := !c.wasBound.Load() // Or the outputs of the first events would be lost (duty 2).
+	go c.consume(node, url, handle, attempted)
+	if mustWait {
+		if err := <-attempted; isDenial(err) && c.startup.Err() == nil {
+			return err
+		} else if err != nil {
+			c.endStartup()
+		}
+	}
+	c.link.Store(l)
+	defer c.link.Store(nil)
+	for answer := range answers {
+		receive(answer, handle)
+	}
+	return errors.New("the connection was lost")
+}
+
+// consume reads the process's queue on a second connection, because RabbitMQ closes one that tries
+// to consume a queue without a leader (duty 2).
+func (c *client) consume(node context.Context, url string, handle func(output), attempted chan error) {
+	for ; node.Err() == nil; time.Sleep(retryDelay) {
+		attempt, disconnect := context.WithCancel(node)
+		deliveries, err := new(link).connect(attempt, url, c.subscribe)
+		if len(attempted) == 0 {
+			attempted <- err
+		}
+		if err == nil {
+			for delivery := range deliveries {
+				delivery.Ack(false) // If this fails, the channel closes and the loop ends.
+				receive(delivery, handle)
+			}
+			err = errors.New("the connection was lost, or the queue was deleted")
+		}
+		disconnect()
+		log.Printf("%s receives no outputs: %v", c.source, err)
+	}
+}
+
+// connect opens a connection that lasts until ctx is done, and returns what setUp consumes on it.
+func (l *link) connect(
+	ctx context.Context, url string, setUp func(*amqp.Connection) (<-chan amqp.Delivery, error),
+) (<-chan amqp.Delivery, error) {
 	uri, err := amqp.ParseURI(url)
 	if err != nil { // The parser's message could contain the password.
 		log.Fatal("a URL must have the form amqp://user:password@host/vhost")
 	}
 	socket, err := net.DialTimeout("tcp", net.JoinHostPort(uri.Host, fmt.Sprint(uri.Port)), brokerTimeout)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer socket.Close() // AMQP's closing handshake would hang on a stalled link.
-	watchdog := time.AfterFunc(2*brokerTimeout, func() { socket.Close() })
+	l.socket, l.user = socket, uri.Username
+	go func() { <-ctx.Done(); socket.Close() }() // AMQP's closing handshake would hang on a stalled link.
+	watchdog := time.AfterFunc(brokerTimeout, func() { socket.Close() })
+	defer watchdog.Stop()
 	dial := func(string, string) (net.Conn, error) { return socket, nil }
 	connection, err := amqp.DialConfig(url, amqp.Config{Heartbeat: brokerTimeout, Dial: dial})
-	if err != nil {
-		return err
+	if !watchdog.Reset(2 * brokerTimeout) { // The library can report a timeout as a refused login.
+		return nil, errors.New("the broker did not answer")
+	} else if err != nil {
+		return nil, err
 	}
-	deliveries, err := c.subscribe(connection)
-	if err != nil {
-		return err
-	}
-	l := &link{socket: socket, user: uri.Username}
-	answers, err := l.open(connection)
-	if err != nil {
-		return err
-	}
-	watchdog.Stop()
-	c.hasWorked = true
-	c.link.Store(l)
-	defer c.link.Store(nil)
-	for {
-		var delivery amqp.Delivery
-		var isOpen bool
-		select {
-		case delivery, isOpen = <-answers:
-		case delivery, isOpen = <-deliveries:
-			delivery.Ack(false) // If this fails, the channel closes and the next read reports it.
+	return setUp(connection)
+}
+
+// receive checks an output or a reply, and passes it on.
+func receive(delivery amqp.Delivery, handle func(output)) {
+	var o output
+	if delivery.Exchange != outputs && delivery.Exchange != "" { // Duty 6.
+		log.Printf("discarding a forged message from %q", delivery.Exchange)
+	} else if err := json.Unmarshal(delivery.Body, &o); err != nil {
+		log.Println("discarding a malformed message:", err)
+	} else {
+		if o.Type == "seatwarden.event.refused.v1" {
+			log.Printf("event refused (%s): %s", o.Data.Code, o.Data.Detail)
 		}
-		if !isOpen {
-			return errors.New("the connection was lost, or the queue was deleted")
-		}
-		var o output
-		if delivery.Exchange != outputs && delivery.Exchange != "" { // Duty 6.
-			log.Printf("discarding a forged message from %q", delivery.Exchange)
-		} else if err := json.Unmarshal(delivery.Body, &o); err != nil {
-			log.Println("discarding a malformed message:", err)
-		} else {
-			if o.Type == "seatwarden.event.refused.v1" {
-				log.Printf("event refused (%s): %s", o.Data.Code, o.Data.Detail)
-			}
-			handle(o)
-		}
+		handle(o)
 	}
 }
 
@@ -140,6 +187,7 @@ func (c *client) subscribe(connection *amqp.Connection) (<-chan amqp.Delivery, e
 	if err := channel.QueueBind(queue, bindingKey(c.role, c.source), outputs, false, nil); err != nil {
 		return nil, err
 	}
+	c.wasBound.Store(true)
 	if err := channel.Qos(256, 0, false); err != nil {
 		return nil, err
 	}
@@ -165,7 +213,10 @@ func (l *link) open(connection *amqp.Connection) (answers <-chan amqp.Delivery, 
 func (c *client) publish(e event) (id string) {
 	key, message := c.encode(e)
 	c.enqueue(func() {
-		for !c.send(c.link.Load(), key, message) {
+		for l := c.link.Load(); !c.send(l, key, message); l = c.link.Load() {
+			if l != nil {
+				c.endStartup() // The first heartbeat waits behind this event, but players must not.
+			}
 			time.Sleep(retryDelay)
 		}
 	})

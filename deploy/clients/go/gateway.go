@@ -27,13 +27,12 @@ type session struct {
 	pongs              chan bool
 }
 
-// startGateway returns once its first heartbeat is confirmed (duty 18).
+// startGateway waits only for the first attempt to connect and send a heartbeat (duty 18).
 func startGateway(urls, name string) *gateway {
 	g := &gateway{client: newClient("gateway", name), sessions: map[*session]bool{}}
 	go g.run(urls, func(output) {}) // Players get their countdowns from the engine (duty 10).
-	isReady := make(chan bool, 1)
-	go g.sendHeartbeats(isReady)
-	<-isReady
+	go g.sendHeartbeats()
+	<-g.startup.Done()
 	return g
 }
 
@@ -133,7 +132,7 @@ func (g *gateway) report(e event) {
 }
 
 // sendHeartbeats does duties 18 to 20. It needs the sessions' lock, so it stalls with them (duty 21).
-func (g *gateway) sendHeartbeats(isReady chan bool) {
+func (g *gateway) sendHeartbeats() {
 	var statedOn *link
 	var confirmedAt, savedAt time.Time
 	key := "all"
@@ -151,9 +150,9 @@ func (g *gateway) sendHeartbeats(isReady chan bool) {
 		}
 		if g.send(l, key, heartbeat) && time.Since(confirmedAt) <= ttl {
 			confirmedAt, savedAt, key = time.Now(), time.Now(), "heartbeat"
-			if len(isReady) == 0 {
-				isReady <- true
-			}
+		}
+		if l != nil {
+			g.endStartup()
 		}
 	}
 }

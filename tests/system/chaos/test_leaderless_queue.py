@@ -1,9 +1,13 @@
 """One backend's queues lose their majority, while the rest of the cluster works."""
 
 import asyncio
-from collections.abc import Iterator
+import json
+import time
+from asyncio.subprocess import PIPE, Process
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from uuid import uuid4
 
@@ -19,12 +23,22 @@ from seatwarden_client import Decision, Engine, Gateway, Outcome, OutputEvent, S
 from tests.support.archiver import archiver_process, new_archive, wait_for_record
 from tests.support.clients import betting_turn, until, watch
 from tests.support.rabbitmq.cluster import Cluster, clustered
+from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
 from tests.system.chaos.plans import POLICY
+from tests.system.clients.drivers import (
+    GO_DRIVER,
+    GoBackend,
+    build_go,
+    go_backend,
+    install_node_driver,
+)
 
 READER = "reader.decisions"
 STRANDED_TURNS = 200
 """Their outputs fill every window of the outboxes."""
+LEADERLESS_SECONDS = 25
+"""Long enough for two attempts to consume to time out."""
 
 
 @pytest.fixture
@@ -75,6 +89,15 @@ def _find(events: list[OutputEvent], kind: type[OutputEvent], table_id: str) -> 
     return [event for event in events if isinstance(event, kind) and event.table_id == table_id]
 
 
+async def remove_majority(cluster: Cluster, queues: list[str]) -> None:
+    """Leave queues with two members, as if declared during a partition, and kill the last node."""
+    node, other, lost = cluster.nodes
+    for queue in queues:
+        call = f"""delete_member(<<"/">>, <<"{queue}">>, '{other.name}')"""
+        await asyncio.to_thread(node.eval, f"ok = rabbit_quorum_queue:{call}")
+    await asyncio.to_thread(lost.kill)
+
+
 async def check_connection_stays_usable(connection: Connection) -> None:
     """Exceed a channel's credit with messages for a queue without a leader, and use another."""
     message = Message("", READER, b"")
@@ -86,7 +109,7 @@ async def check_connection_stays_usable(connection: Connection) -> None:
 
 
 async def test_other_backends_and_the_archive_continue(cluster: Cluster, tmp_path: Path) -> None:
-    node, other, lost = cluster.nodes
+    node = cluster.nodes[0]
     healthy, stranded = Backend(), Backend()
     async with AsyncExitStack() as stack:
         archive = stack.enter_context(new_archive(tmp_path / "archive.db"))
@@ -98,7 +121,6 @@ async def test_other_backends_and_the_archive_continue(cluster: Cluster, tmp_pat
         await stranded.open(stack, node.url, "stranded")
         await asyncio.gather(healthy.expect_decision("a"), stranded.expect_decision("b"))
 
-        # Like queues that were declared during a partition, these are left with two members.
         async with await aio_pika.connect(node.url) as connection:
             channel = await connection.channel()
             await channel.declare_queue(READER, durable=True, arguments={"x-queue-type": "quorum"})
@@ -106,10 +128,7 @@ async def test_other_backends_and_the_archive_continue(cluster: Cluster, tmp_pat
         stack.push_async_callback(publisher.close)
         await publisher.publish(Message("", READER, b""))
         leaderless = [*stranded.queues, READER]
-        for queue in leaderless:
-            call = f"""delete_member(<<"/">>, <<"{queue}">>, '{other.name}')"""
-            await asyncio.to_thread(node.eval, f"ok = rabbit_quorum_queue:{call}")
-        await asyncio.to_thread(lost.kill)
+        await remove_majority(cluster, leaderless)
         await healthy.expect_decision("after-the-loss")
         mark = len(worker.log_lines())
         await check_connection_stays_usable(publisher)
@@ -139,3 +158,82 @@ async def test_other_backends_and_the_archive_continue(cluster: Cluster, tmp_pat
         await asyncio.gather(healthy.expect_decision("c"), stranded.expect_decision("d"))
         assert not worker.logged("lease_lost", after=mark)
         assert not worker.logged("connection_lost", after=mark)
+
+
+async def play_python(python: Backend) -> tuple[str, bool]:
+    """Return what ended a turn, and whether its player counted as connected."""
+    event = betting_turn(turn_id=uuid4().hex, turn_seconds=1, connected=False)
+    outcome = await python.engine.start_turn(event)
+    return outcome.by, bool(outcome.decision and outcome.decision.connected)
+
+
+async def play_node(javascript: Process) -> tuple[str, bool]:
+    assert javascript.stdout
+    since = time.time()
+    while True:
+        turn = json.loads(await javascript.stdout.readline())
+        if turn["started"] > since and turn["by"] != "player" and not turn["card"]:
+            return turn["by"], bool(turn["connected"])
+
+
+async def play_go(go: GoBackend) -> tuple[str, bool]:
+    await go.start("go", connected=False)
+    outcome = await go.outcome("go")
+    return outcome["by"], outcome["rule"] == "turn-timeout"
+
+
+async def keep_playing(play: Callable[[], Awaitable[tuple[str, bool]]], end: float) -> str:
+    """Return what ended the last turn: a fallback, or a connected player's decision."""
+    while True:
+        by, is_connected = await play()
+        if by != "decision" or (is_connected and time.time() > end):
+            return by
+
+
+async def test_clients_that_reconnect_still_publish_and_query(
+    cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A player counts as connected only if their gateway has restated the session."""
+
+    async def expect_decisions(seconds: float) -> None:
+        plays = partial(play_python, python), partial(play_node, javascript), partial(play_go, go)
+        end = time.time() + seconds
+        endings = await asyncio.gather(*(keep_playing(play, end) for play in plays))
+        assert endings == ["decision"] * 3
+
+    async def consumed_queues() -> set[str]:
+        listed = await asyncio.to_thread(node.ctl, "list_consumers", "queue_name")
+        return {name for name in listed.split() if name.startswith(("engine./", "gateway./"))}
+
+    node, _, lost = cluster.nodes
+    node_driver = install_node_driver(tmp_path)
+    go_driver = build_go(GO_DRIVER, tmp_path, monkeypatch)
+    async with AsyncExitStack() as stack:
+        settings = {"SEATWARDEN_POLICY": str(POLICY), "SEATWARDEN_SHARDS": "2"}
+        worker = await stack.enter_async_context(Service(node.url, settings))
+        await worker.wait_for("ready")
+        proxy = await stack.enter_async_context(Proxy(node.port))
+        url = node.url.replace(f":{node.port}", f":{proxy.port}")
+        python = Backend()
+        await python.open(stack, url, "python")
+        watch(python.gateway, "p1").join("t1", 1)
+        javascript = await asyncio.create_subprocess_exec(
+            *node_driver, url, "node", "2", stdin=PIPE, stdout=PIPE
+        )
+        stack.push_async_callback(javascript.communicate)
+        stack.callback(javascript.kill)
+        go = await stack.enter_async_context(go_backend(go_driver, [url, url], "go"))
+        await expect_decisions(0)
+        queues = await consumed_queues()
+        assert len(queues) == 6
+
+        await remove_majority(cluster, sorted(queues))
+        proxy.cut()
+        await expect_decisions(LEADERLESS_SECONDS)
+        assert (await python.time_out("queried")).by == "decision"
+        assert not _find(python.to_engine, Decision, "queried")
+
+        await asyncio.to_thread(lost.start)
+        while await consumed_queues() != queues:  # noqa: ASYNC110 - there is no event to wait for
+            await asyncio.sleep(1)
+        await python.expect_decision("repaired")

@@ -1,19 +1,13 @@
 """The Python and Go examples, against the real service."""
 
 import asyncio
-import json
-import os
 import re
-import shutil
 import subprocess
 import sys
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import asynccontextmanager
-from dataclasses import dataclass, field
+from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
-from typing import Any
-from uuid import uuid4
 
 import pytest
 
@@ -26,48 +20,25 @@ from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, run
 from tests.support.fastapi_backend import fastapi_backend
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
-from tests.support.workers import TURN
+from tests.system.clients.drivers import GO_DRIVER, TURN_SECONDS, GoBackend, build_go, go_backend
 from tests.system.deployment.broker import DeployedBroker, deploy
 
-DEBIAN_GOPATH = Path("/usr/share/gocode")
 # A stall on a busy machine must not count as an outage, which would move deadlines.
 SETTINGS = {"SEATWARDEN_OUTAGE_THRESHOLD_SECONDS": "60", "SEATWARDEN_SHARDS": "5"}
 SHORT_POLICY = "name: short\nbuffer_seconds: 3\ngrace: [{seconds: 2}]\n"
-TURN_SECONDS = 4
 STOP_SECONDS = CUT_OFF_STOP / SECOND
 
 pytestmark = pytest.mark.seatwarden(time_scale=1)
 
 
-def report_missing(requirement: str) -> None:
-    report = pytest.fail if os.environ.get("CI") == "true" else pytest.skip
-    report(f"needs {requirement}")
+@pytest.fixture
+def go_binary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    return build_go(CLIENTS / "go" / "main.go", tmp_path, monkeypatch)
 
 
 @pytest.fixture
-def go_sources(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Provide a copy of the Go example, in an environment that can build it."""
-    if not (shutil.which("go") and (DEBIAN_GOPATH / "src/github.com/rabbitmq").is_dir()):
-        report_missing("Debian's golang-go and golang-github-rabbitmq-amqp091-go-dev")
-    monkeypatch.setenv("GO111MODULE", "off")
-    monkeypatch.setenv("GOPATH", str(DEBIAN_GOPATH))
-    return Path(shutil.copytree(CLIENTS / "go", tmp_path / "go"))
-
-
-def build(sources: Path) -> Path:
-    run("go", "build", "-o", "backend", ".", cwd=sources)
-    return sources / "backend"
-
-
-@pytest.fixture
-def go_binary(go_sources: Path) -> Path:
-    return build(go_sources)
-
-
-@pytest.fixture
-def go_driver(go_sources: Path) -> Path:
-    shutil.copy(Path(__file__).with_name("go_driver") / "main.go", go_sources)
-    return build(go_sources)
+def go_driver(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    return build_go(GO_DRIVER, tmp_path, monkeypatch)
 
 
 @pytest.fixture
@@ -142,59 +113,6 @@ def test_go_example_cites_every_duty() -> None:
 
 
 # -- The Go example under faults
-
-
-@dataclass
-class GoBackend:
-    """The Go example, run by `go_driver`. Each of its tables has one player."""
-
-    process: asyncio.subprocess.Process
-    prefix: str = field(default_factory=lambda: uuid4().hex)
-    lines: list[dict[str, Any]] = field(default_factory=list)
-
-    async def do(self, command: str, table: str = "", **fields: object) -> None:
-        assert self.process.stdin
-        line = json.dumps({"do": command, "table": self.prefix + table, **fields})
-        self.process.stdin.write(f"{line}\n".encode())
-        while (await self._read()).get("done") != command:
-            continue
-
-    async def start(self, table: str, cards: list[str] | None = None, **changes: object) -> float:
-        """Start a turn, and return a time just before."""
-        now, data = time.time(), {**TURN, "turn_id": uuid4().hex, **changes}
-        await self.do("start", table, seconds=TURN_SECONDS, cards=cards, data=data)
-        return now
-
-    async def outcome(self, table: str) -> dict[str, Any]:
-        """Return how a turn ended. Only the player may end it before the countdown does."""
-        table = self.prefix + table
-        while not any(line.get("table") == table and "by" in line for line in self.lines):
-            await self._read()
-        *_, countdown, outcome = (line for line in self.lines if line.get("table") == table)
-        self.lines = [line for line in self.lines if line.get("table") != table]
-        assert outcome["by"] == "player" or outcome["at"] > countdown["shown"] - 0.01
-        return outcome
-
-    async def _read(self) -> dict[str, Any]:
-        assert self.process.stdout
-        self.lines.append(json.loads(await self.process.stdout.readline()))
-        return self.lines[-1]
-
-
-@asynccontextmanager
-async def go_backend(driver: Path, urls: list[str], *tables: str) -> AsyncIterator[GoBackend]:
-    pipe = asyncio.subprocess.PIPE
-    process = await asyncio.create_subprocess_exec(driver, *urls, stdin=pipe, stdout=pipe)
-    try:
-        async with asyncio.timeout(240):
-            backend = GoBackend(process)
-            for table in tables:
-                await backend.do("sit", table)
-            await backend.do("flush")
-            yield backend
-    finally:
-        process.kill()
-        await process.communicate()
 
 
 @pytest.fixture
@@ -275,6 +193,32 @@ async def test_go_example_with_a_failing_link(
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(play("engine", fail_the_engines_link, "extended", "paused", "discard"))
         tasks.create_task(play("gateway", fail_the_gateways_link, "gone", "present"))
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("worker")
+@pytest.mark.parametrize("fault", ["cut", "silence", "alarm"])
+async def test_go_example_accepts_players_during_an_outage(
+    go_driver: Path, deployed_node: DeployedBroker, fault: str
+) -> None:
+    """The second node refuses the password, as one with a full disk does."""
+    port = deployed_node.node.port
+    async with Proxy(port) as proxy, AsyncExitStack() as outage:
+        if fault == "cut":
+            await proxy.refuse()
+        elif fault == "silence":
+            proxy.blackhole()
+        else:
+            outage.enter_context(deployed_node.node.alarm("disk"))
+        outage.push_async_callback(proxy.restore)
+        url = deployed_node.url("backend").replace(f":{port}/", f":{proxy.port}/")
+        nodes = f"{url},{deployed_node.url('backend', 'wrong')}"
+        async with go_backend(go_driver, [nodes, nodes]) as backend:
+            await asyncio.wait_for(backend.do("sit", "early"), 60)
+            await outage.aclose()
+            await backend.do("flush")
+            await backend.start("early", connected=False)  # Only a session overrides this.
+            assert (await backend.outcome("early"))["rule"] == "turn-timeout"
 
 
 @pytest.mark.slow

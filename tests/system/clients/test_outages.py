@@ -4,7 +4,6 @@ import asyncio
 import json
 import math
 import random
-import shutil
 import signal
 import sys
 import time
@@ -25,11 +24,10 @@ from aio_pika.abc import AbstractConnection, AbstractQueue
 from actors.broker.node import Installation
 from actors.broker.topology import ENGINE_EVENTS
 from statecharts.messages import batches
-from tests.support.clients import CLIENTS
 from tests.support.profiles import LONG
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import ROOT, Service
-from tests.support.tools import run_tool
+from tests.system.clients.drivers import install_node_driver
 from tests.system.deployment.broker import DEFINITIONS, VHOST, DeployedBroker, deploy
 
 TABLES = 3
@@ -176,9 +174,6 @@ FAULTS: dict[str, Fault] = {
     ),
     "connection limit": limited("max-connections"),
     "channel limit": limited("max-channels"),
-    "refused queue": refusing(
-        f'ok = {USERS}:set_permissions({USER}, {HOST}, <<"^$">>, <<".*">>, <<"^$">>, {ADMIN})'
-    ),
     "refused publish": refusing(
         f'ok = {USERS}:set_permissions({USER}, {HOST}, <<".*">>, <<"^(engine|gateway)[.]">>,'
         f' <<".*">>, {ADMIN})'
@@ -249,14 +244,11 @@ def deployed(installation: Installation) -> Iterator[DeployedBroker]:
 @pytest.fixture(scope="module")
 def drivers(tmp_path_factory: pytest.TempPathFactory) -> dict[str, list[str | Path]]:
     """Provide the command that plays tables with each client. See `tables.py`."""
-    package = tmp_path_factory.mktemp("clients") / "node"
-    shutil.copytree(CLIENTS / "node", package, ignore=shutil.ignore_patterns("node_modules"))
-    run_tool("npm", "ci", "--omit=dev", "--no-audit", "--prefer-offline", cwd=package)
     return {
         "asyncio": [sys.executable, "-c", PYTHON],
         "threads": [sys.executable, "-c", PYTHON],
         "gevent": [sys.executable, "-c", f"{PATCH}; {PYTHON}"],
-        "node": ["node", package / "test" / "tables.mjs"],
+        "node": install_node_driver(tmp_path_factory.mktemp("clients")),
     }
 
 
@@ -400,6 +392,16 @@ async def test_no_decision_ends_a_turn_early(
             await asyncio.sleep(random.random())
         await check_recovery(site)
     assert not missed
+
+
+async def test_clients_whose_queues_are_refused_still_get_decisions(
+    site: Site, drivers: dict[str, list[str | Path]]
+) -> None:
+    refused_queue = refusing(
+        f'ok = {USERS}:set_permissions({USER}, {HOST}, <<"^$">>, <<".*">>, <<"^$">>, {ADMIN})'
+    )
+    async with playing(site, drivers), refused_queue(site):
+        await check_recovery(site)
 
 
 async def test_clients_move_on_from_a_node_that_refuses_them(

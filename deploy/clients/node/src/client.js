@@ -32,6 +32,8 @@ export class Client {
   #hasStarted = false;
   #urls;
   #connection;
+  #outputs; // The connection that consumes the queue.
+  #wasBound = false;
   #lastError;
   #starting;
   #closing;
@@ -184,7 +186,7 @@ export class Client {
       await this.#limit(drain(), 'Closed with unconfirmed events or running handlers');
     } finally {
       this.#stop.abort(new ClientError('closed', 'The client is closed: create a new one'));
-      await this.#connection?.close();
+      await Promise.all([this.#connection?.close(), this.#outputs?.close()]);
     }
   }
 
@@ -197,21 +199,64 @@ export class Client {
     for (let attempt = 0, failures = 0; !this.#stop.signal.aborted; attempt++) {
       const url = this.#urls[attempt % this.#urls.length];
       const connection = (this.#connection = new Connection(url, this._options));
-      await connection.open((message) => this.#receive(message));
+      await connection.open(
+        (reply) => this.#receive(reply),
+        () => new Promise((allowPublishing) => this.#consume(url, connection, allowPublishing)),
+      );
       if (connection.isOpen && !this.#stop.signal.aborted) {
         this.#opened.resolve();
         [this.#opened, this.#lastError] = [deferred(), undefined];
         if (!this.#hasStarted) this._probe().then(() => connection.isOpen && this.#settled.resolve());
       }
       const error = await connection.ended;
-      if (!this.#hasStarted && denials.push(denial(error)) === this.#urls.length) {
-        if (denials.every(Boolean)) this.#stop.abort(denials[0]);
-        else this.#settled.resolve();
+      if (this.#stop.signal.aborted) return;
+      // The consumer moves too. An isolated node would keep it connected and deliver nothing, which
+      // only a missing confirm reveals.
+      this.#outputs?.destroy();
+      if (this.#settleUnlessDenied(error) && denials.push(denial(error)) === this.#urls.length) {
+        this.#stop.abort(denials[0]);
       }
       if (connection.hasWorked) failures = 0;
       this.#warn(`The connection to ${url.host} failed, reconnecting`, error);
       await this.#backOff(failures++);
     }
+  }
+
+  /**
+   * Consume on the node of a publishing connection, and reconnect for as long as that lasts. RabbitMQ
+   * closes a connection that tries to consume a queue without a leader, so the two are separate. Until
+   * the queue has been bound once, publishing waits for one attempt, or its outputs would be lost.
+   */
+  async #consume(url, publishing, allowPublishing) {
+    if (this.#wasBound) allowPublishing();
+    publishing.ended.then(allowPublishing);
+    const isNeeded = () => !publishing.hasEnded && !this.#stop.signal.aborted;
+    for (let failures = 0, lastCause; isNeeded(); failures++) {
+      const outputs = (this.#outputs = new Connection(url, this._options));
+      await outputs.openForOutputs((message) => this.#receive(message));
+      this.#wasBound ||= outputs.hasBound;
+      if (outputs.isOpen) {
+        [failures, lastCause] = [0, undefined];
+        allowPublishing();
+      }
+      const error = await outputs.ended;
+      if (!isNeeded()) return;
+      if (this.#settleUnlessDenied(error)) publishing.destroy(error);
+      else if (describe(error) !== lastCause) this._log('warn', `No outputs, reconnecting: ${describe(error)}`);
+      lastCause = describe(error);
+      allowPublishing();
+      await this.#backOff(failures);
+    }
+  }
+
+  /**
+   * Return whether a failure is a node's denial during start-up. Any other failure ends start-up,
+   * because waiting for each silent node in turn would keep a gateway's players out.
+   */
+  #settleUnlessDenied(error) {
+    if (denial(error)) return !this.#hasStarted;
+    this.#settled.resolve();
+    return false;
   }
 
   /** Keep one message in flight, so that retries cannot reorder. Waiting events form a batch. */

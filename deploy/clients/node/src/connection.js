@@ -40,7 +40,7 @@ export function denial(error) {
   return code && new ClientError(code, fix, error);
 }
 
-/** One AMQP connection. Any failure ends it, and the client then opens another. */
+/** One AMQP connection, for publishing or for outputs. Any failure ends it, and the client then opens another. */
 export class Connection {
   #abort = new AbortController();
   #returned = new Set();
@@ -54,22 +54,28 @@ export class Connection {
   isOpen = false;
   /** Whether the broker has confirmed a message. Connecting alone proves little. */
   hasWorked = false;
+  hasBound = false;
 
   constructor(url, options) {
     this.#url = url;
     this.#options = { userId: decodeURIComponent(url.username) || 'guest', ...options };
   }
 
-  /** Connect, and subscribe to outputs and replies. A failure is reported through `ended`. */
-  async open(onMessage) {
-    try {
-      await this.#guard(this.#connect(onMessage), 'connection');
-      await this.#guard(this.#subscribe(onMessage), 'subscription');
-    } catch (error) {
-      // Not a denial: amqplib drops the reason, so a wrong virtual host looks like one that is stopped or full.
-      this.#destroy(/got <ConnectionClose/.test(error.message) ? new Error(REFUSED_HOST) : error);
-    }
-    this.isOpen = !this.#abort.signal.aborted;
+  get hasEnded() {
+    return this.#abort.signal.aborted;
+  }
+
+  /** Connect for publishing and replies, and open after `prepare`. A failure is reported through `ended`. */
+  open(onReply, prepare) {
+    return this.#open(async () => {
+      await this.#guard(this.#createPublisher(onReply), 'connection');
+      await prepare();
+    });
+  }
+
+  /** Connect for the outputs in the process's queue. A failure is reported through `ended`. */
+  openForOutputs(onOutput) {
+    return this.#open(() => this.#guard(this.#subscribe(onOutput), 'subscription'), ' outputs');
   }
 
   /** Publish once, and resolve when the message is routed and confirmed. */
@@ -96,13 +102,13 @@ export class Connection {
   async close() {
     if (this.isOpen) {
       this.isOpen = false;
-      await this.#guard(Promise.race([this.#model.close(), this.ended]), 'shutdown').catch(this.#destroy);
+      await this.#guard(Promise.race([this.#model.close(), this.ended]), 'shutdown').catch(this.destroy);
     }
-    this.#destroy();
+    this.destroy();
   }
 
   /** Destroy the socket, without a closing handshake that a dead peer would never answer. */
-  #destroy = (error) => {
+  destroy = (error) => {
     this.isOpen = false;
     this.#abort.abort(error ?? new Error('The connection closed'));
   };
@@ -110,26 +116,40 @@ export class Connection {
   /** End the connection if the broker does not answer in time. */
   #guard(promise, name) {
     return withTimeout(promise, this.#options.timeoutMs, () => {
-      this.#destroy(new Error(`The ${name} timed out`));
+      this.destroy(new Error(`The ${name} timed out`));
       return this.#abort.signal.reason;
     });
   }
 
-  async #connect(onMessage) {
+  async #open(setUp, nameSuffix = '') {
+    try {
+      await this.#guard(this.#connect(this.#options.source + nameSuffix), 'connection');
+      await setUp();
+    } catch (error) {
+      // Not a denial: amqplib drops the reason, so a wrong virtual host looks like one that is stopped or full.
+      this.destroy(/got <ConnectionClose/.test(error.message) ? new Error(REFUSED_HOST) : error);
+    }
+    this.isOpen = !this.hasEnded;
+  }
+
+  async #connect(name) {
     this.#model = await amqp.connect(this.#url.href, {
       noDelay: true,
-      clientProperties: { connection_name: this.#options.source },
+      clientProperties: { connection_name: name },
       ...this.#options.socketOptions,
       // No option or environment variable may let an impostor steal the password.
       rejectUnauthorized: true,
       checkServerIdentity,
       signal: this.#abort.signal,
     });
-    this.#model.on('error', this.#destroy).on('close', this.#destroy);
+    this.#model.on('error', this.destroy).on('close', this.destroy);
+  }
+
+  async #createPublisher(onReply) {
     this.#publisher = await this.#model.createConfirmChannel();
-    this.#publisher.on('error', this.#destroy);
+    this.#publisher.on('error', this.destroy);
     this.#publisher.on('return', (message) => this.#returned.add(message.properties.messageId));
-    await this.#publisher.consume(REPLIES, (reply) => reply && onMessage(reply), { noAck: true });
+    await this.#publisher.consume(REPLIES, (reply) => reply && onReply(reply), { noAck: true });
   }
 
   /** Declare the queue every time, because it expires during a long disconnection. */
@@ -137,18 +157,19 @@ export class Connection {
     const { role, source } = this.#options;
     const queue = `${role}.${source}`;
     const channel = await this.#model.createChannel();
-    channel.on('error', this.#destroy);
+    channel.on('error', this.destroy);
     await channel.assertQueue(queue, { arguments: QUEUE_ARGUMENTS });
     await channel.bindQueue(queue, OUTPUTS, `${role === 'engine' ? '*.*.*.*' : 'gateway'}.${tokenOf(source)}`);
+    this.hasBound = true;
     await channel.prefetch(PREFETCH);
     const receive = (message) => {
-      if (!message) return this.#destroy(new Error(`The broker cancelled the consumer of ${queue}`));
+      if (!message) return this.destroy(new Error(`The broker cancelled the consumer of ${queue}`));
       onMessage(message);
       try {
         // No other process will read this queue, so there is no reason to wait for the handler.
         return channel.ack(message);
       } catch (error) {
-        return this.#destroy(error); // The redelivery will be recognized as a duplicate.
+        return this.destroy(error); // The redelivery will be recognized as a duplicate.
       }
     };
     // A lost node keeps its consumers until it times out, so the newest one must outrank them.

@@ -40,7 +40,7 @@ declare class Client<Events> {
   /** The name and a random suffix, such as `/engines/eu1@3fa94c0b17de`. */
   readonly source: string;
   /**
-   * Connect, and declare this process's queue. This rejects only if every node refuses the credentials.
+   * Try to connect and to bind this process's queue. This rejects only if every node refuses the credentials.
    * If the broker or the service is down, it resolves anyway. From then on, every failure is retried.
    */
   start(): Promise<this>;

@@ -270,6 +270,32 @@ for (const [refusal, edit] of Object.entries({
   });
 }
 
+test('a gateway whose queue is unavailable keeps its publishing connection', async () => {
+  const proxy = await startProxy(GATEWAY_URL);
+  const seen = [];
+  const gateway = await startGateway({ url: proxy.url, timeScale: 0.1, onEvent: (type) => seen.push(type) });
+  const queue = `gateway.${gateway.source}`;
+  proxy.edit = ['gateway./gateways/', 'refused./gateways/'];
+  await operator.deleteQueue(queue);
+  await until(() => logged.some((line) => /ACCESS.REFUSED/.test(line)));
+  watch(gateway, 'p1').join(table_id, 1);
+  assert.equal((await gateway.query(table_id)).seats.length, 1);
+  proxy.edit = ['', ''];
+  const output = Buffer.from(JSON.stringify({ id: 'a', type: 'seatwarden.new.v1', data: { table_id } }));
+  await until(() => (operator.sendToQueue(queue, output), seen.includes('new')));
+  await until(() => sent('gateway.heartbeat').length >= 2);
+  assert.equal(sent('gateway.reset').length, 1);
+});
+
+test('start does not wait for each silent node', { timeout: 60_000 }, async () => {
+  const proxy = await startProxy(GATEWAY_URL);
+  proxy.pause();
+  const gateway = await startGateway({ url: [UNREACHABLE, proxy.url], timeoutMs: 120_000 });
+  watch(gateway, 'p1').join(table_id, 1);
+  proxy.resume();
+  await until(() => sent('player.connected').length);
+});
+
 test('a client that starts without a broker keeps trying', async () => {
   const proxy = await startProxy(ENGINE_URL);
   proxy.isDown = true;
