@@ -1,8 +1,11 @@
 package main
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
 	"log"
+	"strconv"
 	"sync"
 	"time"
 )
@@ -61,7 +64,7 @@ type engine struct {
 type turn struct {
 	seat          string
 	seconds, bank float64
-	data          fields          // The rest of turn.started, with amounts as int.
+	data          fields          // The rest of turn.started, in any types that encode as its JSON.
 	show          func(time.Time) // Shows the countdown, or none for a zero time. It must not block.
 
 	outcome                  chan outcome
@@ -158,6 +161,7 @@ func (e *engine) start(t *turn) {
 		if table := tableOf(t.seat); e.paused[table] { // Duty 9.
 			e.publish(event{name: "table.paused", subject: table, data: fields{}})
 		}
+		t.data = normalize(t.data)
 		t.data["turn_seconds"], t.data["time_bank_seconds"] = t.seconds, t.bank
 		t.startID = e.publish(event{name: "turn.started", subject: t.seat, data: t.data})
 		t.ends = time.Now().Add(duration(t.seconds))
@@ -374,7 +378,7 @@ func (t *turn) announce(state string, s seatState, sent time.Time) {
 func (t *turn) fallbackAction() string {
 	if action, ok := map[any]string{"discard": "discard", "bring_in": "post", "draw": "stand_pat"}[t.data["kind"]]; ok {
 		return action
-	} else if t.data["to_call"] == 0 {
+	} else if toCall, err := strconv.ParseFloat(fmt.Sprint(t.data["to_call"]), 64); err == nil && toCall == 0 {
 		return "check"
 	}
 	return "fold"
@@ -382,9 +386,9 @@ func (t *turn) fallbackAction() string {
 
 // discard returns the chosen or else the rightmost card, or "" if the turn is not a discard.
 func (t *turn) discard() (card string) {
-	cards, _ := t.data["cards"].([]string)
-	for _, card = range cards {
-		if card == t.data["chosen"] {
+	cards, _ := t.data["cards"].([]any)
+	for _, each := range cards {
+		if card = fmt.Sprint(each); card == t.data["chosen"] {
 			break
 		}
 	}
@@ -401,6 +405,21 @@ func (t *turn) wait(now time.Time, catchUp, limit time.Duration) {
 	if wait := shorter(catchUp, limit-t.waited); wait > 0 {
 		t.ends, t.waited = now.Add(wait), t.waited+wait
 	}
+}
+
+// normalize returns data as the service reads it. In an interface, int64(0) does not equal 0 and a
+// named string type equals no string, so a fallback would fold a free check or a discard.
+func normalize(data fields) (decoded fields) {
+	body, err := json.Marshal(data)
+	if err == nil {
+		decoder := json.NewDecoder(bytes.NewReader(body))
+		decoder.UseNumber() // A float64 would round large amounts.
+		err = decoder.Decode(&decoded)
+	}
+	if err != nil {
+		panic(err)
+	}
+	return decoded
 }
 
 func seatOf(table string, s seatState) string { return fmt.Sprint(table, "/", s.Seat) }

@@ -16,10 +16,12 @@ from uuid import uuid4
 
 import uvicorn
 from fastapi import FastAPI, Path, WebSocket, WebSocketDisconnect
+from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
 
 from seatwarden_client import BettingTurn, ClientClosedError, Engine, Gateway, HandEnded, Turn
 
 TURN_SECONDS = float(os.environ.get("TURN_SECONDS", "6"))
+MAX_BYTES_PER_SECOND = 16_384
 
 engine, gateway = Engine(sys.argv[1]), Gateway(sys.argv[1])
 sockets: defaultdict[str, set[WebSocket]] = defaultdict(set)
@@ -90,7 +92,24 @@ async def show(table_id: str, *words: object) -> None:
             await socket.send_text(" ".join(map(str, words)))
 
 
-server = uvicorn.Server(uvicorn.Config(app, port=int(sys.argv[2]), ws_max_size=4096))
+class LimitedProtocol(WebSocketsSansIOProtocol):
+    """Drops a socket that floods the server. Even pongs, which no handler sees, could stall it."""
+
+    second = received = 0
+
+    def data_received(self, data: bytes) -> None:
+        """Count the bytes before they are parsed."""
+        second = int(self.loop.time())
+        self.received = len(data) + (self.received if second == self.second else 0)
+        self.second = second
+        if self.received > MAX_BYTES_PER_SECOND:
+            self.transport.abort()
+        else:
+            super().data_received(data)
+
+
+config = uvicorn.Config(app, port=int(sys.argv[2]), ws=LimitedProtocol, ws_max_size=4096)
+server = uvicorn.Server(config)
 
 if __name__ == "__main__":
     with suppress(KeyboardInterrupt):

@@ -189,6 +189,22 @@ async def test_connection_limit_in_the_guide_stops_a_flood_of_pongs() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    "frame", [b"\x8a\x80\0\0\0\0", b"\x81\x84\0\0\0\0pong"], ids=["control", "text"]
+)
+async def test_fastapi_recipe_stops_a_flood_of_pongs(
+    url: str, events: list[Event], frame: bytes
+) -> None:
+    async with fastapi_backend(url) as (_, connect):
+        flooder, opponent = await connect("/t1/0"), await connect("/t1/1")
+        flooder.transport.write(frame * 10_000)
+        await until(lambda: flooder.close_code)
+        await (await opponent.ping())
+        await until(lambda: named(events, "player.disconnected"))
+        assert "server-restart" not in reasons(events)
+
+
+@pytest.mark.slow
 async def test_fastapi_recipe_tells_its_shutdown_from_a_players_close(
     url: str, events: list[Event]
 ) -> None:

@@ -50,7 +50,6 @@ func main() {
 		case "unplug":
 			isDead[table].Store(true)
 		case "start":
-			command.Data["to_call"] = int(command.Data["to_call"].(float64))
 			if command.Cards != nil {
 				command.Data["kind"], command.Data["cards"] = "discard", command.Cards
 			}
