@@ -276,7 +276,9 @@ test('a gateway whose queue is unavailable keeps its publishing connection', asy
   const gateway = await startGateway({ url: proxy.url, timeScale: 0.1, onEvent: (type) => seen.push(type) });
   const queue = `gateway.${gateway.source}`;
   proxy.edit = ['gateway./gateways/', 'refused./gateways/'];
-  await operator.deleteQueue(queue);
+  const owner = await amqp.connect(GATEWAY_URL);
+  cleanups.push(() => owner.close());
+  await (await owner.createChannel()).deleteQueue(queue);
   await until(() => logged.some((line) => /ACCESS.REFUSED/.test(line)));
   watch(gateway, 'p1').join(table_id, 1);
   assert.equal((await gateway.query(table_id)).seats.length, 1);
