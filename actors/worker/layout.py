@@ -82,18 +82,21 @@ async def agree(connection: Connection, shards: int) -> Layout:
     )
 
 
-async def declare_missing(connection: Connection, topology: Topology) -> list[str]:
+async def declare_missing(
+    connection: Connection, topology: Topology, *, wait: bool = False
+) -> list[str]:
     """Declare a topology, skipping existing queues. Return the names of the new queues.
 
     The properties of existing queues are not verified; `seatwarden topology check` does that.
+    Without `wait`, a stream whose lookup is slow is taken to exist.
     """
-    missing = [queue for queue in topology.queues if not await _exists(connection, queue)]
+    missing = [queue for queue in topology.queues if not await _exists(connection, queue, wait)]
     await connection.declare(replace(topology, queues=tuple(missing)))
     return [queue.name for queue in missing]
 
 
-async def _exists(connection: Connection, queue: Queue) -> bool:
-    if queue.kind == "stream":
+async def _exists(connection: Connection, queue: Queue, wait: bool) -> bool:
+    if queue.kind == "stream" and not wait:
         return await streams.exists(connection, queue.name)
     return await connection.queue_stats(queue.name) is not None
 
@@ -115,9 +118,11 @@ async def create(connection: Connection, layout: Layout, audit: Retention) -> li
     """Declare and bind the missing queues and streams, and return their names."""
     # Shard 0 gets its journal last, so that `find` sees either no shards or all of them.
     journals = Topology(queues=layout.journals().queues[::-1])
+    # The queues come after the streams. Until they exist, there is no failover to hurry for.
+    is_new = await connection.queue_stats(layout.queue(0)) is None
     created = []
     for topology in (shared_topology(audit), journals, layout.queues(), layout.bindings()):
-        created += await declare_missing(connection, topology)
+        created += await declare_missing(connection, topology, wait=is_new)
     return created
 
 

@@ -134,7 +134,7 @@ async def test_slow_answer_is_not_counted_as_a_shard(
     queue_stats = MemoryConnection.queue_stats
 
     async def answer_slowly(connection: MemoryConnection, name: str) -> QueueStats | None:
-        if name in {Layout(8).journal(0), Layout(8).journal(2)}:
+        if name in {AUDIT, Layout(8).journal(0), Layout(8).journal(2)}:
             await asyncio.sleep(0.05)
         return await queue_stats(connection, name)
 
@@ -144,6 +144,7 @@ async def test_slow_answer_is_not_counted_as_a_shard(
     monkeypatch.setattr(MemoryConnection, "queue_stats", answer_slowly)
     assert await layout.find(connection) == existing
     assert await layout.find_or_create(connection, 8, DEFAULT_RETENTION) == (existing or Layout(8))
+    assert await topology.differences(connection, existing or Layout(8), DEFAULT_RETENTION) == []
 
 
 async def test_check_reports_different_queue_arguments(connection: MemoryConnection) -> None:
