@@ -389,8 +389,8 @@ def _presence_changes(entries: list[Entry]) -> Iterator[Entry]:
 
 def _describe_silence(data: TurnData) -> str:
     return (
-        f"The player's gateway sent no heartbeats after {_format_disconnect_time(data)}, so it is"
-        " not known whether they were connected."
+        "From the player's gateway, the service read no heartbeats after"
+        f" {_format_disconnect_time(data)}, so it is not known whether they were connected."
     )
 
 

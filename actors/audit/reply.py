@@ -88,9 +88,11 @@ def _describe_time(data: TurnData, decision: Entry) -> Iterator[str]:
 
 def _describe_connection(data: TurnData, ending: Ending) -> Iterator[str]:
     if time := find_earlier_disconnect(data, ending):
-        yield _describe_loss(time, by_operator=data["facts"]["lost_to_gateway"])
+        is_silent = data["facts"]["presence"] == Presence.UNKNOWN
+        yield _describe_loss(time, data["facts"]["lost_to_gateway"], is_silent)
     elif ending.is_engine_timed and (late := find_late_disconnect(data, ending)):
-        yield _describe_loss(late["disconnected_at"], by_operator=late["by_operator"])
+        is_silent = late["trigger"] == Trigger.GATEWAY_EXPIRED
+        yield _describe_loss(late["disconnected_at"], late["by_operator"], is_silent)
     elif ending.is_held and is_outdated(data):
         change = find_late_change(data)
         if change and not change.is_return and change.time < ending.at:
@@ -100,10 +102,12 @@ def _describe_connection(data: TurnData, ending: Ending) -> Iterator[str]:
             )
 
 
-def _describe_loss(time: str, *, by_operator: bool) -> str:
+def _describe_loss(time: str, by_operator: bool, is_silent: bool) -> str:
     at = format_time_of_day(time)
     if by_operator:  # The connection itself may have stayed open.
-        return f"We lost contact with you at about {at}, because of a fault on our side."
+        # A silent gateway can have outlived the last heartbeat that we read by a whole outage.
+        when = "some time after" if is_silent else "at about"
+        return f"We lost contact with you {when} {at}, because of a fault on our side."
     return f"Your connection ended at {at}."
 
 
@@ -176,7 +180,8 @@ def _describe_faults(data: TurnData) -> Iterator[str]:
             " and it does not count against you."
         )
     for late in (entry for entry in entries if entry["kind"] == DISCONNECT):
-        time = format_time_of_day(late["disconnected_at"])
-        yield f"We had lost contact with you at {time}, but noticed it {TOO_LATE[late['missed']]}."
+        when = "some time after" if late["trigger"] == Trigger.GATEWAY_EXPIRED else "at"
+        time = f"{when} {format_time_of_day(late['disconnected_at'])}"
+        yield f"We had lost contact with you {time}, but noticed it {TOO_LATE[late['missed']]}."
         if late["missed"] != "nothing" or late["by_operator"]:
             yield "That was our fault, not yours."

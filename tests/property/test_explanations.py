@@ -167,8 +167,8 @@ def check_connection(text: str, values: list[Any], table: Table) -> bool | None:
         "The player's gateway failed or stopped at about _": (
             (truth.presence, cause, values) == ("gone", "crash", [lost_at])
         ),
-        "The player's gateway sent no heartbeats after _, so it is not known whether they were"
-        " connected": (truth.presence, values) == ("unknown", [lost_at]),
+        "From the player's gateway, the service read no heartbeats after _, so it is not known"
+        " whether they were connected": (truth.presence, values) == ("unknown", [lost_at]),
         "The player reconnected at _": (
             truth.presence == "connected" and values[:1] in [[time] for time in truth.connects]
         ),
@@ -261,7 +261,8 @@ def expect_reply(table: Table) -> list[tuple[str, list[Any]]]:
     by, applied, closed = truth.closing or (None, None, 0)
     wait, is_timed = truth.reading(ended) - truth.turn_time, not table.is_engine_timed
     lost_at, cause = truth.loss or (0, None)
-    loss = "We lost contact with you at about _, because of a fault on our side"
+    when = "some time after" if truth.presence == "unknown" else "at about"
+    loss = f"We lost contact with you {when} _, because of a fault on our side"
     loss = "Your connection ended at _" if cause == "drop" else loss
     did = "closed your turn with an action" if by == "decision" else "acted for you"
     decided = (truth.decision or {}).get("action", "").replace("_", " ")

@@ -293,3 +293,16 @@ async def test_unread_heartbeats_are_no_evidence_of_lost_contact(stops_at: int |
     assert len(late) == (stops_at == 20)
     assert ("12:00:20" in reply) == (stops_at == 20)
     assert "12:00:03" not in reply
+
+
+async def test_reply_does_not_date_a_crash_in_an_outage() -> None:
+    async with running_worker() as harness:
+        await start_gateway_and_turn(harness)
+        await send_heartbeats(harness, 3)
+        await harness.kill()
+        harness.clock.advance(30 * SECOND)
+        harness.start()
+        await harness.advance(90)
+    *_, turn = audit_records(harness.broker.messages(AUDIT), timeline.TYPE)
+    reply = write_reply(turn["data"]) or ""
+    assert "We lost contact with you some time after 12:00:0" in reply
