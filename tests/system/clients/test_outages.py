@@ -345,7 +345,9 @@ def check_turn(turn: Record, events: list[Record], freezes: list[float]) -> None
     owed = turn["turn_seconds"] + added_seconds(turn, events[: events.index(acted)])
     if turn["by"] == "fallback":
         owed += ALLOWANCE_SECONDS
-        owed += sum(FREEZE_SECONDS for at in freezes if turn["started"] < at < acted["time"])
+        for at in freezes:
+            if turn["started"] < at < acted["time"]:  # The turn stays open as long again.
+                owed = max(owed, at + 2 * FREEZE_SECONDS - turn["started"])
         assert acted["time"] <= turn["started"] + owed + 3 or not LONG, turn
     assert acted["time"] >= turn["started"] + owed - TOLERANCE_SECONDS, turn
     assert acted["time"] >= (turn["deadline"] or 0) - 0.01, turn
