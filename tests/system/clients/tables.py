@@ -21,6 +21,8 @@ from seatwarden_client import (
     Engine,
     Gateway,
     Outcome,
+    OutputEvent,
+    SeatChanged,
     TablePaused,
     TableResumed,
     Turn,
@@ -31,6 +33,14 @@ from tests.support.clients import betting_turn, watch
 EXTENSION_SECONDS = 5
 turns: dict[int, Turn | sync.Turn] = {}
 """The latest turn of each table."""
+act_by: dict[tuple[str, str], float] = {}
+"""The latest deadline that the service has announced, by table and turn."""
+
+
+def observe(event: OutputEvent) -> None:
+    if isinstance(event, SeatChanged) and event.act_by:
+        key = event.table_id, event.turn_id
+        act_by[key] = max(act_by.get(key, 0), event.act_by.timestamp())
 
 
 def next_turn(name: str, table: int, number: int) -> BettingTurn | DiscardTurn:
@@ -63,6 +73,7 @@ def record(turn: Turn | sync.Turn, started: float, outcome: Outcome) -> None:
         "started": started,
         "ended": time.time(),
         "deadline": turn.deadline and turn.deadline.timestamp(),
+        "act_by": act_by.get((turn.event.table_id, turn.event.turn_id), 0),
         "by": outcome.by,
         "card": outcome.card,
         "connected": decision and decision.connected,
@@ -84,7 +95,10 @@ async def play_with_asyncio(urls: list[str], name: str, tables: int) -> None:
                 turn.act("call")
             record(turn, started, await turn)
 
-    async with Engine(urls, name=name) as engine, Gateway(urls, name=name) as gateway:
+    async with (
+        Engine(urls, name=name, on_event=observe) as engine,
+        Gateway(urls, name=name) as gateway,
+    ):
         asyncio.get_running_loop().add_reader(0, run_command, engine)
         await asyncio.gather(*map(play, range(tables)))
 
@@ -106,7 +120,8 @@ def play_with_threads(urls: list[str], name: str, tables: int) -> None:
         while select.select([0], [], []):  # Under gevent, only this lets the other threads run.
             run_command(engine)
 
-    engine, gateway = sync.Engine(urls, name=name).start(), sync.Gateway(urls, name=name).start()
+    engine = sync.Engine(urls, name=name, on_event=observe).start()
+    gateway = sync.Gateway(urls, name=name).start()
     threading.Thread(target=run_commands).start()
     for table in range(tables):
         threading.Thread(target=play, args=[table]).start()

@@ -33,6 +33,7 @@ from tests.system.deployment.broker import DEFINITIONS, VHOST, DeployedBroker, d
 TABLES = 3
 ALLOWANCE_SECONDS = 2 + (15 if LONG else 1)
 """The policy's buffer and grace period, and the stop for a player who is cut off."""
+MARGIN_SECONDS = 15
 STALL_SECONDS = 3
 FREEZE_SECONDS = 6
 TOLERANCE_SECONDS = 0.25
@@ -348,7 +349,8 @@ def check_turn(turn: Record, events: list[Record], freezes: list[float]) -> None
         for at in freezes:
             if turn["started"] < at < acted["time"]:  # The turn stays open as long again.
                 owed = max(owed, at + 2 * FREEZE_SECONDS - turn["started"])
-        assert acted["time"] <= turn["started"] + owed + 3 or not LONG, turn
+        due = max(turn["started"] + owed, turn["act_by"] + MARGIN_SECONDS)
+        assert acted["time"] <= due + 3 or not LONG, turn
     assert acted["time"] >= turn["started"] + owed - TOLERANCE_SECONDS, turn
     assert acted["time"] >= (turn["deadline"] or 0) - 0.01, turn
     was_chosen = any(event["name"] == "card.chosen" for event in own[: own.index(acted)])

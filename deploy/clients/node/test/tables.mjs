@@ -2,7 +2,12 @@
 import { Engine, Gateway } from 'seatwarden-client';
 
 const [urls, name, tables] = process.argv.slice(2);
-const engine = await new Engine(urls.split(','), { name }).start();
+const actBy = {}; // The latest deadline that the service has announced, by table and turn.
+const onEvent = ({ data: { table_id, turn_id, act_by } }) => {
+  const key = `${table_id}/${turn_id}`;
+  if (act_by) actBy[key] = Math.max(actBy[key] ?? 0, new Date(act_by) / 1000);
+};
+const engine = await new Engine(urls.split(','), { name, onEvent }).start();
 const gateway = await new Gateway(urls.split(','), { name }).start();
 const turns = []; // The latest turn of each table.
 const BETTING = { to_call: 100, contributed: 50, pots: [150], big_blind: 100 };
@@ -31,6 +36,7 @@ async function play(table) {
     const times = { started, ended: Date.now() / 1000, deadline: turn.deadline && turn.deadline / 1000 };
     console.log(JSON.stringify({
       table_id, turn_id, turn_seconds: turn.event.turn_seconds, ...times, by, card,
+      act_by: actBy[`${table_id}/${turn_id}`] ?? 0,
       connected: decision?.connected ?? null,
       decided: decision ? new Date(decision.deadline) / 1000 : null,
       decided_card: decision?.card ?? null,
