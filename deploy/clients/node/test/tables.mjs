@@ -3,7 +3,7 @@ import { Engine, Gateway } from 'seatwarden-client';
 
 const [urls, name, tables] = process.argv.slice(2);
 const actBy = {}; // The latest deadline that the service has announced, by table and turn.
-const onEvent = ({ data: { table_id, turn_id, act_by } }) => {
+const onEvent = (_, { table_id, turn_id, act_by }) => {
   const key = `${table_id}/${turn_id}`;
   if (act_by) actBy[key] = Math.max(actBy[key] ?? 0, new Date(act_by) / 1000);
 };
