@@ -3,12 +3,17 @@
 import asyncio
 import gc
 import json
+import subprocess
+import sys
+from typing import Any
 
+import aiormq
 import pytest
 from aio_pika.abc import AbstractChannel
 
 from actors.broker.topology import DECISIONS, GATEWAY_EVENTS
 from seatwarden_client import AccessDeniedError, Engine, Gateway
+from seatwarden_client._connection import open_link
 from tests.conftest import Broker
 from tests.support.clients import until, watch
 from tests.support.rabbitmq.proxy import Proxy
@@ -89,6 +94,53 @@ async def test_closing_leaves_nothing_behind(
     await until(lambda: asyncio.all_tasks() <= tasks)
     gc.collect()  # asyncio logs an unretrieved exception when its task is collected.
     assert "never retrieved" not in caplog.text
+
+
+async def test_cancellation_just_as_a_connection_opens_is_not_lost(
+    url: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Closing a client cancels the tasks of its links once, and then waits for them."""
+    connect, connections = aiormq.connect, []
+
+    async def connect_and_cancel(*arguments: Any, **options: Any) -> aiormq.abc.AbstractConnection:
+        connections.append(await connect(*arguments, **options))
+        asyncio.get_running_loop().call_soon(task.cancel)
+        return connections[0]
+
+    async def use_link() -> None:
+        async with open_link(url, "test") as link:
+            await link.wait()
+
+    monkeypatch.setattr("seatwarden_client._connection.CONNECT_TIMEOUT_SECONDS", 600)
+    monkeypatch.setattr(aiormq, "connect", connect_and_cancel)
+    task = asyncio.create_task(use_link())
+    await until(task.cancelled)
+    await until(lambda: connections[0].is_closed)
+
+
+EXIT_WHILE_CLOSING = """
+import asyncio, sys
+from seatwarden_client import _connection
+
+async def use_link(opened):
+    async with _connection.open_link(sys.argv[1], "test"):
+        opened.set()
+
+async def main(steps):
+    task = asyncio.create_task(use_link(opened := asyncio.Event()))
+    await opened.wait()
+    for _ in range(steps):
+        await asyncio.sleep(0)
+
+_connection.CONNECT_TIMEOUT_SECONDS, _connection.CLOSE_TIMEOUT_SECONDS = 600, 0.5
+for steps in range(10):
+    asyncio.run(main(steps))
+"""
+
+
+def test_process_can_exit_while_a_connection_closes(broker: Broker) -> None:
+    command = [sys.executable, "-c", EXIT_WHILE_CLOSING, broker.url]
+    subprocess.run(command, check=True, timeout=60)
 
 
 @pytest.mark.usefixtures("channel")

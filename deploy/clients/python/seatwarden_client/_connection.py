@@ -8,7 +8,7 @@ import asyncio
 import logging
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import Any, NoReturn, TypeVar
 from urllib.parse import parse_qs, unquote, urlsplit
 
@@ -27,6 +27,7 @@ from seatwarden_client.errors import AccessDeniedError
 
 HEARTBEAT_SECONDS = 5
 CONNECT_TIMEOUT_SECONDS = 5
+CLOSE_TIMEOUT_SECONDS = 10
 MIN_DELAY_SECONDS = 0.1
 
 log = logging.getLogger("seatwarden_client")
@@ -106,13 +107,22 @@ async def open_link(url: str, name: str) -> AsyncIterator[Link]:
         timeout=CONNECT_TIMEOUT_SECONDS,
         client_properties={"connection_name": f"seatwarden client {name}"},
     )
-    async with connection:
+    try:
+        # Python 3.11's `wait_for`, which `connect` uses, drops a cancellation that comes just as
+        # the connection opens. Closing the client would then wait for this task for ever.
+        raise_if_cancelled()
         async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
             link = Link(url, await connection.channel(on_return_raises=True))
         try:
             yield link
         finally:
             link.fail(None)
+    finally:
+        # If the process exits meanwhile, `asyncio.run` cancels a callback of aio-pika's that
+        # `close` then waits for. Without a limit, the process would never end.
+        with suppress(TimeoutError):
+            async with asyncio.timeout(CLOSE_TIMEOUT_SECONDS):
+                await connection.close()
 
 
 class Connector:
