@@ -17,7 +17,7 @@ from threading import Lock, Thread
 from typing import TextIO
 from uuid import uuid4
 
-from seatwarden_client import BettingTurn, ClientClosedError, HandEnded, sync
+from seatwarden_client import BettingTurn, ClientClosedError, HandEnded, TableResumed, sync
 
 TURN_SECONDS = float(os.environ.get("TURN_SECONDS", "6"))
 BIG_BLIND = 100
@@ -56,7 +56,8 @@ class Table:
     def run(self) -> None:
         """Play hands until the server stops."""
         with suppress(ClientClosedError):
-            self.engine.recover(self.id)  # Cancels any turn that an earlier process left open.
+            if self.engine.recover(self.id):  # An earlier process left the table paused.
+                self.engine.publish(TableResumed(table_id=self.id))
             for button in count():
                 hand_id, bets = uuid4().hex, [BIG_BLIND // 2, BIG_BLIND]
                 for position in (0, 1):

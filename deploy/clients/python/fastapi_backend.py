@@ -18,7 +18,15 @@ import uvicorn
 from fastapi import FastAPI, Path, WebSocket, WebSocketDisconnect
 from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
 
-from seatwarden_client import BettingTurn, ClientClosedError, Engine, Gateway, HandEnded, Turn
+from seatwarden_client import (
+    BettingTurn,
+    ClientClosedError,
+    Engine,
+    Gateway,
+    HandEnded,
+    TableResumed,
+    Turn,
+)
 
 TURN_SECONDS = float(os.environ.get("TURN_SECONDS", "6"))
 MAX_BYTES_PER_SECOND = 16_384
@@ -70,7 +78,8 @@ async def play(
 async def deal(table_id: str) -> None:
     """Start turns until the server stops."""
     with suppress(ClientClosedError):
-        await engine.recover(table_id)
+        if await engine.recover(table_id):  # An earlier process left the table paused.
+            engine.publish(TableResumed(table_id=table_id))
         for seat in cycle((0, 1)):
             event = BettingTurn(
                 table_id=table_id, seat=seat, player_id=f"{table_id}-{seat}", format="cash",

@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from actors.broker.node import Installation
-from seatwarden_client import Engine
+from seatwarden_client import Engine, TablePaused
 from seatwarden_client.testing import Seatwarden
 from tests.support.cli import invoke
 from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, run
@@ -126,6 +126,17 @@ async def test_tables_keep_playing(server: str, seatwarden: Seatwarden) -> None:
             )
             await proxy.refuse()
             await fall_back(min(ports.values()), "outage")
+
+
+async def test_inherited_pause_is_ended(seatwarden: Seatwarden) -> None:
+    async with Engine(seatwarden.amqp_url) as earlier:
+        await earlier.publish(TablePaused(table_id="t1"))
+    async with (
+        asyncio.timeout(60),
+        running("threads", seatwarden.amqp_url) as ports,
+        seated(min(ports.values()), "t1") as bot,
+    ):
+        assert (await bot.next("end")).endswith("fold decision")
 
 
 async def test_endless_line_ends_the_connection(seatwarden: Seatwarden) -> None:
