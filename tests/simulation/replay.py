@@ -16,7 +16,7 @@ from statecharts.base.states import OPEN_STATES, State, Trigger
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
 from statecharts.messages.payloads import TurnStarted
-from statecharts.model.context import MAX_CLOCK_LAG
+from statecharts.model.context import MAX_CLOCK_LAG, TICK_INTERVAL
 from statecharts.model.turn import Turn
 from statecharts.policies.policy import Policy
 from tests.simulation.plan import Plan
@@ -49,6 +49,7 @@ class Replay:
         self.clock_errors: dict[TurnKey, int] = {}
         """How much each turn may lose to a fast clock, to which punctual events look delayed."""
         shard = Shard(plan.policies, all_changes=plan.options.all_changes)
+        tick_due: int = END_OF_TIME
         for operation in operations:
             if isinstance(operation, EventApplied):
                 event = operation.event
@@ -60,14 +61,18 @@ class Replay:
                     turn = event.table_id, event.data.turn_id
                     ahead = operation.arrival - operation.real
                     limit = _max_backdating(shard._resolve_policy(event))
+                    # A start that overtakes a tick is taken to have arrived when the tick was due.
+                    limit += max(0, operation.arrival - tick_due)
                     self.clock_errors.setdefault(turn, min(max(0, ahead), limit))
             elif isinstance(operation, DeadlinesFired):
+                tick_due = operation.before + TICK_INTERVAL
                 outputs = shard.fire(operation.before, limit=operation.limit).outputs
                 self.outputs += outputs
                 for output in outputs:
                     if isinstance(output, DecisionMade):
                         self.decided[output.table_id, output.turn_id] = operation.real
             elif isinstance(operation, OutageApplied):
+                tick_due = operation.outage.end + TICK_INTERVAL
                 self.outputs += shard.apply_outage(operation.outage, operation.at).outputs
 
 
