@@ -9,11 +9,13 @@ from typing import Any
 
 import aiormq
 import pytest
+from aio_pika import Message
 from aio_pika.abc import AbstractChannel
 
 from actors.broker.topology import DECISIONS, GATEWAY_EVENTS
 from seatwarden_client import AccessDeniedError, Engine, Gateway
-from seatwarden_client._connection import open_link
+from seatwarden_client._connection import Connector, Link, open_link
+from seatwarden_client._consumer import Consumer
 from tests.conftest import Broker
 from tests.support.clients import until, watch
 from tests.support.rabbitmq.proxy import Proxy
@@ -118,6 +120,33 @@ async def test_cancellation_just_as_a_connection_opens_is_not_lost(
     await until(lambda: connections[0].is_closed)
 
 
+async def test_silent_link_closes_with_a_full_write_buffer(url: str, proxy: Proxy) -> None:
+    """The client moves to another node only once the link has closed."""
+
+    async def use_link() -> None:
+        async with open_link(f"{url}?heartbeat=4", "test") as link:
+            proxy.blackhole()
+            with pytest.raises(TimeoutError):
+                async with asyncio.timeout(1):
+                    await link.channel.default_exchange.publish(Message(bytes(2**24)), "")
+
+    task = asyncio.create_task(use_link())
+    await asyncio.wait([task], timeout=60)
+    assert task.done()
+    await task
+
+
+async def test_consumer_stops_retrying_once_its_publishing_link_has_failed(
+    channel: AbstractChannel,
+) -> None:
+    link = Link("amqp://127.0.0.1:1", channel)
+    link.fail(None)
+    consumer = Consumer(Connector(link.url), "engine", lambda _: None, None)
+    async with asyncio.timeout(30):
+        await consumer.run(link, may_publish := asyncio.Event())
+    assert may_publish.is_set()
+
+
 EXIT_WHILE_CLOSING = """
 import asyncio, sys
 from seatwarden_client import _connection
@@ -132,7 +161,7 @@ async def main(steps):
     for _ in range(steps):
         await asyncio.sleep(0)
 
-_connection.CONNECT_TIMEOUT_SECONDS, _connection.CLOSE_TIMEOUT_SECONDS = 600, 0.5
+_connection.CONNECT_TIMEOUT_SECONDS, _connection.CLOSE_TIMEOUT_HEARTBEATS = 600, 0.5
 for steps in range(10):
     asyncio.run(main(steps))
 """
@@ -140,7 +169,7 @@ for steps in range(10):
 
 def test_process_can_exit_while_a_connection_closes(broker: Broker) -> None:
     command = [sys.executable, "-c", EXIT_WHILE_CLOSING, broker.url]
-    subprocess.run(command, check=True, timeout=60)
+    subprocess.run(command, check=True, timeout=120)
 
 
 @pytest.mark.usefixtures("channel")

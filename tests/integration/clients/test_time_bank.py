@@ -23,7 +23,7 @@ def time_banks() -> Any:
 
 async def test_players_own_action_is_charged(seatwarden: Seatwarden, time_banks: Any) -> None:
     banks = time_banks(100)
-    async with Engine(seatwarden.amqp_url, on_event=banks.charge) as engine:
+    async with Engine(seatwarden.amqp_url, on_event=banks.charge) as engine, asyncio.timeout(120):
         event = betting_turn(turn_seconds=0.1, time_bank_seconds=banks.seconds("t1", "p1"))
         turn = engine.start_turn(event)
         while (await engine.query("t1", timeout_seconds=60)).seats[0].state != "time_bank":  # noqa: ASYNC110 - no event

@@ -72,7 +72,7 @@ class Consumer:
         self._handlers = Tasks()
 
     async def run(self, publishing: Link, may_publish: asyncio.Event) -> None:
-        """Consume on the node of a publishing link, and reconnect until cancelled.
+        """Consume on the node of a publishing link, and reconnect for as long as that link lasts.
 
         Args:
             publishing: The link. Only a denial during start-up fails it.
@@ -100,6 +100,8 @@ class Consumer:
                     log.warning("%s: no outputs: %s; retrying", source, cause, exc_info=traceback)
                 last_error = cause
             may_publish.set()
+            if publishing.failed:  # The client does not cancel this task while a timeout does.
+                return
             await backoff.sleep()
 
     async def _subscribe(self, link: Link, role: Role, source: str) -> None:
