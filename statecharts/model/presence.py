@@ -243,12 +243,15 @@ def reset(session: Session, event: SessionReset) -> Session:
     return session if session.connected_at is None else _cut_off(session, event.end)
 
 
-def supersede(session: Session, sole: Session, arrival: int) -> Session:
+def supersede(session: Session, sole: Session, arrival: int, earlier: Sessions) -> Session:
     """End a session for a `sole` connect, unless the same gateway dates it after that connect."""
     if session.player != sole.player or session.connected_at is None:
         return session
     if session.source == sole.source and session.opened > sole.opened:
         return session
+    # With a new date, a crash that the player left behind minutes ago would impair the open turn.
+    if _has_moved(session, earlier):
+        return replace(session, status=SessionStatus.KILLED)
     ended = _end(session, SessionEnd(sole.opened, arrival))
     return session if ended == session else replace(ended, status=SessionStatus.KILLED)
 

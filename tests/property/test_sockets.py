@@ -254,3 +254,20 @@ def test_player_gets_their_time_and_at_most_one_grace_period(
             assert decision.rule == "turn-timeout"
         elif policy.all_in_protection and last_socket(turn.end, sockets).died <= turn.end:
             assert (decision.action == "protect") == bool(turn.to_call and turn.contributed)
+
+
+def test_sole_connect_does_not_bring_an_old_crash_into_the_turn(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(f"{__name__}.note", print)  # It works only under Hypothesis.
+    turn = Turn(end=130_000, bank=0, to_call=100, contributed=50, pot=450)
+    sockets = [
+        Socket(2000, 29_000, "crash", sole=False),
+        Socket(30_000, 120_000, "ping-timeout", sole=False),
+        Socket(120_100, NEVER, "closed", sole=True),
+    ]
+    network = Network(heartbeats=True, resolution=1, ping_phase=0, restart_time=0, delays=[(0,)])
+
+    [decision] = play(POLICIES.by_name["ggpoker"], [turn], sockets, network)
+
+    assert (decision.at - START) // MILLISECOND == turn.end + REPORT_BOUND
