@@ -44,10 +44,13 @@ class Cluster:
         """Partition a node from the others. Clients can still reach it."""
         majority = [other for other in self.nodes if other is not node]
         names = ", ".join(f"'{other.name}'" for other in majority)
-        # With mismatched cookies, neither side can reconnect.
+        # With mismatched cookies, neither side can reconnect. A stream coordinator that ran between
+        # the two cuts would see a partial partition (deploy/runbooks.md, "A lost broker node").
         node.eval(
-            f"[erlang:set_cookie(Other, isolated) || Other <- [{names}]],"
-            f" [erlang:disconnect_node(Other) || Other <- [{names}]]"
+            "sys:suspend(rabbit_stream_coordinator),"
+            f" [erlang:set_cookie(Other, isolated) || Other <- [{names}]],"
+            f" [erlang:disconnect_node(Other) || Other <- [{names}]],"
+            " sys:resume(rabbit_stream_coordinator)"
         )
         _wait_for_members(majority)
 
