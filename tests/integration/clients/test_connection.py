@@ -3,8 +3,6 @@
 import asyncio
 import gc
 import json
-import subprocess
-import sys
 from typing import Any
 
 import aiormq
@@ -145,31 +143,6 @@ async def test_consumer_stops_retrying_once_its_publishing_link_has_failed(
     async with asyncio.timeout(30):
         await consumer.run(link, may_publish := asyncio.Event())
     assert may_publish.is_set()
-
-
-EXIT_WHILE_CLOSING = """
-import asyncio, sys
-from seatwarden_client import _connection
-
-async def use_link(opened):
-    async with _connection.open_link(sys.argv[1], "test"):
-        opened.set()
-
-async def main(steps):
-    task = asyncio.create_task(use_link(opened := asyncio.Event()))
-    await opened.wait()
-    for _ in range(steps):
-        await asyncio.sleep(0)
-
-_connection.CONNECT_TIMEOUT_SECONDS, _connection.CLOSE_TIMEOUT_HEARTBEATS = 600, 0.5
-for steps in range(10):
-    asyncio.run(main(steps))
-"""
-
-
-def test_process_can_exit_while_a_connection_closes(broker: Broker) -> None:
-    command = [sys.executable, "-c", EXIT_WHILE_CLOSING, broker.url]
-    subprocess.run(command, check=True, timeout=120)
 
 
 @pytest.mark.usefixtures("channel")

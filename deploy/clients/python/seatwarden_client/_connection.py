@@ -8,7 +8,7 @@ import asyncio
 import logging
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from typing import Any, NoReturn, TypeVar
 from urllib.parse import parse_qs, unquote, urlsplit
 
@@ -27,9 +27,6 @@ from seatwarden_client.errors import AccessDeniedError
 
 HEARTBEAT_SECONDS = 5
 CONNECT_TIMEOUT_SECONDS = 5
-CLOSE_TIMEOUT_HEARTBEATS = 4
-"""aiormq aborts a silent socket after three intervals, each with a second added. If its closing is
-cancelled sooner, it waits for the unsent data until TCP gives up."""
 MIN_DELAY_SECONDS = 0.1
 
 log = logging.getLogger("seatwarden_client")
@@ -109,9 +106,7 @@ async def open_link(url: str, name: str) -> AsyncIterator[Link]:
         timeout=CONNECT_TIMEOUT_SECONDS,
         client_properties={"connection_name": f"seatwarden client {name}"},
     )
-    transport = connection.transport
-    heartbeat = transport.connection.connection_tune.heartbeat if transport else 0
-    try:
+    async with connection:
         # Python 3.11's `wait_for`, which `connect` uses, drops a cancellation that comes just as
         # the connection opens. Closing the client would then wait for this task for ever.
         raise_if_cancelled()
@@ -121,12 +116,6 @@ async def open_link(url: str, name: str) -> AsyncIterator[Link]:
             yield link
         finally:
             link.fail(None)
-    finally:
-        # If the process exits meanwhile, `asyncio.run` cancels a callback of aio-pika's that
-        # `close` then waits for. Without a limit, the process would never end.
-        with suppress(TimeoutError):
-            async with asyncio.timeout(CLOSE_TIMEOUT_HEARTBEATS * (heartbeat + 1)):
-                await connection.close()
 
 
 class Connector:
