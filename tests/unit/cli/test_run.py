@@ -37,7 +37,7 @@ class ReloadHarness:
         self.requested = asyncio.Event()
         self._read, self._active = read, active
         self._lines: list[EventDict] = []
-        self._is_done = asyncio.Event()
+        self._finished = asyncio.Semaphore(0)  # Two reloads can finish before the test runs again.
 
     async def reload(self, *, times: int = 1) -> list[EventDict]:
         """Request a reload and return the log entries once `times` reloads have finished."""
@@ -51,8 +51,7 @@ class ReloadHarness:
         self.requested.set()
         async with asyncio.timeout(60):
             for _ in range(times):
-                await self._is_done.wait()
-                self._is_done.clear()
+                await self._finished.acquire()
         await asyncio.to_thread(int)  # give an unexpected extra reload time to start
         task.cancel()
         return self._lines
@@ -69,7 +68,7 @@ class ReloadHarness:
     def _capture(self, _: object, __: str, line: EventDict) -> EventDict:
         self._lines.append(line)
         if line["event"] in {"policies_reloaded", "policy_reload_failed"}:
-            self._is_done.set()
+            self._finished.release()
         raise structlog.DropEvent
 
 
