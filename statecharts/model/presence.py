@@ -244,7 +244,11 @@ def reset(session: Session, event: SessionReset) -> Session:
 
 
 def supersede(session: Session, sole: Session, arrival: int, earlier: Sessions) -> Session:
-    """End a session for a `sole` connect, unless the same gateway dates it after that connect."""
+    """End a session for a `sole` connect, unless the same gateway dates it after that connect.
+
+    `earlier` holds the seat's sessions from before the connect. A suspended session that the player
+    had already left for one of them keeps the date of its end.
+    """
     if session.player != sole.player or session.connected_at is None:
         return session
     if session.source == sole.source and session.opened > sole.opened:

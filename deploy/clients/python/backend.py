@@ -56,7 +56,8 @@ class Table:
     def run(self) -> None:
         """Play hands until the server stops."""
         with suppress(ClientClosedError):
-            if self.engine.recover(self.id):  # An earlier process left the table paused.
+            # Cancels any turn that an earlier process left open, and reports a pause.
+            if self.engine.recover(self.id):
                 self.engine.publish(TableResumed(table_id=self.id))
             for button in count():
                 hand_id, bets = uuid4().hex, [BIG_BLIND // 2, BIG_BLIND]

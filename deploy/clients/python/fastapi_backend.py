@@ -78,7 +78,8 @@ async def play(
 async def deal(table_id: str) -> None:
     """Start turns until the server stops."""
     with suppress(ClientClosedError):
-        if await engine.recover(table_id):  # An earlier process left the table paused.
+        # Cancels any turn that an earlier process left open, and reports a pause.
+        if await engine.recover(table_id):
             engine.publish(TableResumed(table_id=table_id))
         for seat in cycle((0, 1)):
             event = BettingTurn(

@@ -100,7 +100,9 @@ class Consumer:
                     log.warning("%s: no outputs: %s; retrying", source, cause, exc_info=traceback)
                 last_error = cause
             may_publish.set()
-            if publishing.failed:  # The client does not cancel this task while a timeout does.
+            # `_use_link` cancels this task when the link fails, unless it is being cancelled
+            # already. A timeout above that is still unwinding looks the same, but ends up here.
+            if publishing.failed:
                 return
             await backoff.sleep()
 
