@@ -231,7 +231,7 @@ class Backend:
 
     def _connect(self, table: Table, seat: int) -> None:
         session = table.sessions[seat] = self.gateway.watch(table.player(seat), bool)
-        for task in session._tasks:  # noqa: SLF001 - pings would take the service's share of the CPU
+        for task in (session._ping_task, session._timeout_task):  # noqa: SLF001 - pings would take the service's share of the CPU
             task.cancel()
         session.join(table.id, seat)
         self.events += 1

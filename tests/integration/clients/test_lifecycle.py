@@ -1,15 +1,19 @@
 """Starting and closing a client without a `with` block, and at interpreter exit."""
 
 import asyncio
+import json
 import sys
 from asyncio.subprocess import PIPE
 from time import monotonic
 from urllib.parse import urlsplit
 
 import pytest
+from aio_pika.abc import AbstractChannel
 
+from actors.broker.topology import EVENT_EXCHANGES
 from seatwarden_client import ClientClosedError, Engine, Gateway
 from seatwarden_client.testing import Seatwarden
+from tests.conftest import Broker
 from tests.support.clients import CLIENTS, betting_turn, run, until, watch
 from tests.support.rabbitmq.proxy import Proxy
 
@@ -88,6 +92,37 @@ async def test_blocking_clients_close_at_exit(
     assert errors.count(b"unconfirmed") == 2 * is_stalled
     async with Engine(seatwarden.amqp_url) as engine:
         assert ((await engine.query("t1")).seats[0].state == "idle") != is_stalled
+
+
+@pytest.mark.parametrize(
+    "ending",
+    [
+        "return_from_main",
+        "exit_in_signal_handler",
+        "return_before_closing_starts",
+        "cancel_every_task_twice",
+        "exit_from_blocking_clients",
+    ],
+)
+async def test_exit_cancels_the_turns_and_resets_the_gateway(
+    broker: Broker, channel: AbstractChannel, ending: str
+) -> None:
+    queue = await channel.declare_queue("events", durable=True)
+    for exchange in EVENT_EXCHANGES:
+        await queue.bind(exchange, "#")
+    command = sys.executable, "-m", f"{__package__}.exiting_backend", broker.url, ending
+    await asyncio.to_thread(run, *command, cwd=CLIENTS.parents[1])
+
+    events = []
+    while message := await queue.get(no_ack=True, fail=False):
+        body = json.loads(message.body)
+        events.extend(body if isinstance(body, list) else [body])
+    times = {event["type"]: event["time"] for event in events}
+    assert "seatwarden.turn.cancelled.v1" in times
+    assert times["seatwarden.gateway.reset.v1"] > times["seatwarden.player.connected.v1"]
+    for event in events:
+        if event["type"] == "seatwarden.player.disconnected.v1":
+            assert event["data"].get("reason") == "server-restart"
 
 
 def test_eventlet_is_refused() -> None:

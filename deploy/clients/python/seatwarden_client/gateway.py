@@ -69,7 +69,8 @@ class Session:
         self._ponged_at = monotonic()
         self._waiting_since = math.inf
         """When the oldest unanswered ping was sent."""
-        self._tasks = [*map(asyncio.create_task, (self._send_pings(ping), self._enforce_timeout()))]
+        self._ping_task = asyncio.create_task(self._send_pings(ping))
+        self._timeout_task = asyncio.create_task(self._enforce_timeout())
 
     def __enter__(self) -> Self:
         return self
@@ -136,9 +137,13 @@ class Session:
             reason = reason[: events.MAX_STRING_LENGTH] or None
         if reason is not None and not events.is_identifier(reason):
             raise TypeError(f"reason must be a str of Unicode text, not {reason!r}")
+        if self._gateway._sentinel.cancelling():
+            # An exiting process cancels every task, so the sockets' handlers can end before the
+            # gateway closes. Their players must get the same time to return as after its reset.
+            reason = SERVER_RESTART
         self._closed_at = min(self._closed_at, monotonic())
-        for task in self._tasks:
-            task.cancel()
+        self._ping_task.cancel()
+        self._timeout_task.cancel()
         self._lose(reason)
 
     def _connect(self, table_id: str, *, sole: bool = False) -> None:
