@@ -71,7 +71,10 @@ def check_engine_stalls(played: Played) -> None:
     """Check that the turn stays open as long again, up to a limit. No stall is given back."""
     limit: float = MAX_WAIT_SECONDS
     for stall in select(played, Kind.ENGINE_STALL):
-        assert played.end >= stall.end + min(stall.seconds, limit) - TOLERANCE_SECONDS
+        # A pause that began before the stall has kept the player's time, so no wait is owed.
+        pauses = [pause for pause in select(played, Kind.PAUSE) if pause.start >= stall.start]
+        open_seconds = seconds_outside(pauses, stall.end, played.end)
+        assert open_seconds >= min(stall.seconds, limit) - TOLERANCE_SECONDS
         limit -= stall.seconds
 
 
@@ -117,3 +120,9 @@ def test_slow_worker_at_the_end_of_a_cut_off_players_turn(kind: Kind) -> None:
     cut_off = Fault(kind, 2.3, 12)
     end = play_once(PROTECTION, (cut_off,), drops=True).end
     check(PROTECTION, (cut_off, Fault(Kind.SLOW_WORKER, end - 0.1, 2.7)), drops=True)
+
+
+@pytest.mark.parametrize("pause_at", [13, 22], ids=["during", "after"])
+def test_pause_does_not_use_up_the_wait_after_an_engine_stall(pause_at: float) -> None:
+    faults = Fault(Kind.ENGINE_STALL, 9.3, 12), Fault(Kind.PAUSE, pause_at, 30)
+    check(NEITHER, faults, drops=False)

@@ -449,6 +449,29 @@
     - [125, stall, "", {seconds: 4}]
   shows: [[0, 20], [23, 27], [24, null], [124, 127], [129, 133]]
   ends: [133, decision, fold]
+- name: a pause before the decision is due does not use up the wait
+  steps:
+    - [5, receive, decision.made, {}]
+    - [12, stall, "", {seconds: 6}]
+    - [19, publish, table.paused, {}]
+    - [20, publish, table.paused, {}]
+    - [49, publish, table.resumed, {}]
+  shows: [[0, 20], [19, null], [49, 54]]
+  ends: [54, decision, fold]
+- name: nor does one that was requested during the stall
+  steps:
+    - [19, stall, "", {seconds: 6}]
+    - [25, publish, table.paused, {}]
+    - [25.5, receive, decision.made, {}]
+    - [55, publish, table.resumed, {}]
+  ends: [61, decision, fold]
+- name: nor one before a fallback
+  steps:
+    - [0.1, receive, turn.uncovered, {}]
+    - [12, stall, "", {seconds: 6}]
+    - [19, publish, table.paused, {}]
+    - [49, publish, table.resumed, {}]
+  ends: [54, fallback, fold]
 - name: a fallback waits at most a minute in all
   steps:
     - [0.1, receive, turn.uncovered, {}]

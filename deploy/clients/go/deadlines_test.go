@@ -31,3 +31,18 @@ func TestStallsKeepADueTurnOpenUpToALimit(t *testing.T) {
 		}
 	}
 }
+
+func TestPauseDoesNotUseUpTheWaitAfterAStall(t *testing.T) {
+	e := &engine{client: newClient("engine", "test"), turns: map[string]*turn{}, paused: map[string]bool{}, tickedAt: time.Now()}
+	due := &turn{seat: "t1/1", seconds: 600, data: fields{"to_call": 1}, show: func(time.Time) {}}
+	e.start(due)
+	due.decision = &output{}
+	due.ends = time.Now()
+	e.tickedAt = time.Now().Add(-time.Hour)
+	e.setPaused("t1", true)
+	e.catchUp = 0 // The pause outlasts it.
+	e.setPaused("t1", false)
+	if left := due.ends.Sub(e.tickedAt); left != maxCatchUp {
+		t.Errorf("after the resume, the countdown shows %v", left)
+	}
+}

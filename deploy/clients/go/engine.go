@@ -185,6 +185,14 @@ func (e *engine) extend(t *turn, seconds float64) {
 
 func (e *engine) setPaused(table string, isPaused bool) {
 	e.do(func() {
+		if isPaused && !e.paused[table] && e.catchUp > 0 {
+			// Otherwise the wait after a stall would run out during the pause (duty 14).
+			for _, t := range e.turns {
+				if tableOf(t.seat) == table {
+					t.ends = later(t.ends, e.tickedAt.Add(e.catchUp))
+				}
+			}
+		}
 		e.paused[table] = isPaused
 		name := map[bool]string{true: "table.paused", false: "table.resumed"}[isPaused]
 		e.publish(event{name: name, subject: table, data: fields{}})
