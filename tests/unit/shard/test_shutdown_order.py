@@ -1,0 +1,78 @@
+"""A gateway's shutdown is free, in whichever order its reports and a `sole` connect arrive."""
+
+from itertools import permutations
+from typing import Any
+
+import pytest
+
+from actors.policy import load_bundled
+from actors.policy.scenarios import EventEntry, Scenario, run_scenario
+
+BET = {"to_call": 100, "contributed": 50, "pots": [450], "policy": "partypoker-classic"}
+ELSEWHERE = {"source": "/other", "session_id": "s2"}
+SOLE = {**ELSEWHERE, "sole": True}
+RESTART = {"reason": "server-restart"}
+RESET = {"gateway": "/scenario"}
+CONNECT: EventEntry = (-1, "player.connected", {})
+HISTORIES: dict[str, list[EventEntry]] = {
+    "no heartbeat": [CONNECT],
+    "heartbeat before the shutdown": [CONNECT, (4.5, "gateway.heartbeat", {"ttl_seconds": 9})],
+    "heartbeat during the shutdown": [CONNECT, (6.5, "gateway.heartbeat", {"ttl_seconds": 9})],
+    "reopened session": [(-9, "player.connected", {}), (-5, "player.disconnected", {}), CONNECT],
+}
+ORDERS = [*permutations(["sole", "restart", "reset"]), *permutations(["sole", "restart"])]
+
+
+def check(events: list[EventEntry], **expected: Any) -> None:
+    scenario = Scenario(name="", events=tuple(events), refused=(), **expected)
+    assert run_scenario(scenario, load_bundled()) == []
+
+
+@pytest.mark.parametrize("history", HISTORIES)
+@pytest.mark.parametrize("order", ORDERS, ids="-".join)
+@pytest.mark.parametrize("connected_at", [5.1, 5, 4.8], ids=["later", "tie", "clock behind"])
+def test_shutdown_uses_no_protection_or_time_bank(
+    history: str, order: tuple[str, ...], connected_at: float
+) -> None:
+    reports: dict[str, EventEntry] = {
+        "restart": (5, "player.disconnected", RESTART),
+        "sole": (connected_at, "player.connected", SOLE),
+        "reset": (7, "gateway.reset", RESET),
+    }
+    shutdown = list(HISTORIES[history])
+    for position, name in enumerate(order * 2):  # Each report is also repeated.
+        date, event_type, data = reports[name]
+        shutdown.append((date, event_type, {**data, "arrives": 7 + position / 10}))
+
+    drops_again: list[EventEntry] = [
+        (0, "turn.started", BET),
+        (10, "player.disconnected", ELSEWHERE),
+        (50, "turn.started", {**BET, "hand_id": "h2"}),
+    ]
+    check(shutdown + drops_again, decisions=[(38, "protect"), (70, "protect")])
+
+    acts_in_bank: list[EventEntry] = [
+        (0, "turn.started", {**BET, "time_bank_seconds": 30}),
+        (45, "turn.acted", {}),
+    ]
+    check(shutdown + acts_in_bank, time_bank_used=[(45, 0)])
+
+
+@pytest.mark.parametrize(
+    "report", [(9, "player.disconnected", RESTART), (9, "gateway.reset", RESET)]
+)
+def test_player_who_had_moved_is_not_cut_off(report: EventEntry) -> None:
+    events = [CONNECT, (0, "turn.started", BET), (5, "player.connected", SOLE), report]
+    check(events, decisions=[(23, "fold")])
+
+
+@pytest.mark.parametrize("arrives", [5, 5.2])
+def test_player_who_had_closed_the_socket_is_not_cut_off(arrives: float) -> None:
+    events: list[EventEntry] = [
+        CONNECT,
+        (0, "turn.started", BET),
+        (5, "player.disconnected", {"arrives": arrives}),
+        (5.1, "player.connected", SOLE),
+        (5.5, "gateway.reset", RESET),
+    ]
+    check(events, decisions=[(23, "fold")])
