@@ -9,6 +9,8 @@ from typing import NamedTuple
 
 from actors.policy.reference import join_alternatives
 from statecharts.base.formatting import pluralize
+from statecharts.base.time import SECOND
+from statecharts.model.presence import PING_INTERVAL
 from statecharts.policies.fields import Advice, GraceTier
 from statecharts.policies.policy import Policy, is_assumed
 
@@ -237,6 +239,13 @@ def _describe_all_in_protection(policy: Policy) -> Sentences:
     if reasons := [_DISCONNECT_REASONS[reason] for reason in protection.not_for_reasons]:
         text = f"Any disconnect qualifies unless {join_alternatives(reasons)}."
         yield Sentence(text, ("all_in_protection.not_for_reasons",))
+    undetected = [reason for reason in protection.not_for_reasons if reason != "ping-timeout"]
+    if undetected:
+        names = join_alternatives([f"'{reason}'" for reason in undetected])
+        yield Sentence(
+            f"The reason {names} denies protection only if the backend passes it, as in "
+            f'session.close("{undetected[0]}"). The clients cannot detect it.'
+        )
 
 
 def _describe_disconnect_before_turn(policy: Policy) -> Sentences:
@@ -246,6 +255,12 @@ def _describe_disconnect_before_turn(policy: Policy) -> Sentences:
             "no_grace": "A player who is disconnected for the whole turn gets no grace period.",
         }[policy.disconnected_before_turn]
         yield Sentence(text, ("disconnected_before_turn",))
+    if policy.disconnected_before_turn == "no_grace":
+        margin = _format_seconds(PING_INTERVAL / SECOND)
+        yield Sentence(
+            f"A player whose last contact was less than {margin} before the turn counts as having "
+            "disconnected during it."
+        )
 
 
 def _describe_connected_timeout(_: Policy) -> Sentences:

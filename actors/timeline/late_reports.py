@@ -23,6 +23,7 @@ from statecharts.messages.outputs import to_cloudevent
 from statecharts.messages.payloads import PlayerConnected
 from statecharts.model import entitlements
 from statecharts.model.presence import (
+    PING_INTERVAL,
     Presence,
     Session,
     SessionEnd,
@@ -177,7 +178,9 @@ def find_timeout(outcome: Outcome) -> Timeout | None:
     if protection and entitlements.has_protection(step):
         excluded = tuple(protection.not_for_reasons)
     if not turn.grace and (length := entitlements.grace_length(step)):
-        grace_after = 0 if turn.policy.disconnected_before_turn == "same" else turn.clock.started
+        grace_after = 0
+        if turn.policy.disconnected_before_turn == "no_grace":
+            grace_after = turn.clock.started - PING_INTERVAL
         if turn.policy.grace_starts_at == "disconnect":
             grace_after = max(grace_after, ended_at - length)
     return replace(timeout, grace_after=grace_after, unprotected_reasons=excluded)

@@ -7,7 +7,7 @@ clauses and assumptions are listed in `policies/adda52.md`.
 from statecharts.base.digests import digest64
 from statecharts.base.time import Instant, Reading, from_seconds
 from statecharts.model.clock import START, TurnClock
-from statecharts.model.presence import Presence, last_ended_session
+from statecharts.model.presence import PING_INTERVAL, Presence, last_ended_session
 from statecharts.model.step import Step
 from statecharts.model.turn import Turn
 
@@ -101,8 +101,18 @@ def forfeits_grace(step: Step) -> bool:
         step.turn.policy.disconnected_before_turn == "no_grace"
         and is_disconnected(step)
         and not step.turn.buffer  # a report that arrives in the buffer takes nothing away
-        and _disconnect_reading(step) <= START
+        and _left_before_turn(step)
     )
+
+
+def _left_before_turn(step: Step) -> bool:
+    """Return whether a disconnected player had certainly left when the turn started."""
+    session = last_ended_session(step.seat.sessions, step.seat.player)
+    if session is None or session.end is None:  # The engine reported it, in `turn.started`.
+        return True
+    # A socket that closes 0.1 s after the prompt may have had its last pong 0.9 s before it.
+    last_contact = session.end.counts_from(step.turn.policy.report_wait)
+    return _full_clock(step).reading(last_contact + PING_INTERVAL) <= START
 
 
 def is_owed_grace(step: Step) -> bool:

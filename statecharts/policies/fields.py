@@ -296,7 +296,9 @@ class AllInProtection(Section):
 
     not_for_reasons: Unique[DisconnectReason] = ()
     """Values of `reason` in `player.disconnected` that do not qualify. A missing or unknown reason
-    always qualifies, and so does `server-restart`."""
+    always qualifies, and so does `server-restart`. The clients cannot detect `closed`, `background`
+    or `kicked`. These have an effect only if your backend passes them, as in
+    `session.close("kicked")`."""
 
 
 class Advice(Section):

@@ -175,7 +175,9 @@ class Policy(Section):
 
     disconnected_before_turn: Literal["same", "no_grace"] = "same"
     """Whether a player who disconnects before the turn and stays disconnected gets the `same` grace
-    period as one who disconnects during it, or `no_grace`."""
+    period as one who disconnects during it, or `no_grace`. A gateway dates a disconnect at the last
+    contact, which must be at least one second before the turn. The engine's `connected: false`
+    needs no such margin."""
 
     advice: tuple[Advice, ...] = ()
     """When to advise the engine to sit out or remove a player who times out."""

@@ -207,7 +207,7 @@ class Turn:
         policy, lost = self.policy, int(self.connection(self.end).closed)
         if not self.qualifies:
             return self.end, "nothing-in-pot" if policy["grace"] else "no-grace", None
-        if policy["disconnected_before_turn"] == "no_grace" and lost <= self.start:
+        if policy["disconnected_before_turn"] == "no_grace" and lost + SECOND <= self.start:
             return self.end, "away-before-turn", None
         begin = buffer_end = self.end + seconds(policy["buffer_seconds"])
         stop, is_owed = begin + self._length(), self._limit() > 0

@@ -218,3 +218,11 @@ def test_guide_examples_work(tmp_path: Path) -> None:
         file = tmp_path / f"{command}.yaml"
         file.write_text(example)
         invoke(command, str(file))
+
+
+@pytest.mark.parametrize("reason", ["closed", "background", "kicked", "ping-timeout"])
+def test_explanation_shows_how_to_pass_a_reason_that_no_client_detects(reason: str) -> None:
+    protection = {"uses": 1, "not_for_reasons": [reason]}
+    policy = Policy.model_validate({"name": "house", "grace": [], "all_in_protection": protection})
+    text = " ".join(text for _, text in describe_policy(policy, assumed=True))
+    assert (f'session.close("{reason}")' in text) is (reason != "ping-timeout")

@@ -99,12 +99,15 @@ def test_which_reports_count(case: str) -> None:
         ({"grace": []}, 19, "nothing"),
         ({"grace": [], "all_in_protection": {"uses": 1}}, 19, "protection"),
         ({"disconnected_before_turn": "no_grace"}, -1, "nothing"),
+        ({"disconnected_before_turn": "no_grace"}, -0.9, "grace"),
         ({"disconnected_before_turn": "no_grace"}, 1, "grace"),
         ({"grace_starts_at": "disconnect", "buffer_seconds": 0}, -6, "nothing"),
         ({"grace_starts_at": "disconnect", "buffer_seconds": 0}, 1, "grace"),
     ],
 )
-def test_what_the_player_missed(keys: dict[str, Any], disconnected_at: int, expected: str) -> None:
+def test_what_the_player_missed(
+    keys: dict[str, Any], disconnected_at: float, expected: str
+) -> None:
     late = replace(LATE, seconds=disconnected_at)
     assert missed(play_with_policy(keys, CONNECTED, STARTED, late)) == [expected]
 
