@@ -1,6 +1,6 @@
 """The seat statechart as a pure library, with no clock, I/O or randomness.
 
-The names exported here are the public API. See this package's `README.md` for examples.
+This API is provisional: any release may change it. See this package's `README.md` for examples.
 """
 
 from statecharts.base.states import State
