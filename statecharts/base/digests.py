@@ -1,7 +1,11 @@
 """Stable hashes, used to store ids compactly and to derive message ids."""
 
-from functools import lru_cache
+from functools import cache, lru_cache
 from hashlib import blake2b
+from zlib import crc32
+
+from msgspec import json
+from pydantic import BaseModel
 
 _BLAKE2B_64 = blake2b(digest_size=8)
 
@@ -22,3 +26,31 @@ def digest128(*parts: object) -> str:
     """
     text = "".join([f"{len(part)}:{part}" for part in map(str, parts)])
     return blake2b(text.encode(), digest_size=16).hexdigest()
+
+
+def non_default_fields(value: BaseModel) -> dict[str, object]:
+    """Return the fields of a model that are required or differ from their defaults."""
+    defaults = _defaults(type(value))
+    return {name: field for name, field in vars(value).items() if field != defaults[name]}
+
+
+@cache
+def _defaults(model: type[BaseModel]) -> dict[str, object]:
+    """Return each field's default. That of a required field is a marker that equals no value."""
+    fields = model.model_fields
+    return {name: field.get_default(call_default_factory=True) for name, field in fields.items()}
+
+
+_CANONICAL_JSON = json.Encoder(enc_hook=non_default_fields, order="deterministic")
+
+
+def checksum32(*parts: object) -> int:
+    """Return a 32-bit hash of JSON values and models, which a later release can compute again.
+
+    A model at any depth counts as its `non_default_fields`, sorted by name. If defaults counted, a
+    release that adds an optional field would not recognize an event retried across the upgrade.
+
+    >>> checksum32({"a": 1, "b": 2}) == checksum32({"b": 2, "a": 1})
+    True
+    """
+    return crc32(_CANONICAL_JSON.encode(parts))

@@ -4,11 +4,9 @@ An event's *date* is its timestamp, capped at its arrival time. Dates are compar
 source. Hand and player ids are digests, and times are Unix microseconds.
 """
 
-from zlib import crc32
-
 from msgspec.structs import replace
 
-from statecharts.base.digests import digest64
+from statecharts.base.digests import checksum32, digest64
 from statecharts.base.states import Trigger
 from statecharts.base.time import date_event
 from statecharts.messages.events import Event
@@ -142,7 +140,7 @@ def apply_table_event(table: Table, event: Event, arrival: int, latest_date: int
 
 
 def _checksum(event: Event) -> int:
-    return crc32(f"{event.source} {event.name} {event.seat} {event.data!r}".encode())
+    return checksum32(event.source, event.name, event.seat, event.data)
 
 
 def _end_hand(table: Table, event: Event, source: str, date: int) -> Table:

@@ -123,6 +123,8 @@ class WorkerHarness:
         """The policies for workers created from now on."""
         self.log = structlog.wrap_logger(structlog.ReturnLogger())
         self.outputs: list[dict[str, Any]] = []
+        self.published: list[bytes] = []
+        """The message bodies that the backend has published."""
         self.worker = self._worker()
         self._stop = asyncio.Event()
         self.running: asyncio.Task[None] | None = None
@@ -219,6 +221,7 @@ class WorkerHarness:
     ) -> None:
         """Publish a message body and let the worker process it."""
         assert self._backend is not None
+        self.published.append(body)
         message = Message(exchange, key, body, headers=headers)
         assert await self._backend.publish(message) is PublishResult.CONFIRMED
         await settle()

@@ -9,7 +9,7 @@ import json
 import sys
 from importlib.metadata import version
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 import zstandard
@@ -22,14 +22,18 @@ from actors.broker.memory import MemoryTransport
 from actors.broker.slots import BROADCAST_KEY
 from actors.broker.transport import Message
 from actors.shard import snapshots
+from actors.shard.result import Disposition
+from actors.shard.shard import Shard
 from actors.worker.journal import Journal, records
 from actors.worker.options import Options
 from seatwarden_client.outputs import decode_all
 from statecharts.base.states import State
-from statecharts.policies.policy import Policies
+from statecharts.messages.events import decode
+from statecharts.policies.policy import Policies, Policy
 from tests.support.workers import JOURNAL, LAYOUT, WorkerHarness, running_worker
 
 JOURNALS = Path(__file__).with_name("journals")
+EVENTS = JOURNALS / "events"
 RECORDINGS = sorted(JOURNALS.glob("*.jsonl"), key=lambda path: Version(path.stem))
 HOUSE_RULES = """
 name: house
@@ -51,8 +55,15 @@ EXPECTED = {
 Line = dict[str, Any]
 
 
-async def record() -> list[Line]:
-    """Return the messages of a journal whose owner crashed with seats in every state."""
+class Recording(NamedTuple):
+    """The messages of a journal, and the events that produced it."""
+
+    journal: list[Line]
+    events: list[Line]
+
+
+async def record() -> Recording:
+    """Record a journal whose owner crashed with seats in every state."""
     house = policies.parse(HOUSE_RULES, "house.yaml")
     loaded = Policies({**policies.load_bundled().by_name, house.name: house}, policies.DEFAULT)
     async with running_worker(Options(audit_all_turns=True), policy_set=loaded) as harness:
@@ -82,6 +93,9 @@ async def record() -> list[Line]:
         await harness.start_turn("returned", "t7/1", turn_seconds=1)
         await harness.start_turn("in-time-bank", "t8/1", turn_seconds=1, time_bank_seconds=10)
         await harness.start_turn("in-buffer", "t9/1", turn_seconds=5)
+        # The duplicate of an event that is dated in the future is recognized only by its hash.
+        await publish("player.disconnected", player, subject="t6/3", seconds=60)
+        await publish("protection.reset", {}, subject="t6", seconds=60)
         await harness.advance(RECORDED_SECONDS - 1)
         await publish("player.connected", {**player, "session_id": "s2"}, subject="t7/1")
         harness.broker.lose_leader("backend")
@@ -89,7 +103,8 @@ async def record() -> list[Line]:
         await harness.kill()
         harness.mark_stopped()
         assert not harness.dead_letters()
-        return [*map(_to_line, harness.broker.messages(JOURNAL))]
+        journal = [_to_line(message) for message in harness.broker.messages(JOURNAL)]
+        return Recording(journal, [json.loads(body) for body in harness.published])
 
 
 def _to_line(message: Message) -> Line:
@@ -142,11 +157,9 @@ def add_unknown_fields(value: object, encoded: Any) -> None:
 
 
 async def record_as_later_release() -> list[Line]:
-    lines, known, metadata = (
-        await record(),
-        dict(policies.load_bundled().by_digest),
-        dict[str, Any](),
-    )
+    lines, _ = await record()
+    known = dict(policies.load_bundled().by_digest)
+    metadata: dict[str, Any] = {}
     for values in (line["record"] for line in lines if line["record"]):
         data = dict(zip(records.parse(json.dumps(values).encode()), values, strict=True))
         known |= records.load_policies(data["policies"], policies.load_bundled())
@@ -190,6 +203,34 @@ async def test_open_turns_survive_an_upgrade(path: Path) -> None:
     await check_handover(read_recording(path))
 
 
+@pytest.mark.parametrize("path", RECORDINGS, ids=lambda path: path.stem)
+async def test_events_retried_across_an_upgrade_are_duplicates(path: Path) -> None:
+    harness = await load(read_recording(path))
+    await harness.advance(RECORDED_SECONDS)
+    journal = Journal(await MemoryTransport(harness.broker).connect(), JOURNAL, "reader")
+    restored = await journal.open(harness.policies)
+    await journal.close()
+    shard = Shard(harness.policies)
+    shard.restore(restored.changes)
+
+    events = (EVENTS / path.name).read_bytes().splitlines()
+    assert events
+    for event in events:
+        result = shard.apply(decode(event), harness.clock.now())
+        assert result.disposition is Disposition.IGNORED, (event, result.reason)
+
+
+@pytest.mark.parametrize("path", RECORDINGS, ids=lambda path: path.stem)
+def test_policies_keep_their_digests_across_an_upgrade(path: Path) -> None:
+    stored: dict[str, Any] = {}
+    for line in read_recording(path):
+        if line["record"]:
+            stored |= records.parse(json.dumps(line["record"]).encode())["policies"]
+    assert stored
+    for digest, keys in stored.items():
+        assert Policy.from_journal(keys).digest == digest
+
+
 async def test_open_turns_survive_a_downgrade() -> None:
     await check_handover(await record_as_later_release())
 
@@ -210,7 +251,12 @@ async def test_latest_recording_holds_every_state_and_an_unsent_decision() -> No
     assert any(entry.message.routing_key.startswith("decision.made") for entry in restored.outbox)
 
 
+def write_recording(path: Path, lines: list[Line]) -> None:
+    path.write_text("".join(f"{json.dumps(line, separators=(',', ':'))}\n" for line in lines))
+
+
 if __name__ == "__main__":
-    (JOURNALS / f"{Version(sys.argv[1])}.jsonl").write_text(
-        "".join(f"{json.dumps(line, separators=(',', ':'))}\n" for line in asyncio.run(record()))
-    )
+    file_name = f"{Version(sys.argv[1])}.jsonl"
+    recorded = asyncio.run(record())
+    write_recording(JOURNALS / file_name, recorded.journal)
+    write_recording(EVENTS / file_name, recorded.events)
