@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from actors.broker.streams import StreamMissingError
-from actors.broker.transport import Connection, Transport, TransportError
+from actors.broker.transport import Connection, ConnectionLostError, Transport, TransportError
 from actors.worker.journal import JournalError
 from actors.worker.layout import LayoutError
 from actors.worker.worker import WorkerAbortedError
@@ -49,11 +49,17 @@ async def with_connection(
 ) -> T:
     """Run an operation on a new connection, then close it.
 
+    The operation starts again if the transport leaves a node that cannot serve one of its streams.
+
     Raises:
         TransportError: If the broker is unreachable or blocks the connection.
     """
-    connection = await transport.connect()
-    try:
-        return await unless_blocked(connection, operation(connection))
-    finally:
-        await connection.close()
+    while True:
+        connection = await transport.connect()
+        try:
+            return await unless_blocked(connection, operation(connection))
+        except ConnectionLostError:
+            if not connection.missing_replicas:
+                raise
+        finally:
+            await connection.close()

@@ -2,7 +2,15 @@
 
 import asyncio
 import re
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping
+from collections.abc import (
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Collection,
+    Coroutine,
+    Iterable,
+    Mapping,
+)
 from contextlib import suppress
 from itertools import chain, starmap
 from typing import TypeVar
@@ -21,6 +29,7 @@ from actors.broker.topology import (
     GIB,
     HEARTBEATS,
     PROBE_TYPE,
+    SHARED_STREAMS,
     Layout,
     shared_topology,
 )
@@ -95,7 +104,7 @@ async def run_checks(
 ) -> AsyncIterator[Finding]:
     """Run every check, yielding findings in the order in which they should be fixed.
 
-    Every node is tested, and the other checks use the first one that works. They run concurrently,
+    Every node is tested, and the other checks use the healthiest one. They run concurrently,
     each on its own connection. Only an unusable or blocked broker ends the run early.
 
     Args:
@@ -115,7 +124,10 @@ async def run_checks(
         ]
         if usable:
             findings += (*_CONNECTED, _assess_failover(usable, len(nodes)), *_assess_hosts(nodes))
-            findings += await _run_all(nodes[next(iter(usable))], context, deadline)
+            missing = await _find_missing_replicas(nodes, usable, context)
+            findings += _assess_replicas(missing)
+            best = min(usable, key=lambda node: len(missing[node]))
+            findings += await _run_all(nodes[best], context, deadline)
         # A timeout alone is no evidence of a lost node: a busy broker causes them too.
         has_lost_node = len(nodes) > 1 and len(usable) < len(nodes)
         for finding in findings:
@@ -150,6 +162,49 @@ async def _test_node(
         if connection is not None:
             closing.create_task(connection.close())
     return connection
+
+
+async def _find_missing_replicas(
+    nodes: Mapping[str, Transport], usable: Collection[str], context: CheckContext
+) -> dict[str, list[str]]:
+    """Return the streams that each usable node is known to have no running replica of."""
+    missing: dict[str, list[str]] = {node: [] for node in usable}
+
+    async def test_streams(node: str, connection: Connection) -> None:
+        if active := await layout.find(connection):
+            journals = [active.journal(shard) for shard in range(active.shards)]
+            for stream in (*journals, *SHARED_STREAMS):
+                if not await connection.has_replica(stream):
+                    missing[node].append(stream)
+
+    async def test_node(node: str) -> None:
+        # The other checks report a slow broker, a deleted stream or a missing permission.
+        with suppress(TimeoutError, TransportError):
+            async with asyncio.timeout(NODE_SHARE * context.timeout):
+                connection = await nodes[node].connect()
+                try:
+                    await test_streams(node, connection)
+                finally:
+                    await connection.close()
+
+    # While a node is down, each subscription takes seconds. A stream that lacks a second replica
+    # then has no majority, so no choice of node would help.
+    if len(nodes) > 1 and len(usable) == len(nodes):
+        await _gather(test_node(node) for node in usable)
+    return missing
+
+
+def _assess_replicas(missing: Mapping[str, list[str]]) -> list[Finding]:
+    remedy = (
+        "Such a stream stops if another node fails.\n"
+        "Run `rabbitmq-streams restart_stream --vhost VHOST STREAM` for each."
+    )
+    findings = []
+    for node, streams in missing.items():
+        if streams:
+            message = f"{node} has no running replica of {', '.join(streams)}"
+            findings.append(Finding("replicas", Level.WARNING, message, remedy))
+    return findings
 
 
 def _assess_hosts(nodes: Iterable[str]) -> list[Finding]:

@@ -5,7 +5,7 @@ from typing import NamedTuple
 from actors.admin.formatting import format_slots
 from actors.broker.streams import StreamMissingError, find_end_offset
 from actors.broker.topology import WORKERS, Layout
-from actors.broker.transport import Connection
+from actors.broker.transport import Connection, UnavailableError
 from actors.worker.journal import reader, records
 from actors.worker.journal.records import Owner
 from statecharts.base.time import SECOND
@@ -77,5 +77,7 @@ async def _read_status(connection: Connection, layout: Layout, shard: int) -> Sh
         return status._replace(owner=owner, last_tick=record["last_tick"], offset=last.last)
     except StreamMissingError:
         return status._replace(error="journal missing")
+    except UnavailableError:
+        return status._replace(error="journal unavailable")
     except (SnapshotError, KeyError, TypeError):
         return status._replace(error="journal unreadable")

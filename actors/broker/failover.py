@@ -3,12 +3,16 @@
 A node that is cut off from the others keeps its connections open but confirms nothing. So does a
 healthy node while queues elect new leaders, and leaving it would only delay recovery. A timeout
 cannot tell the two apart, so a node is left only when another one passes a check that it does not.
+
+The same goes for a stream, which can only be read through a node with a running replica. After a
+break in the link between two nodes, RabbitMQ may never restart one. That node is left only for one
+that can serve the stream. If there is none, the connection stays open for the other streams.
 """
 
 import asyncio
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Coroutine, Mapping, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import Any, Protocol
 
 from actors.broker.topology import AUDIT, PROBE_TYPE, WORKERS
 from actors.broker.transport import (
@@ -16,14 +20,11 @@ from actors.broker.transport import (
     Connection,
     LoginError,
     Message,
+    NoReplicaError,
     PublishResult,
     Transport,
     TransportError,
-    close_consumer,
 )
-
-NodeCheck = Callable[[Connection], Coroutine[Any, Any, None]]
-"""Returns once a node has shown that it can reach a majority of the cluster."""
 
 CHECK_INTERVAL_SECONDS = 1.0
 SUSPECT_SECONDS = 2.0
@@ -34,9 +35,16 @@ CONNECT_SECONDS = 20.0
 _POLL_SECONDS = 0.2
 
 
-async def check_confirms(connection: Connection) -> None:
-    """Wait until a quorum queue confirms a probe, or a resource alarm blocks the connection."""
-    probe = Message("", WORKERS, b"", kind=PROBE_TYPE, expires=1)
+class NodeCheck(Protocol):
+    """The strongest test of a node that a user's permissions allow."""
+
+    async def __call__(self, connection: Connection, queue: str = ..., /) -> None:
+        """Return once a queue works through the node. The default queue needs a majority."""
+
+
+async def check_confirms(connection: Connection, queue: str = WORKERS) -> None:
+    """Wait until a queue or stream confirms a probe, or a resource alarm blocks the connection."""
+    probe = Message("", queue, b"", kind=PROBE_TYPE, expires=1)
     while not connection.is_blocked:
         publish = asyncio.ensure_future(connection.publish(probe))
         try:
@@ -50,14 +58,18 @@ async def check_confirms(connection: Connection) -> None:
         await asyncio.sleep(_POLL_SECONDS)
 
 
-async def check_subscribes(connection: Connection) -> None:
-    """Wait until a subscription to the audit stream is accepted, for a user who may not publish."""
-    await close_consumer(await connection.consume(AUDIT, lambda _: None, since="next", prefetch=1))
+async def check_subscribes(connection: Connection, stream: str = AUDIT) -> None:
+    """Wait until a subscription to a stream is accepted, for a user who may not publish."""
+    while not await connection.has_replica(stream):  # noqa: ASYNC110 - the broker sends no event
+        await asyncio.sleep(_POLL_SECONDS)
 
 
 def with_failover(nodes: Mapping[str, Transport], check: NodeCheck = check_confirms) -> Transport:
     """Return a `FailoverTransport` or, if there is only one node, that node's transport."""
-    return FailoverTransport(nodes, check) if len(nodes) > 1 else next(iter(nodes.values()))
+    if len(nodes) > 1:
+        return FailoverTransport(nodes, check)
+    (transport,) = nodes.values()
+    return transport
 
 
 class FailoverTransport:
@@ -72,6 +84,8 @@ class FailoverTransport:
         self._nodes = nodes
         self._check = check
         self._preferred = next(iter(nodes))
+        self._left_for: dict[str, set[str]] = {node: set() for node in nodes}
+        """The streams because of which each node has been left."""
         self._watchers: set[asyncio.Task[None]] = set()
 
     async def connect(self) -> Connection:
@@ -82,17 +96,26 @@ class FailoverTransport:
                 `LoginError` if any of them refused the login.
         """
         order = [self._preferred, *self._others(self._preferred)]
-        self._preferred, connection = await self._race(order)
-        watcher = asyncio.create_task(self._watch(self._preferred, connection))
+        node, connection = await self._race(order)
+        self._preferred = node
+        self._start_watcher(self._watch_node(node, connection), connection)
+        self._start_watcher(self._watch_replicas(node, connection), connection)
+        return connection
+
+    def _start_watcher(self, watch: Coroutine[Any, Any, None], connection: Connection) -> None:
+        watcher = asyncio.create_task(watch)
         self._watchers.add(watcher)
         watcher.add_done_callback(self._watchers.discard)
         connection.lost.add_done_callback(lambda _: watcher.cancel())
-        return connection
 
     def _others(self, node: str) -> list[str]:
         return [other for other in self._nodes if other != node]
 
-    async def _race(self, nodes: Sequence[str]) -> tuple[str, Connection]:
+    # -- Choosing a node
+
+    async def _race(
+        self, nodes: Sequence[str], stream: str | None = None
+    ) -> tuple[str, Connection]:
         """Try nodes with overlapping attempts, so that a silent one causes little delay."""
         waiting = list(nodes)
         attempts: dict[asyncio.Task[Connection], str] = {}
@@ -101,15 +124,17 @@ class FailoverTransport:
             while waiting or attempts:
                 if waiting:
                     node = waiting.pop(0)
-                    attempts[asyncio.create_task(self._open(node))] = node
+                    attempt = asyncio.create_task(self._open(node, stream))
+                    attempts[attempt] = node
                 done, _ = await asyncio.wait(
                     attempts,
                     timeout=HEAD_START_SECONDS if waiting else None,
                     return_when=asyncio.FIRST_COMPLETED,
                 )
                 for attempt in done:
+                    node = attempts.pop(attempt)
                     try:
-                        return attempts.pop(attempt), attempt.result()
+                        return node, attempt.result()
                     except ConnectError as error:
                         errors.append(error)
         finally:
@@ -118,29 +143,73 @@ class FailoverTransport:
             for result in await asyncio.gather(*attempts, return_exceptions=True):
                 if not isinstance(result, BaseException):
                     await result.close()
-        kind = LoginError if any(isinstance(each, LoginError) for each in errors) else ConnectError
-        raise kind("; ".join(sorted(map(str, errors))))
+        reasons = "; ".join(sorted(str(error) for error in errors))
+        if any(isinstance(error, LoginError) for error in errors):
+            raise LoginError(reasons)
+        raise ConnectError(reasons)
 
-    async def _open(self, node: str) -> Connection:
+    async def _open(self, node: str, stream: str | None) -> Connection:
+        """Connect to a node that passes the check, and that serves `stream` if one is given."""
         connection = await self._nodes[node].connect()
         try:
-            await asyncio.wait_for(self._check(connection), CONNECT_SECONDS)
+            async with asyncio.timeout(CONNECT_SECONDS):
+                await self._check(connection)
+                if stream is not None:
+                    await self._check_stream(node, connection, stream)
         except BaseException as error:
             await connection.close()
             if isinstance(error, TimeoutError | TransportError):
-                reason = str(error) or "it does not seem to reach a majority of the cluster"
-                raise ConnectError(f"cannot use {node}: {reason}") from None
+                raise ConnectError(f"cannot use {node}: {_explain(error, connection)}") from None
             raise
         return connection
 
-    async def _watch(self, node: str, connection: Connection) -> None:
+    async def _check_stream(self, node: str, connection: Connection, stream: str) -> None:
+        # If two nodes each lacked another stream, a worker would move between them for ever.
+        for needed in (stream, *self._left_for[node]):
+            if not await connection.has_replica(needed):
+                raise NoReplicaError(needed)
+        # The last replica of a stream can be read, but confirms nothing.
+        await self._check(connection, stream)
+
+    # -- Leaving a node
+
+    async def _watch_node(self, node: str, connection: Connection) -> None:
         with suppress(TransportError):  # The connection reports its own failure.
             while True:
                 await asyncio.sleep(CHECK_INTERVAL_SECONDS)
                 if other := await self._find_better_node(node, connection):
-                    self._preferred = other
-                    await connection.close(f"{node} has stopped responding; moving to {other}")
+                    await self._move(connection, other, f"{node} has stopped responding")
                     return
+
+    async def _watch_replicas(self, node: str, connection: Connection) -> None:
+        with suppress(TransportError):
+            while True:
+                await asyncio.sleep(CHECK_INTERVAL_SECONDS)
+                for stream in sorted(connection.missing_replicas):
+                    if other := await self._find_replica(node, connection, stream):
+                        self._left_for[node].add(stream)
+                        reason = f"{node} has no running replica of {stream}"
+                        await self._move(connection, other, reason)
+                        return
+
+    async def _move(self, connection: Connection, other: str, reason: str) -> None:
+        self._preferred = other
+        await connection.close(f"{reason}; moving to {other}")
+
+    async def _find_replica(self, node: str, connection: Connection, stream: str) -> str | None:
+        """Return another node that serves a stream, if there is one and this node does not."""
+        if await connection.has_replica(stream):
+            return None
+        try:
+            other, trial = await self._race(self._others(node), stream)
+        except ConnectError:
+            return None
+        await trial.close()
+        # At the end of an election, the other replica may merely have been the first to restart.
+        await asyncio.sleep(SUSPECT_SECONDS)
+        if await connection.has_replica(stream):
+            return None
+        return other
 
     async def _find_better_node(self, node: str, connection: Connection) -> str | None:
         """Return None when the connection passes the check, or else a node that passed first."""
@@ -156,6 +225,15 @@ class FailoverTransport:
         finally:
             check.cancel()
             await asyncio.gather(check, return_exceptions=True)
+
+
+def _explain(error: TimeoutError | TransportError, connection: Connection) -> str:
+    """Return why a node has failed its check."""
+    if isinstance(error, TransportError):
+        return str(error)
+    if connection.missing_replicas:
+        return str(NoReplicaError(min(connection.missing_replicas)))
+    return "it does not seem to reach a majority of the cluster"
 
 
 async def _finishes(future: asyncio.Future[Any], seconds: float) -> bool:

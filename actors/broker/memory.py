@@ -457,6 +457,7 @@ class MemoryConnection:
         self.sent = sent
         self.received = received
         self.server_properties: Mapping[str, object] = {}
+        self.missing_replicas: set[str] = set()
         self.lost: asyncio.Future[str] = asyncio.Future()
         # Kept apart from `lost`, which is cancelled along with a task that awaits it.
         self._reason: str | None = None
@@ -494,6 +495,11 @@ class MemoryConnection:
             await consumer.close()  # The caller never receives it.
             raise
         return consumer
+
+    async def has_replica(self, stream: str) -> bool:
+        consumer = await self.consume(stream, lambda _: None, prefetch=1, since="next")
+        await consumer.close()
+        return True  # There is only one node.
 
     async def publish(self, message: Message) -> PublishResult:
         reply: asyncio.Future[PublishResult] = self._create_reply()

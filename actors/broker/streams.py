@@ -27,6 +27,8 @@ END_MARKER_TYPE = "seatwarden.end-marker"
 """The type of the marker message that a reader publishes to find the end of a stream."""
 READ_TIMEOUT_SECONDS = 10.0
 """The read timeout in seconds. RabbitMQ may silently drop a reader when it moves a stream."""
+CONFIRM_TIMEOUT_SECONDS = 30.0
+"""How long to wait for a marker's confirm, which a stream without a majority never sends."""
 
 
 class StreamMissingError(Exception):
@@ -112,7 +114,15 @@ async def find_end_offset(connection: Connection, stream: str) -> int:
         raise StreamMissingError(f"the stream {stream} is missing")
     marker = Message("", stream, uuid4().hex.encode(), "text/plain", END_MARKER_TYPE)
     async with subscribe(connection, stream, PREFETCH, "next") as reader:
-        if await connection.publish(marker) is not PublishResult.CONFIRMED:
+        try:
+            async with asyncio.timeout(CONFIRM_TIMEOUT_SECONDS):
+                result = await connection.publish(marker)
+        except TimeoutError:
+            raise StreamTimeoutError(
+                f"the stream {stream} confirmed nothing for {CONFIRM_TIMEOUT_SECONDS:g} s;"
+                " check its replicas with `rabbitmq-streams stream_status`"
+            ) from None
+        if result is not PublishResult.CONFIRMED:
             raise StreamMissingError(f"the stream {stream} does not accept messages")
         while True:
             delivery = await reader.next(READ_TIMEOUT_SECONDS)

@@ -22,6 +22,8 @@ HEARTBEATS = "seatwarden.heartbeats"
 """The stream of the gateways' heartbeats."""
 ROSTER = "seatwarden.roster"
 """The stream of the workers' reports of their live shards."""
+SHARED_STREAMS = (AUDIT, HEARTBEATS, ROSTER)
+_JOURNAL_PREFIX = "seatwarden.journal."
 PROBE_TYPE = "seatwarden.probe"
 """AMQP type of the empty messages that test routing, permissions and shard ownership."""
 
@@ -35,6 +37,11 @@ DEAD_LETTER_DAYS = 7
 def is_probe(delivery: Delivery) -> bool:
     """Return whether a delivery is a probe. Probes have no effect, so any sender is accepted."""
     return delivery.kind == PROBE_TYPE and not delivery.body
+
+
+def is_stream(name: str) -> bool:
+    """Return whether a name is that of one of the service's streams."""
+    return name in SHARED_STREAMS or name.startswith(_JOURNAL_PREFIX)
 
 
 class Retention(NamedTuple):
@@ -58,7 +65,7 @@ class Layout(NamedTuple):
 
     def journal(self, shard: int) -> str:
         """Return the name of a shard's journal."""
-        return f"seatwarden.journal.{shard}"
+        return f"{_JOURNAL_PREFIX}{shard}"
 
     def slots(self, shard: int) -> range:
         """Return a shard's slots."""

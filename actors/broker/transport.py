@@ -57,6 +57,16 @@ class UnavailableError(TransportError):
     """The broker cannot serve a request for now, as during an election. It may be repeated."""
 
 
+class NoReplicaError(UnavailableError):
+    """The node has no running replica of a stream, so the stream cannot be read through it."""
+
+    def __init__(self, stream: str) -> None:
+        super().__init__(
+            f"the broker node has no running replica of {stream}; start any node that is down,"
+            f" or run `rabbitmq-streams restart_stream --vhost VHOST {stream}`"
+        )
+
+
 class TopologyConflictError(TransportError):
     """A queue or exchange has other properties, or is exclusive to another connection."""
 
@@ -216,6 +226,8 @@ class Connection(Protocol):
     """The version that the broker announced, such as `3.10.8`."""
     server_properties: Mapping[str, object]
     """Everything that the broker announced about itself."""
+    missing_replicas: set[str]
+    """The streams of which the node had no running replica when this connection last asked."""
 
     @property
     def is_blocked(self) -> bool:
@@ -262,7 +274,7 @@ class Connection(Protocol):
         prefetch: int,
         since: StreamPosition | None = None,
     ) -> Consumer:
-        """Subscribe to a queue or stream. A rejected subscription closes the connection.
+        """Subscribe to a queue or stream.
 
         On a stream, acknowledgements allow more deliveries and remove nothing.
 
@@ -274,6 +286,18 @@ class Connection(Protocol):
                 limit. For a stream, RabbitMQ may exceed it by one chunk of messages.
             since: Where to start in a stream: an offset, `first`, `next` or a time. A time may also
                 yield earlier messages. A position that is no longer retained means the oldest.
+
+        Raises:
+            NoReplicaError: If the node has no running replica of the stream, for longer than an
+                election normally takes. The connection stays usable.
+            ConnectionLostError: If the broker rejects the subscription for any other reason.
+        """
+
+    async def has_replica(self, stream: str) -> bool:
+        """Return whether the node accepts a subscription to a stream right now.
+
+        Raises:
+            ConnectionLostError: As for `consume`.
         """
 
     async def publish(self, message: Message) -> PublishResult:
@@ -282,7 +306,8 @@ class Connection(Protocol):
         Calls may overlap. Messages are sent in call order, except that each `Message.channel`, each
         queue of the service and the default exchange are independent. A queue that confirms nothing
         can hold up the rest of its channel, but no other. Cancelling a call does not withdraw its
-        message.
+        message. If a stream confirms on a new channel but no longer on its own, the connection
+        fails, so that the caller reconnects.
 
         Raises:
             ValueError: If the routing key or a property is too long for AMQP.

@@ -61,6 +61,7 @@ class LiveStream:
         """Read the stream, and append `body` or else a probe, until cancelled.
 
         Raises:
+            NoReplicaError: If the stream cannot be read through this node.
             ConnectionLostError: If the connection closes.
         """
         while True:

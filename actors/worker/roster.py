@@ -62,6 +62,7 @@ class Roster:
         """Publish reports and read the stream until cancelled.
 
         Raises:
+            NoReplicaError: If the stream cannot be read through this node.
             ConnectionLostError: If the connection closes.
         """
 

@@ -312,11 +312,9 @@ async def _can_subscribe_quickly(connection: Connection) -> bool:
     """Return whether a new owner could start reading a journal within `HANDOVER_SECONDS`."""
     try:
         async with asyncio.timeout(HANDOVER_SECONDS):
-            reader = await connection.consume(ROSTER, lambda _: None, since="next", prefetch=1)
-            await reader.close()
+            return await connection.has_replica(ROSTER)
     except TimeoutError:
         return False
-    return True
 
 
 def _discard_result(publish: asyncio.Future[PublishResult]) -> None:

@@ -19,6 +19,7 @@ from actors.broker.transport import (
     ConnectionLostError,
     Delivery,
     LoginError,
+    NoReplicaError,
     TopologyConflictError,
     Transport,
     TransportError,
@@ -40,7 +41,7 @@ from statecharts.policies.policy import Policies
 MIN_RECONNECT_SECONDS = 0.1
 MAX_RECONNECT_SECONDS = 10.0
 TOPOLOGY_CHECK_SECONDS = 1.0
-HEARTBEAT_RETRY_SECONDS = 0.5
+STREAM_RETRY_SECONDS = 0.5
 STOP_SECONDS = 10.0
 """The timeout for a graceful shutdown. A blocked broker may never respond."""
 
@@ -115,7 +116,7 @@ class Worker:
         self._connection: Connection | None = None
         self.is_blocked = False
         """Whether the broker has blocked the connection. Updated once a second."""
-        self._unready_reason = "the worker is starting"
+        self._unready_reason = "the broker has not answered yet"
         """The last known reason for not being ready."""
         self._is_topology_intact = True
         self._delay = 0.0
@@ -225,13 +226,12 @@ class Worker:
             )
             for shard in range(active_layout.shards)
         ]
-        live = partial(live_shards, self.supervisors)
         try:
             async with asyncio.TaskGroup() as tasks:
                 background = [
                     tasks.create_task(self._fail_when_lost(connection)),
                     tasks.create_task(_consume_probes(connection)),
-                    tasks.create_task(roster.run(connection, live)),
+                    tasks.create_task(self._follow_roster(connection)),
                     tasks.create_task(self._read_heartbeats()),
                     tasks.create_task(self._heartbeat_stream.watch()),
                     tasks.create_task(rebalance(connection, roster, self.supervisors)),
@@ -279,6 +279,15 @@ class Worker:
                 self._log.error("topology_restored", problems=found)
             self._update_readiness()
 
+    async def _follow_roster(self, connection: Connection) -> None:
+        """Exchange reports with the other workers until cancelled. No shard depends on them."""
+        while True:
+            try:
+                await self._roster.run(connection, partial(live_shards, self.supervisors))
+            except NoReplicaError as error:
+                self._log.warning("roster_interrupted", reason=str(error))
+            await asyncio.sleep(STREAM_RETRY_SECONDS)
+
     async def _read_heartbeats(self) -> None:
         """Read the gateways' heartbeats on a connection of their own, until cancelled.
 
@@ -295,7 +304,7 @@ class Worker:
                     await connection.close()
             except TransportError as error:
                 self._log.warning("heartbeats_interrupted", reason=str(error))
-            await asyncio.sleep(HEARTBEAT_RETRY_SECONDS)
+            await asyncio.sleep(STREAM_RETRY_SECONDS)
 
     def _forward_heartbeat(self, delivery: Delivery) -> None:
         """Pass a heartbeat to the leases. Until a shard is restored, no TTL is running in it."""
@@ -373,21 +382,25 @@ class Worker:
             self._since = self._clock.now()
 
     async def _monitor_readiness(self) -> None:
-        """Abort a worker that stays unready, unless it has worked and the broker is unavailable.
-
-        An outage would otherwise stop every worker at once, and none would start again if a policy
-        file had become invalid meanwhile. One that has never worked may have the wrong address.
-        """
+        """Abort a worker that stays unready, unless it is better to wait."""
         while True:
             await asyncio.sleep(1)
             self._update_blocked()
             self._update_readiness()  # The roster's reports expire.
-            if self.ready.is_set() or (self._has_worked and self._is_broker_unavailable()):
+            if self.ready.is_set() or self._should_wait():
                 continue
             self._unready_seconds += 1
             if self._unready_seconds > self._options.reconnect_timeout_seconds:
                 errors = [supervisor.error for supervisor in self.supervisors if supervisor.error]
-                raise WorkerAbortedError("; ".join(errors) or self._unready_reason)
+                raise WorkerAbortedError("; ".join(errors) or self.readiness.reason)
+
+    def _should_wait(self) -> bool:
+        """Return whether an unready worker would do more harm by exiting than by waiting."""
+        if live_shards(self.supervisors):
+            return True  # One journal without a majority must not interrupt the other shards.
+        # An outage would stop every worker at once, and none would start again if a policy file had
+        # become invalid meanwhile. But a worker that has never worked may have the wrong address.
+        return self._has_worked and self._is_broker_unavailable()
 
     def _is_broker_unavailable(self) -> bool:
         """Return whether the broker is unreachable or blocks publishers."""

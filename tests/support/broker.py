@@ -7,7 +7,15 @@ from itertools import islice
 
 from actors.broker.clock import Clock
 from actors.broker.memory import Channel, MemoryBroker, MemoryConnection, MessageQueue, Pipe, Stream
-from actors.broker.transport import CLOSED_BY_CLIENT, ConnectError, Message, PublishResult
+from actors.broker.transport import (
+    CLOSED_BY_CLIENT,
+    ConnectError,
+    Delivery,
+    Message,
+    NoReplicaError,
+    PublishResult,
+    StreamPosition,
+)
 
 Latency = Callable[[], float]
 """Returns the one-way delay of each transmission, in seconds."""
@@ -49,6 +57,12 @@ class FaultyConnection(MemoryConnection):
 
     sent: FaultyPipe
 
+    async def has_replica(self, stream: str) -> bool:
+        try:
+            return await super().has_replica(stream)
+        except NoReplicaError:
+            return False
+
     def set_blocked(self, *, blocked: bool) -> None:
         """Handle the start or end of a resource alarm."""
         if blocked:
@@ -88,6 +102,7 @@ class FaultyBroker(MemoryBroker):
         self._held_confirms: list[Callable[[], None]] | None = None
         self._loses_confirms = False
         self._leaderless: set[str] = set()
+        self._stopped_replicas: set[str] = set()
         self._stuck: dict[tuple[MemoryConnection, str], list[Callable[[], None]]] = {}
         """The publishes that wait on each channel."""
         self._revoked_tags: dict[Channel, set[int]] = defaultdict(set)
@@ -151,6 +166,16 @@ class FaultyBroker(MemoryBroker):
             for publish in publishes if connection in self.channels else ():
                 publish()
 
+    def stop_replica(self, stream: str) -> None:
+        """Refuse subscriptions to a stream until `start_replicas`, and silence its consumers."""
+        self._stopped_replicas.add(stream)
+        for channel in self.stores[stream].channels:
+            channel.deliver = lambda _: None
+
+    def start_replicas(self) -> None:
+        """Accept new subscriptions to every stream."""
+        self._stopped_replicas.clear()
+
     def block(self) -> None:
         """Raise a resource alarm: stop reading from clients, but keep delivering."""
         self.is_blocking = True
@@ -208,6 +233,20 @@ class FaultyBroker(MemoryBroker):
         if self.is_blocking:
             connection.set_blocked(blocked=True)
         return connection
+
+    def subscribe(
+        self,
+        connection: MemoryConnection,
+        name: str,
+        prefetch: int,
+        deliver: Callable[[Delivery], None],
+        since: StreamPosition | None,
+    ) -> Channel | None:
+        if name in self._stopped_replicas:
+            connection.missing_replicas.add(name)
+            raise NoReplicaError(name)
+        connection.missing_replicas.discard(name)
+        return super().subscribe(connection, name, prefetch, deliver, since)
 
     def publish(
         self,

@@ -20,13 +20,10 @@ from actors import policy as policies
 from actors.broker.memory import MemoryTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import (
-    AUDIT,
     DEAD_LETTERS,
     DECISIONS,
     ENGINE_EVENTS,
     GATEWAY_EVENTS,
-    HEARTBEATS,
-    ROSTER,
     Layout,
     shared_topology,
 )
@@ -86,11 +83,6 @@ def encode_event(
         "data": data,
     }
     return json.dumps(event).encode()
-
-
-def is_stream(queue: str) -> bool:
-    """Return whether a name is that of one of the service's streams."""
-    return queue in {AUDIT, HEARTBEATS, ROSTER} or queue.startswith("seatwarden.journal.")
 
 
 def exchange_for(event_type: str) -> str:

@@ -19,7 +19,9 @@ from pamqp.commands import Basic
 from pamqp.common import FieldTable
 
 from actors.broker.content_modes import to_structured
+from actors.broker.rabbitmq.errors import translate_subscribe_error
 from actors.broker.rabbitmq.session import Session
+from actors.broker.topology import PROBE_TYPE
 from actors.broker.transport import (
     ORIGINAL_PUBLISHER_HEADER,
     ConnectionLostError,
@@ -36,11 +38,13 @@ A channel that waits for a queue stops granting credit, of which it has 200 to 4
 When that runs out, RabbitMQ stops reading from the whole connection. Messages that other queues
 have confirmed meanwhile use it up too, so counting only the unconfirmed ones would not do.
 """
+SUSPECT_SECONDS = 2.0
+"""How long a confirm may take before a new channel is tried, and again after that has worked."""
+PROBE_SECONDS = 10.0
+"""How long to wait for the new channel's confirm. RabbitMQ can forget that channel too."""
 
 _PERSISTENT = 2
 _MAX_ID_BYTES = 255
-_SUBSCRIBE_ATTEMPTS = 20
-_SUBSCRIBE_RETRY_SECONDS = 0.5
 _PUBLISH_BURST = 4
 """Publishes started per event loop iteration.
 
@@ -59,6 +63,8 @@ class Publisher:
         self._session = session
         self._queue: asyncio.Queue[tuple[Message, asyncio.Future[PublishResult]]] = asyncio.Queue()
         self._pending_ids: dict[str, asyncio.Future[PublishResult]] = {}
+        self._window: deque[asyncio.Event] = deque()
+        """An event for each of the latest messages, which is set once the broker has answered."""
         session.start(self._dispatch)
 
     async def publish(self, message: Message) -> PublishResult:
@@ -70,12 +76,13 @@ class Publisher:
     async def _dispatch(self) -> None:
         self._channel = await self._session.open_channel(confirms=True)
         self._channel.closing.add_done_callback(self._session.on_closed)
-        window: deque[asyncio.Event] = deque()
         for started in count(1):
             message, result = await self._queue.get()
-            if len(window) == WINDOW:
-                await window.popleft().wait()
-            window.append(answered := asyncio.Event())
+            if len(self._window) == WINDOW:
+                await self._window[0].wait()
+                self._window.popleft()
+            answered = asyncio.Event()
+            self._window.append(answered)
             if message.id:
                 await self._reserve_id(message.id, result)
             # Order is kept: tasks start in order, and each first takes the channel's FIFO lock.
@@ -123,6 +130,57 @@ class Publisher:
         return PublishResult.CONFIRMED
 
 
+class StreamPublisher(Publisher):
+    """Publishes to one stream, and ends the session if RabbitMQ has forgotten its channel.
+
+    After even a brief break in the link between two nodes, RabbitMQ may stop telling a channel
+    about the stream's new leaders. The channel works until the next election, which can be days
+    later, and then never confirms again.
+
+    A timeout cannot tell that from an election, an alarm or a stream without a majority, where
+    reconnecting would only interrupt the shards that still work. But in those cases a new channel
+    gets no confirm either, and so that is the test.
+    """
+
+    def __init__(self, session: Session, stream: str) -> None:
+        super().__init__(session)
+        self._stream = stream
+        session.start(self._watch)
+
+    async def _watch(self) -> None:
+        while True:
+            unanswered = [answered for answered in self._window if not answered.is_set()]
+            await asyncio.sleep(SUSPECT_SECONDS)
+            if unanswered and await self._is_overtaken(unanswered[0]):
+                self._session.end(f"the channel to {self._stream} has stopped confirming")
+                return
+
+    async def _is_overtaken(self, answered: asyncio.Event) -> bool:
+        """Return whether a message stays unanswered although a new channel gets a confirm."""
+        if answered.is_set():
+            return False
+        if not await self._probe():
+            return False
+        # At the end of an election, the probe's confirm may merely be the first of many.
+        await asyncio.sleep(SUSPECT_SECONDS)
+        return not answered.is_set()
+
+    async def _probe(self) -> bool:
+        """Return whether the stream confirms a message on a new channel."""
+        channel = await self._session.open_channel(confirms=True)
+        properties = Basic.Properties(message_type=PROBE_TYPE)
+        try:
+            await channel.basic_publish(
+                b"", routing_key=self._stream, properties=properties, timeout=PROBE_SECONDS
+            )
+        except (TimeoutError, DeliveryError):
+            is_confirmed = False
+        else:
+            is_confirmed = True
+        await self._session.close_channel(channel)
+        return is_confirmed
+
+
 class RabbitConsumer:
     """A `Consumer` of a RabbitMQ queue or stream."""
 
@@ -139,7 +197,8 @@ class RabbitConsumer:
         """Open the channel and subscribe. If cancelled, close the channel in the background.
 
         Raises:
-            ConnectionLostError: If the connection is lost or the broker rejects the subscription.
+            NoReplicaError: If the node has no running replica of the stream.
+            ConnectionLostError: If the connection is lost, or for any other rejection.
         """
         try:
             await self._session.run(partial(self._subscribe, queue, prefetch, arguments))
@@ -161,21 +220,15 @@ class RabbitConsumer:
 
     async def _subscribe(self, queue: str, prefetch: int, arguments: FieldTable | None) -> None:
         async with self._lock:
-            for attempt in count(1):
-                self._channel = await self._session.open_channel()
-                self._channel.on_consumer_cancel_callbacks.add(self._on_cancelled)
-                await self._channel.basic_qos(prefetch_count=prefetch)
-                try:
-                    if not self._closed:
-                        await self._channel.basic_consume(
-                            queue, self._on_message, arguments=arguments
-                        )
-                    break
-                except ChannelPreconditionFailed as error:
-                    # A stream's replicas restart when it elects a leader.
-                    if "running replica" not in str(error) or attempt == _SUBSCRIBE_ATTEMPTS:
-                        raise
-                await asyncio.sleep(_SUBSCRIBE_RETRY_SECONDS)
+            self._channel = await self._session.open_channel()
+            self._channel.on_consumer_cancel_callbacks.add(self._on_cancelled)
+            await self._channel.basic_qos(prefetch_count=prefetch)
+            if self._closed:
+                return
+            try:
+                await self._channel.basic_consume(queue, self._on_message, arguments=arguments)
+            except ChannelPreconditionFailed as error:
+                raise translate_subscribe_error(error, queue) from None
             self._channel.closing.add_done_callback(self._on_closed)
 
     async def _acknowledge(self, tag: int, *, multiple: bool) -> None:

@@ -1,8 +1,8 @@
 """Connecting to RabbitMQ and managing its exchanges, queues and bindings."""
 
 import asyncio
-from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
@@ -15,8 +15,14 @@ from pamqp.common import FieldTable
 from actors.broker import tls
 from actors.broker.address import find_url_error, redact_url, split_urls, with_options
 from actors.broker.rabbitmq import errors
-from actors.broker.rabbitmq.channels import STREAM_OFFSET, Publisher, RabbitConsumer
+from actors.broker.rabbitmq.channels import (
+    STREAM_OFFSET,
+    Publisher,
+    RabbitConsumer,
+    StreamPublisher,
+)
 from actors.broker.rabbitmq.session import Session
+from actors.broker.topology import is_stream
 from actors.broker.transport import (
     CLOSED_BY_CLIENT,
     Binding,
@@ -25,6 +31,7 @@ from actors.broker.transport import (
     Delivery,
     Exchange,
     Message,
+    NoReplicaError,
     PublishResult,
     Queue,
     QueueStats,
@@ -32,6 +39,7 @@ from actors.broker.transport import (
     Topology,
     TransportError,
     UnavailableError,
+    close_consumer,
     has_delivery_limit,
 )
 
@@ -39,6 +47,8 @@ T = TypeVar("T")
 
 MAX_NAMED = 1000
 """Further named channels share the default one, because RabbitMQ allows 2,047 in all."""
+REPLICA_RETRIES = 20
+REPLICA_RETRY_SECONDS = 0.5
 
 
 @dataclass
@@ -94,9 +104,10 @@ class RabbitConnection:
         self.user = session.user
         self.server_properties = session.server_properties
         self.broker_version = str(session.server_properties["version"])
+        self.missing_replicas: set[str] = set()
         self._session = session
         self._transport = transport
-        self._publishers: dict[str | None, Publisher] = defaultdict(partial(Publisher, session))
+        self._publishers: dict[str | None, Publisher] = {}
         self._idle_channel: AbstractChannel | None = None
         self._private_queues: set[str] = set()
         self._binder: RabbitConnection | None = None
@@ -157,19 +168,65 @@ class RabbitConnection:
         prefetch: int,
         since: StreamPosition | None = None,
     ) -> RabbitConsumer:
+        # Replicas restart in every election, so the first refusals are no reason to give up.
+        for _ in range(REPLICA_RETRIES):
+            with suppress(NoReplicaError):
+                return await self._subscribe(queue, deliver, prefetch, since)
+            await asyncio.sleep(REPLICA_RETRY_SECONDS)
+        return await self._subscribe(queue, deliver, prefetch, since)
+
+    async def has_replica(self, stream: str) -> bool:
+        try:
+            consumer = await self._subscribe(stream, lambda _: None, prefetch=1, since="next")
+        except NoReplicaError:
+            return False
+        await close_consumer(consumer)
+        return True
+
+    async def _subscribe(
+        self,
+        queue: str,
+        deliver: Callable[[Delivery], None],
+        prefetch: int,
+        since: StreamPosition | None,
+    ) -> RabbitConsumer:
+        """Make one attempt to subscribe, and keep `missing_replicas` up to date."""
+        arguments: FieldTable = {}
+        if since is not None:
+            arguments[STREAM_OFFSET] = since
         consumer = RabbitConsumer(self._session, deliver)
-        await consumer.start(queue, prefetch, None if since is None else {STREAM_OFFSET: since})
+        try:
+            await consumer.start(queue, prefetch, arguments)
+        except NoReplicaError:
+            self.missing_replicas.add(queue)
+            raise
+        self.missing_replicas.discard(queue)
         return consumer
 
     async def publish(self, message: Message) -> PublishResult:
+        name = self._choose_channel(message)
+        if name not in self._publishers:
+            self._publishers[name] = self._create_publisher(name)
+        return await self._publishers[name].publish(message)
+
+    def _choose_channel(self, message: Message) -> str | None:
+        """Return the name of a message's channel, or None for the default channel."""
+        if message.channel:
+            if message.channel in self._publishers or len(self._publishers) < MAX_NAMED:
+                return message.channel
+            return None
+        if message.exchange:
+            return None
         # A channel's first message to a queue or stream that has no leader stops the channel for up
         # to a minute. On a shared one, a single shard's queue would hold up every shard's ticks.
-        key = message.routing_key
-        direct = key if key.startswith("seatwarden.") else ""
-        name = message.channel or (None if message.exchange else direct)
-        if message.channel and name not in self._publishers and len(self._publishers) >= MAX_NAMED:
-            name = None
-        return await self._publishers[name].publish(message)
+        if message.routing_key.startswith("seatwarden."):
+            return message.routing_key
+        return ""  # The rest of the default exchange, such as replies.
+
+    def _create_publisher(self, channel: str | None) -> Publisher:
+        if channel and is_stream(channel):
+            return StreamPublisher(self._session, channel)
+        return Publisher(self._session)
 
     async def close(self, reason: str = CLOSED_BY_CLIENT) -> None:
         closing = asyncio.gather(self._session.end(reason), self._close_binder())

@@ -13,6 +13,7 @@ from actors.broker.transport import (
     AuthenticationError,
     ConnectError,
     LoginError,
+    NoReplicaError,
     TopologyConflictError,
     TransportError,
     VhostAccessError,
@@ -124,6 +125,13 @@ def translate_connect_error(error: BaseException, url: str) -> ConnectError:
     if message == _CLOSED and url.startswith("amqps:"):
         message = _CLOSED_WITH_TLS
     return kind(f"cannot connect to {url}: {message}")
+
+
+def translate_subscribe_error(error: amqp.ChannelPreconditionFailed, queue: str) -> Exception:
+    """Return a `NoReplicaError` if that is the cause. Any other error ends the connection."""
+    if "does not have a running replica" in describe(error):
+        return NoReplicaError(queue)
+    return error
 
 
 def translate_channel_error(error: amqp.AMQPError) -> TransportError:

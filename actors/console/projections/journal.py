@@ -5,7 +5,6 @@ successor's marker is ignored.
 """
 
 import asyncio
-import math
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -37,6 +36,8 @@ from statecharts.policies.policy import Policies
 LOOKBACK_SECONDS = (15, 600, 86_400, None)
 """Where to look for a first record; None is the start. An owner writes at least once a second."""
 IDLE_SECONDS = 1.0
+RESUBSCRIBE_SECONDS = 5.0
+"""A reader whose replica has stopped gets no error, only silence, until it subscribes again."""
 CURRENT_SECONDS = 2
 """A state is published as soon as its last tick is this recent."""
 MAX_LOAD_SECONDS = 3.0
@@ -200,6 +201,9 @@ class JournalFollower:
             is_current = self._clock.now() - (state.last_tick or 0) < CURRENT_SECONDS * SECOND
             if is_current or is_idle or loop.time() > deadline:
                 self.state, self.error, self._reader = state, None, reader
-            delivery = await reader.next(math.inf if self.state is state else IDLE_SECONDS)
+            is_shown = self.state is state
+            delivery = await reader.next(RESUBSCRIBE_SECONDS if is_shown else IDLE_SECONDS)
             is_idle = delivery is None
+            if is_idle and is_shown:
+                await reader.subscribe()
             committed = [] if delivery is None else fence.feed(delivery)

@@ -6,7 +6,7 @@ write to streams, so it assumes that it has reached the end when nothing arrives
 
 import math
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from time import monotonic
 
@@ -28,7 +28,12 @@ WAIT_SLICES = 10
 class StreamReader:
     """Returns a stream's messages in order, and measures its backlog. See `read_stream`."""
 
-    _subscription: Subscription
+    _connection: Connection
+    _stream: str
+    _position: StreamPosition
+    """Where the unread messages start."""
+    _stack: AsyncExitStack
+    _subscription: Subscription = field(init=False)
     _caught_up_at: float = field(default_factory=monotonic)
     _waiting_since: float = math.inf
 
@@ -38,19 +43,32 @@ class StreamReader:
         now = monotonic()
         return 0.0 if now - self._waiting_since >= CAUGHT_UP_SECONDS else now - self._caught_up_at
 
-    async def next(self, idle_seconds: float = math.inf) -> Delivery | None:
+    async def subscribe(self) -> None:
+        """Subscribe from the first unread message, in place of any earlier subscription.
+
+        Raises:
+            TransportError: If the stream cannot be read through this connection.
+        """
+        await self._stack.aclose()
+        subscription = subscribe(self._connection, self._stream, PREFETCH, self._position)
+        self._subscription = await self._stack.enter_async_context(subscription)
+
+    async def next(self, idle_seconds: float) -> Delivery | None:
         """Return the next message, or None if none arrives within `idle_seconds`.
 
         Raises:
             ConnectionLostError: If the connection closes.
         """
-        delivery, self._waiting_since = None, monotonic()
+        delivery = None
+        self._waiting_since = monotonic()
         seconds = idle_seconds / WAIT_SLICES
         for _ in range(WAIT_SLICES):
             with suppress(StreamTimeoutError):
                 delivery = await self._subscription.next(seconds)
+                self._position = (delivery.offset or 0) + 1
                 break
-        self._caught_up_at, self._waiting_since = monotonic() - self.backlog_seconds, math.inf
+        self._caught_up_at = monotonic() - self.backlog_seconds
+        self._waiting_since = math.inf
         return delivery
 
 
@@ -61,5 +79,7 @@ async def read_stream(
     """Read a stream from an offset or a time, or raise `StreamMissingError`."""
     if await connection.queue_stats(stream) is None:
         raise StreamMissingError(f"the stream {stream} is missing")
-    async with subscribe(connection, stream, PREFETCH, since) as subscription:
-        yield StreamReader(subscription)
+    async with AsyncExitStack() as stack:
+        reader = StreamReader(connection, stream, since, stack)
+        await reader.subscribe()
+        yield reader

@@ -25,6 +25,7 @@ from actors.broker.transport import (
     Message,
     PublishResult,
     Topology,
+    UnavailableError,
     close_consumer,
 )
 from actors.shard.snapshots import Key, ShardSnapshot
@@ -152,6 +153,7 @@ class Journal:
 
         Raises:
             JournalError: If the journal is unreadable.
+            NoReplicaError: If it cannot be read through this node.
             LeaseLostError: If this epoch is fenced, or a request is rejected or times out.
             ConnectionLostError: If the connection closes.
         """
@@ -375,5 +377,5 @@ async def is_readable(connection: Connection, stream: str) -> bool:
         until = await streams.find_end_offset(connection, stream)
         last = await reader.find_last_record(connection, stream, until)
         return last is None or bool(records.parse(last.body))
-    except (SnapshotError, streams.StreamMissingError, streams.StreamTimeoutError):
+    except (SnapshotError, streams.StreamMissingError, UnavailableError):
         return False

@@ -20,6 +20,7 @@ from actors.broker.transport import (
     Delivery,
     Exchange,
     Message,
+    NoReplicaError,
     PublishResult,
     Queue,
     Topology,
@@ -278,9 +279,11 @@ async def test_stream_is_not_reported_missing_during_start_up(own_node: Node) ->
         nonlocal connection
         try:
             await connection.consume("journal", read.append, since="first", prefetch=1)
+        except NoReplicaError:
+            return False
         except ConnectionLostError as error:
             reason = str(error)
-            assert "INTERNAL_ERROR" in reason or "running replica" in reason
+            assert "INTERNAL_ERROR" in reason
             await connection.close()
             connection = await RabbitTransport(own_node.url).connect()
             return False

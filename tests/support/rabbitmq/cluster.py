@@ -1,12 +1,13 @@
 """A three-node RabbitMQ cluster that can be partitioned."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 
 from actors.broker.node import Installation, home, wait_until
 from tests.support.rabbitmq.nodes import Node
+from tests.support.rabbitmq.streams import Stream
 
 # Partition handling matches deploy/rabbitmq/rabbitmq.conf.
 _CONFIG = """
@@ -44,15 +45,32 @@ class Cluster:
         """Partition a node from the others. Clients can still reach it."""
         majority = [other for other in self.nodes if other is not node]
         names = ", ".join(f"'{other.name}'" for other in majority)
-        # With mismatched cookies, neither side can reconnect. A stream coordinator that ran between
-        # the two cuts would see a partial partition (deploy/runbooks.md, "A lost broker node").
+        # With mismatched cookies, neither side can reconnect. Real links do not fail at the same
+        # instant, and in the gap the stream coordinator forgets a healthy node's channels.
         node.eval(
-            "sys:suspend(rabbit_stream_coordinator),"
-            f" [erlang:set_cookie(Other, isolated) || Other <- [{names}]],"
-            f" [erlang:disconnect_node(Other) || Other <- [{names}]],"
-            " sys:resume(rabbit_stream_coordinator)"
+            f"[erlang:set_cookie(Other, isolated) || Other <- [{names}]],"
+            f" [{{erlang:disconnect_node(Other), timer:sleep(150)}} || Other <- [{names}]]"
         )
         _wait_for_members(majority)
+
+    def heal(self, node: Node) -> None:
+        """End a node's isolation."""
+        names = ", ".join(f"'{other.name}'" for other in self.nodes if other is not node)
+        node.eval(f"[erlang:set_cookie(Other, erlang:get_cookie()) || Other <- [{names}]]")
+        _wait_for_members(self.nodes)
+
+    def reset_link(self, node: Node, other: Node) -> None:
+        """Break the link between two nodes, and wait until they have restored it."""
+        node.eval(f"erlang:disconnect_node('{other.name}')")
+        _wait_for_members(self.nodes)
+
+    def repair_streams(self, names: Iterable[str]) -> None:
+        """Follow the runbook for each stream with a replica that has not restarted by itself."""
+        for name in names:
+            stream = Stream(self.nodes[0], name)
+            if not stream.reaches(len(self.nodes)):
+                stream.restart()
+                assert stream.reaches(len(self.nodes))
 
 
 @contextmanager

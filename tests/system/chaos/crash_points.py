@@ -17,11 +17,10 @@ from unittest.mock import patch
 
 from actors.__main__ import main
 from actors.broker.rabbitmq import RabbitTransport
-from actors.broker.topology import AUDIT, DECISIONS
+from actors.broker.topology import AUDIT, DECISIONS, is_stream
 from actors.broker.transport import Connection, Consumer, Delivery, Message, PublishResult
 from actors.worker import ticks
 from actors.worker.journal.records import MARKER, RECORD
-from tests.support.workers import is_stream
 
 T = TypeVar("T")
 

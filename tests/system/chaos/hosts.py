@@ -16,11 +16,14 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from actors.broker.node import Home, Installation, ProcessGroup, home, wait_until
+from tests.support.rabbitmq.certificates import CertificateAuthority
 from tests.support.rabbitmq.nodes import Node
 from tests.system.deployment.broker import VHOST, generate_passwords, install_files
 
 NODES = 3
 _CLUSTER_LINE = re.compile(r"^# (?=cluster_formation\.)", re.MULTILINE)
+_TLS_LINE = re.compile(r"^# (?=(listeners|ssl_options|tcp_listen_options)\.)", re.MULTILINE)
+_TLS_PORT = 5671
 
 
 def can_create_namespaces() -> bool:
@@ -69,6 +72,19 @@ class Host(Node):
             "RABBITMQ_CTL_ERL_ARGS": "",
         }
 
+    def require_tls(self, authority: CertificateAuthority) -> None:
+        """Uncomment every TLS line of `rabbitmq.conf`, and provide the files that they name."""
+        server = authority.sign(self.address, host=f"IP:{self.address}")
+        shutil.copy(authority.certificate, self.directory / "ca.pem")
+        shutil.copy(server.certificate, self.directory / "server.pem")
+        shutil.copy(server.key, self.directory / "server.key")
+        file = self.directory / "rabbitmq.conf"
+        config = _TLS_LINE.sub("", file.read_text())
+        file.write_text(config.replace("/etc/rabbitmq/tls", str(self.directory)))
+        # These would override `listeners.tcp = none`.
+        del self.environment["RABBITMQ_NODE_IP_ADDRESS"]
+        del self.environment["RABBITMQ_NODE_PORT"]
+
     def launch(self) -> None:
         argv = [*self._enter, "rabbitmq-server"]
         self._processes = ProcessGroup(argv, self.environment, self.directory / "node.log")
@@ -92,11 +108,18 @@ class Network:
     hosts: Sequence[Host]
     _router: Namespace
     _secrets: Path
+    _tls_options: str
+    """The URLs' query with the client's certificate files, or empty without TLS."""
 
     def urls(self, user: str, first: int = 0) -> list[str]:
         """Return a user's URL on every node, starting with the node at index `first`."""
         password = (self._secrets / user).read_text().strip()
         hosts = (*self.hosts[first:], *self.hosts[:first])
+        if self._tls_options:
+            path = f"{VHOST}?{self._tls_options}"
+            return [
+                f"amqps://{user}:{password}@{host.address}:{_TLS_PORT}/{path}" for host in hosts
+            ]
         return [f"amqp://{user}:{password}@{host.address}:{host.port}/{VHOST}" for host in hosts]
 
     def silence(self, host: Host) -> None:
@@ -139,8 +162,19 @@ def _connect(router: Namespace, subnet: str, number: int, enter: Sequence[str]) 
     return address
 
 
+def _require_tls(hosts: Sequence[Host], directory: Path) -> str:
+    """Make the nodes require mutual TLS, and return the options that their URLs need."""
+    authority = CertificateAuthority(directory)
+    for host in hosts:
+        host.require_tls(authority)
+    client = authority.sign("client")
+    return f"cafile={authority.certificate}&certfile={client.certificate}&keyfile={client.key}"
+
+
 @contextmanager
-def deploy_cluster(installation: Installation, *, default_timeouts: bool) -> Iterator[Network]:
+def deploy_cluster(
+    installation: Installation, *, default_timeouts: bool, tls: bool = False
+) -> Iterator[Network]:
     """Run a cluster with the files in `deploy/rabbitmq`, or without its `advanced.config`."""
     subnet = f"198.18.{secrets.randbelow(256)}"  # reserved for tests by RFC 2544
     with home(installation) as node_home, ExitStack() as stack:
@@ -168,8 +202,12 @@ def deploy_cluster(installation: Installation, *, default_timeouts: bool) -> Ite
             file.write_text(config.replace("level = warning", "level = info"))
             if default_timeouts:
                 (host.directory / "advanced.config").unlink()
+        tls_options = ""
+        if tls:
+            tls_options = _require_tls(hosts, node_home.directory / "authority")
+        for host in hosts:
             stack.callback(host.kill)
             host.launch()
         for host in hosts:
             host.wait()
-        yield Network(hosts, router, passwords)
+        yield Network(hosts, router, passwords, tls_options)

@@ -222,6 +222,7 @@ class Case:
     """Whether clients can still reach the node."""
     default_timeouts: bool = False
     restarts_engine: bool = False
+    tls: bool = False
 
 
 CASES = {
@@ -229,6 +230,7 @@ CASES = {
     # The first node returns with old leaders and a worker's consumers, the last with the backend's.
     **{f"node-{lost + 1}-for-30-s": Case(lost, heals=True) for lost in (0, 2)},
     "everyone-on-lost-node": Case(0, workers=(0, 0), backend=0, restarts_engine=True),
+    "tls-everyone-on-lost-node": Case(0, workers=(0, 0), backend=0, tls=True),
     "everyone-on-isolated-node": Case(0, workers=(0, 0), backend=0, is_reachable=True),
     "only-leaders-on-lost-node": Case(0, workers=(1, 2)),
     "default-timeouts": Case(0, workers=(1, 2), default_timeouts=True),
@@ -245,7 +247,9 @@ def network(installation: Installation, case: Case, tmp_path: Path) -> Iterator[
         pytest.skip("creating network namespaces needs root")
     for program in ("ip", "nft"):
         require_program(program, "namespaces")
-    with deploy_cluster(installation, default_timeouts=case.default_timeouts) as network:
+    with deploy_cluster(
+        installation, default_timeouts=case.default_timeouts, tls=case.tls
+    ) as network:
         yield network
         for host in network.hosts:
             (tmp_path / f"{host.name}.log").write_text(host.log)

@@ -7,8 +7,9 @@ from contextlib import asynccontextmanager
 import pytest
 
 from actors.broker import failover
-from actors.broker.failover import FailoverTransport, check_confirms
+from actors.broker.failover import FailoverTransport, NodeCheck, check_confirms, check_subscribes
 from actors.broker.memory import MemoryTransport
+from actors.broker.topology import AUDIT, HEARTBEATS, ROSTER, shared_topology
 from actors.broker.transport import AuthenticationError, ConnectError, Connection, LoginError
 from tests.support.broker import FaultyBroker
 
@@ -29,9 +30,9 @@ def _short_intervals(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(failover, name, 0.02)
 
 
-def transport_for(*brokers: FaultyBroker) -> FailoverTransport:
+def transport_for(*brokers: FaultyBroker, check: NodeCheck = check_confirms) -> FailoverTransport:
     nodes = {f"node-{number}": MemoryTransport(each) for number, each in enumerate(brokers, 1)}
-    return FailoverTransport(nodes, check_confirms)
+    return FailoverTransport(nodes, check)
 
 
 @asynccontextmanager
@@ -108,3 +109,66 @@ async def test_resource_alarm_is_no_reason_to_avoid_a_node(monkeypatch: pytest.M
     async with connected(transport_for(blocked, FaultyBroker())) as connection:
         await asyncio.sleep(0.5)
         assert connection.is_blocked
+
+
+async def node_without(*streams: str) -> FaultyBroker:
+    broker = FaultyBroker()
+    connection = await MemoryTransport(broker).connect()
+    await connection.declare(shared_topology())
+    await connection.close()
+    for stream in streams:
+        broker.stop_replica(stream)
+    return broker
+
+
+@pytest.mark.parametrize("check", [check_confirms, check_subscribes])
+async def test_node_is_left_for_one_with_a_running_replica(
+    check: NodeCheck, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(failover, "HEAD_START_SECONDS", 30)
+    brokers = [await node_without(ROSTER), await node_without(ROSTER), await node_without()]
+    transport = transport_for(*brokers, check=check)
+    async with connected(transport) as connection:
+        assert not await connection.has_replica(ROSTER)
+        assert ROSTER in await connection.lost
+    async with connected(transport) as connection:
+        assert await connection.has_replica(ROSTER)
+
+
+async def test_node_is_kept_until_another_can_serve_the_stream(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(failover, "HEAD_START_SECONDS", 30)
+    last_replica = await node_without()
+    last_replica.lose_leader(ROSTER)
+    transport = transport_for(await node_without(ROSTER), await node_without(ROSTER), last_replica)
+    async with connected(transport) as connection:
+        assert not await connection.has_replica(ROSTER)
+        await asyncio.sleep(0.5)
+        assert not connection.lost.done()
+        last_replica.elect_leaders()
+        assert "node-3" in await connection.lost
+
+
+async def test_node_is_not_left_for_one_that_still_lacks_another_stream(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(failover, "HEAD_START_SECONDS", 30)
+    first = await node_without(ROSTER)
+    transport = transport_for(first, await node_without(HEARTBEATS))
+    async with connected(transport) as connection:
+        assert not await connection.has_replica(ROSTER)
+        await connection.lost
+    async with connected(transport) as connection:
+        assert not await connection.has_replica(HEARTBEATS)
+        await asyncio.sleep(0.5)
+        assert not connection.lost.done()
+        first.start_replicas()
+        await connection.lost
+
+
+async def test_error_names_the_stream_that_no_node_serves(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(failover, "CONNECT_SECONDS", 1)
+    brokers = [await node_without(AUDIT), await node_without(AUDIT)]
+    with pytest.raises(ConnectError, match=AUDIT):
+        await transport_for(*brokers, check=check_subscribes).connect()

@@ -15,6 +15,7 @@ from actors.console.projections.journal import JournalFollower
 from actors.console.projections.reader import read_stream
 from actors.worker.journal import records
 from tests.support.broker import FaultyBroker
+from tests.support.clients import until
 from tests.support.workers import JOURNAL, WorkerHarness, settle
 
 
@@ -96,4 +97,22 @@ async def test_process_stall_is_not_mistaken_for_the_end_of_a_stream() -> None:
         assert delivery.body == b"one"
         await publishing
         assert await reader.next(0.1) is None
+    await connection.close()
+
+
+async def test_silently_dropped_reader_misses_no_record(
+    harness: WorkerHarness, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(journal, "RESUBSCRIBE_SECONDS", 0.1)
+    await harness.advance(2)
+    connection = await MemoryTransport(harness.broker).connect()
+    follower = JournalFollower(Layout(1), 0, harness.policies, harness.clock)
+    async with asyncio.TaskGroup() as tasks:
+        task = tasks.create_task(follower.run(connection))
+        await until(lambda: follower.state and harness.broker.channels[connection])
+        for channel in harness.broker.channels[connection]:
+            channel.deliver = lambda _: None
+        await play_turns(harness)
+        await until(lambda: follower.state and len(follower.state.tables) == 12)
+        task.cancel()
     await connection.close()

@@ -10,7 +10,7 @@ import pytest
 
 from actors.admin import topology
 from actors.broker.memory import MemoryTransport
-from actors.broker.topology import Layout
+from actors.broker.topology import Layout, is_stream
 from actors.broker.transport import Connection, Consumer, Message
 from actors.console import views
 from actors.console.projections import monitor
@@ -19,7 +19,7 @@ from actors.worker.journal import records
 from actors.worker.journal.records import RECORD
 from statecharts.base.time import SECOND
 from tests.support.console.client import Client, in_state, is_loaded, running_console
-from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, is_stream, settle
+from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, settle
 
 
 async def test_connects_only_while_viewed_and_never_writes(

@@ -8,20 +8,24 @@ from typing import NoReturn
 
 import pytest
 
+from actors.broker.topology import HEARTBEATS, ROSTER
 from actors.broker.transport import AuthenticationError, ConnectError, VhostAccessError
 from actors.worker.options import Options
 from actors.worker.worker import WorkerAbortedError
 from tests.simulation.loop import SimLoop
 from tests.support.broker import FaultyBroker
-from tests.support.workers import WorkerHarness, running_worker
+from tests.support.workers import JOURNAL, WorkerHarness, running_worker
 
 TIMEOUT_SECONDS = 30
 Fault = Callable[[FaultyBroker], None]
 
 
-def run_in_virtual_time(scenario: Callable[[WorkerHarness], Awaitable[None]]) -> None:
+def run_in_virtual_time(
+    scenario: Callable[[WorkerHarness], Awaitable[None]], shards: int = 1
+) -> None:
     async def run() -> None:
-        async with running_worker(Options(reconnect_timeout_seconds=TIMEOUT_SECONDS)) as harness:
+        options = Options(reconnect_timeout_seconds=TIMEOUT_SECONDS)
+        async with running_worker(options, shards=shards) as harness:
             await harness.advance(1)
             await scenario(harness)
 
@@ -53,6 +57,46 @@ def test_worker_outlasts_an_outage(begin: Fault, end: Fault) -> None:
         end(harness.broker)
         await harness.advance(2)
         await asyncio.wait_for(harness.worker.ready.wait(), TIMEOUT_SECONDS)
+
+    run_in_virtual_time(scenario)
+
+
+async def pass_time(harness: WorkerHarness, seconds: int) -> None:
+    """Advance both the workers' clock and the event loop's."""
+    for _ in range(seconds):
+        await harness.advance(1)
+        await asyncio.sleep(1)
+
+
+@pytest.mark.parametrize("stream", [JOURNAL, HEARTBEATS, ROSTER])
+@pytest.mark.parametrize("fault", [FaultyBroker.stop_replica, FaultyBroker.lose_leader])
+def test_unavailable_stream_does_not_interrupt_other_shards(
+    fault: Callable[[FaultyBroker, str], None], stream: str
+) -> None:
+    async def scenario(harness: WorkerHarness) -> None:
+        _, healthy = harness.worker.leases
+        fault(harness.broker, stream)
+        await pass_time(harness, 2 * TIMEOUT_SECONDS)
+        assert healthy in harness.worker.leases
+        assert harness.worker.ready.is_set() == (stream != JOURNAL)
+
+        harness.broker.start_replicas()
+        harness.broker.elect_leaders()
+        await pass_time(harness, 10)
+        assert harness.worker.ready.is_set()
+        assert harness.worker.reads_heartbeats
+
+    run_in_virtual_time(scenario, shards=2)
+
+
+def test_worker_that_gives_up_names_its_stalled_shard() -> None:
+    async def scenario(harness: WorkerHarness) -> None:
+        harness.broker.lose_leader(JOURNAL)
+        await harness.advance(2)
+        assert harness.running is not None
+        with pytest.raises(WorkerAbortedError, match="stalled"):
+            await harness.running
+        harness.mark_stopped()
 
     run_in_virtual_time(scenario)
 

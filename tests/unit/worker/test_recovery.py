@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from actors.broker.memory import MemoryConsumer, MemoryTransport
-from actors.broker.topology import ROSTER, WORKERS
+from actors.broker.topology import ROSTER, WORKERS, is_stream
 from actors.broker.transport import (
     Delivery,
     Message,
@@ -23,7 +23,7 @@ from actors.worker.supervisor import REBALANCE_CHECKS, OwnershipState
 from tests.support.broker import FaultyConnection
 from tests.support.clients import until
 from tests.support.telemetry import counts
-from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, is_stream, running_worker
+from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, running_worker
 
 INTERVAL = 0.05
 """Replaces the intervals of heartbeats, rebalancing and topology checks."""

@@ -1,0 +1,169 @@
+"""What a broken link between two nodes leaves behind: forgotten channels and stopped replicas."""
+
+import asyncio
+from collections.abc import AsyncIterator, Iterable, Sequence
+from contextlib import asynccontextmanager
+from pathlib import Path
+from uuid import uuid4
+
+import pytest
+
+import seatwarden_client as sw
+from actors.broker.rabbitmq import RabbitTransport
+from actors.broker.streams import PREFETCH, subscribe
+from actors.broker.topology import AUDIT, HEARTBEATS, ROSTER, Layout
+from tests.conftest import Broker
+from tests.support.archiver import archiver_process
+from tests.support.clients import betting_turn
+from tests.support.rabbitmq.cluster import Cluster
+from tests.support.rabbitmq.streams import Stream
+from tests.support.service import Service
+from tests.system.chaos.plans import POLICY
+
+LAYOUT = Layout(2)
+JOURNAL = LAYOUT.journal(0)
+STREAMS = (JOURNAL, LAYOUT.journal(1), AUDIT, HEARTBEATS, ROSTER)
+TABLES = {LAYOUT.shard_of(f"table-{number}"): f"table-{number}" for number in range(20)}
+TIMEOUT_SECONDS = 90
+OBSERVE_SECONDS = 15
+"""Longer than a worker takes to give up on a channel or a subscription."""
+
+
+@asynccontextmanager
+async def running_worker(urls: Sequence[str]) -> AsyncIterator[Service]:
+    settings = {"SEATWARDEN_POLICY": str(POLICY), "SEATWARDEN_SHARDS": str(LAYOUT.shards)}
+    async with Service(",".join(urls), settings) as worker:
+        try:
+            await worker.wait_for("shard_acquired")
+            yield worker
+        finally:
+            print(worker.log.read_text())  # noqa: T201 - shown if the test fails
+
+
+async def expect_decisions(url: str, shards: Iterable[int] = TABLES) -> None:
+    """Let turns time out on each shard until the service decides one."""
+    async with asyncio.timeout(TIMEOUT_SECONDS), sw.Engine(url) as engine:
+        for shard in shards:
+            ended_by = None
+            while ended_by != "decision":
+                id_ = uuid4().hex
+                turn = betting_turn(
+                    table_id=TABLES[shard], hand_id=id_, turn_id=id_, turn_seconds=1
+                )
+                ended_by = (await engine.start_turn(turn)).by
+
+
+async def expect_service(url: str) -> None:
+    """Wait until the worker decides turns, and writes to each of the shared streams."""
+    connection = await RabbitTransport(url).connect()
+    try:
+        await expect_decisions(url)
+        async with subscribe(connection, AUDIT, PREFETCH, "next") as audit:
+            await expect_decisions(url, [0])
+            async with asyncio.timeout(TIMEOUT_SECONDS):
+                while not (await audit.next(TIMEOUT_SECONDS)).body:
+                    pass
+        for name in (HEARTBEATS, ROSTER):
+            async with (
+                asyncio.timeout(TIMEOUT_SECONDS),
+                subscribe(connection, name, PREFETCH, "next") as stream,
+            ):
+                while "writer" not in (await stream.next(TIMEOUT_SECONDS)).headers:
+                    pass
+    finally:
+        await connection.close()
+
+
+async def run_command(urls: Sequence[str], command: str) -> tuple[int, str]:
+    async with Service(",".join(urls), {"SEATWARDEN_POLICY": str(POLICY)}, (), command) as process:
+        return await process.wait_for_exit(), process.log.read_text()
+
+
+def reconnects(worker: Service) -> list[object]:
+    return [*worker.logged("connection_lost"), *worker.logged("heartbeats_interrupted")]
+
+
+def stream_on(broker: Broker, name: str) -> Stream:
+    return Stream(broker.node, name, vhost=broker.url.rpartition("/")[2])
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(JOURNAL, marks=pytest.mark.smoke), AUDIT, HEARTBEATS, ROSTER]
+)
+async def test_forgotten_channel_is_replaced(broker: Broker, name: str) -> None:
+    stream = stream_on(broker, name)
+    async with running_worker([broker.url]) as worker:
+        await expect_service(broker.url)
+        await asyncio.to_thread(stream.forget_channels)
+        await asyncio.to_thread(stream.restart)
+        await expect_service(broker.url)
+        assert len(reconnects(worker)) == 1
+
+
+async def test_elections_alarms_and_silent_leaders_cause_no_reconnect(broker: Broker) -> None:
+    async with running_worker([broker.url]) as worker:
+        await expect_service(broker.url)
+        for name in STREAMS:
+            await asyncio.to_thread(stream_on(broker, name).restart)
+        await expect_service(broker.url)
+        with stream_on(broker, JOURNAL).suspended(), stream_on(broker, HEARTBEATS).suspended():
+            await asyncio.sleep(OBSERVE_SECONDS)
+            await expect_decisions(broker.url, [1])
+        with broker.node.alarm():
+            await asyncio.sleep(OBSERVE_SECONDS)
+        await expect_service(broker.url)
+        assert not reconnects(worker)
+
+
+async def test_brief_disconnect_and_later_a_clean_stop(cluster: Cluster) -> None:
+    leader, other, _ = cluster.nodes
+    async with running_worker([leader.url]) as first:  # Its node leads what it declares.
+        await first.stop()
+    async with running_worker([other.url]):
+        await expect_service(other.url)
+        await asyncio.to_thread(cluster.reset_link, leader, other)
+        await asyncio.to_thread(cluster.repair_streams, STREAMS)
+        await expect_service(other.url)
+        await asyncio.to_thread(leader.stop)
+        await expect_service(other.url)
+
+
+async def test_programs_leave_a_node_without_a_replica(cluster: Cluster, tmp_path: Path) -> None:
+    first, second, third = cluster.nodes
+    urls = [node.url for node in cluster.nodes]
+    async with running_worker(urls) as worker:
+        await expect_service(third.url)
+        # Only the last node has every stream.
+        await asyncio.to_thread(Stream(third, JOURNAL).delete_replica, first)
+        await asyncio.to_thread(Stream(third, ROSTER).delete_replica, second)
+        for name in (AUDIT, HEARTBEATS):
+            await asyncio.to_thread(Stream(third, name).delete_replica, first)
+        await expect_service(third.url)
+        await worker.stop()
+
+    async with running_worker(urls):  # A restart begins with the first node again.
+        await expect_service(third.url)
+        for command in ("shards", "topology check", "doctor --timeout 60"):
+            status, output = await run_command(urls, command)
+            assert status == 0, output
+        archive = f"sqlite:///{tmp_path / 'archive.db'}"
+        async with archiver_process(",".join(urls), archive) as archiver:
+            await archiver.wait_for("archive_ready")
+
+
+async def test_journal_without_a_majority_stops_only_its_shard(cluster: Cluster) -> None:
+    first, second, third = cluster.nodes
+    urls = [node.url for node in cluster.nodes]
+    async with running_worker([second.url]) as worker:
+        await worker.stop()
+    await asyncio.to_thread(Stream(second, JOURNAL).delete_replica, first)
+    await asyncio.to_thread(third.stop)
+
+    async with running_worker(urls) as worker:
+        assert (await worker.wait_for("shard_failed"))["shard"] == 0
+        await asyncio.sleep(2 * OBSERVE_SECONDS)
+        await expect_decisions(first.url, [1])
+        assert not reconnects(worker)
+
+        await asyncio.to_thread(third.start)
+        await expect_service(second.url)
