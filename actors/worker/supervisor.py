@@ -22,6 +22,7 @@ from actors.broker.transport import (
     TransportError,
     close_consumer,
 )
+from actors.worker.context import WorkerContext
 from actors.worker.journal import (
     Journal,
     JournalError,
@@ -30,7 +31,7 @@ from actors.worker.journal import (
     is_readable,
 )
 from actors.worker.journal.reader import garbage_collector
-from actors.worker.lease import Lease, WorkerContext
+from actors.worker.lease import Lease
 from actors.worker.mailbox import Mailbox
 from actors.worker.roster import EXPIRY_REPORTS, Roster
 from actors.worker.tasks import sleep_unless_stopped

@@ -26,8 +26,9 @@ from actors.broker.transport import (
     UnavailableError,
 )
 from actors.worker import layout
+from actors.worker.context import ActivePolicies, WorkerContext
 from actors.worker.heartbeats import HeartbeatDecoder
-from actors.worker.lease import ActivePolicies, Lease, WorkerContext
+from actors.worker.lease import Lease
 from actors.worker.live_stream import LiveStream
 from actors.worker.options import Options
 from actors.worker.publisher import OutputPublisher

@@ -34,10 +34,10 @@ def _publish_before_commit() -> Iterator[None]:
     """Publish outputs before they are journaled."""
     commit = Lease._commit
 
-    async def publish_then_commit(lease: Lease, messages: list[Message]) -> None:
+    async def publish_then_commit(lease: Lease, messages: list[Message], *deliveries: Any) -> None:
         for message in messages:
             await lease._context.connection.publish(message)
-        await commit(lease, messages)
+        await commit(lease, messages, *deliveries)
 
     with mock.patch.object(Lease, "_commit", publish_then_commit):
         yield

@@ -51,9 +51,9 @@ SIZES = {
     "actors.worker.journal.writer.READ_AHEAD": 40,
     "actors.broker.topology.SEGMENT_BYTES": 2000,
     "actors.broker.streams.PREFETCH": 4,
-    "actors.worker.outbox.MAX_UNCONFIRMED": 3,
-    "actors.worker.outbox.MAX_WINDOW": 2,
-    "actors.worker.outbox.URGENT_WINDOW": 3,
+    "actors.worker.outbox.outbox.MAX_UNCONFIRMED": 3,
+    "actors.worker.outbox.lanes.MAX_WINDOW": 2,
+    "actors.worker.outbox.lanes.URGENT_WINDOW": 3,
 }
 REQUIRES_FIFO = {"actors.worker.journal.records.MAX_PART_BYTES"}
 """Overrides that require FIFO scheduling, because a separate task publishes each record part."""

@@ -143,7 +143,7 @@ def record_leases() -> Iterator[Recording]:
         shard.offset, shard.steps = clock.offset, tuple(clock.steps)
         return apply_outages(lease)
 
-    async def recording_commit(lease: Lease, messages: list[Message]) -> None:
+    async def recording_commit(lease: Lease, messages: list[Message], *deliveries: Any) -> None:
         shard, journal = _shard(lease), lease._journal
         assert journal.epoch is not None
         key = journal._stream, journal.epoch, journal._number + 1
@@ -156,7 +156,7 @@ def record_leases() -> Iterator[Recording]:
         if any(message.routing_key.startswith("decision.made") for message in messages):
             recording.on_decide.pop(PROCESS.get(), _no_op)()
         shard.operations = []
-        await commit(lease, messages)
+        await commit(lease, messages, *deliveries)
 
     with (
         mock.patch("actors.worker.processor.Shard", RecordingShard),

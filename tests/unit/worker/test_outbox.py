@@ -11,12 +11,8 @@ import pytest
 
 from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DECISIONS, ENGINE_EVENTS
 from actors.broker.transport import Message, PublishResult
-from actors.worker.outbox import (
-    MAX_REFUSALS,
-    MAX_WINDOW,
-    URGENT_WINDOW,
-    Outbox,
-)
+from actors.worker.outbox.lanes import MAX_WINDOW, URGENT_WINDOW
+from actors.worker.outbox.outbox import MAX_REFUSALS, Outbox
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.time import to_rfc3339
 

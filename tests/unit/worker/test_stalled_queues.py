@@ -10,7 +10,7 @@ import pytest
 from actors.broker.memory import MemoryConnection
 from actors.broker.topology import AUDIT, DEAD_LETTERS, DECISIONS
 from actors.broker.transport import Binding, Message, Queue, Topology
-from actors.worker import outbox
+from actors.worker.outbox import outbox, stalls
 from statecharts.base.time import SECOND
 from statecharts.messages.batches import load_all
 from tests.support.audit import audit_records
@@ -102,7 +102,7 @@ async def test_other_queues_and_the_audit_continue(
 async def test_undeliverable_outputs_are_dropped(
     harness: WorkerHarness, monkeypatch: pytest.MonkeyPatch, limit: tuple[str, int], is_full: bool
 ) -> None:
-    monkeypatch.setattr(outbox, *limit)
+    monkeypatch.setattr(stalls, *limit)
     if is_full:
         monkeypatch.setattr(harness.broker.stores["engine.a"], "put", lambda _: False)
     else:
@@ -116,7 +116,7 @@ async def test_undeliverable_outputs_are_dropped(
 async def test_nothing_is_dropped_while_the_whole_broker_is_blocked(
     harness: WorkerHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(outbox, "DROP_AFTER", 10 * SECOND)
+    monkeypatch.setattr(stalls, "DROP_AFTER", 10 * SECOND)
     harness.broker.lose_leader("engine.a")
     await start_turn(harness, "/a", "a")
     await harness.advance(5)
@@ -134,7 +134,7 @@ async def test_outputs_resume_although_a_deleted_queue_never_answers(
     harness: WorkerHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("actors.worker.publisher.RENEW_AFTER", 8 * SECOND)
-    monkeypatch.setattr(outbox, "ISOLATE_FOR", 10 * SECOND)
+    monkeypatch.setattr(stalls, "ISOLATE_FOR", 10 * SECOND)
     harness.broker.lose_leader("reader")
     await start_turn(harness, "/a", "a")
     await harness.advance(6)

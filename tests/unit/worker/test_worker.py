@@ -11,9 +11,9 @@ from actors.broker.memory import MemoryTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import AUDIT, DEAD_LETTERS, DECISIONS, shared_topology
 from actors.broker.transport import Binding, Queue, Topology
-from actors.worker import outbox
 from actors.worker.journal import Journal, Record
 from actors.worker.options import Options
+from actors.worker.outbox import lanes
 from actors.worker.ticks import TICK_TYPE, probe_message
 from tests.support.workers import QUEUE, running_worker, settle, turn_started
 
@@ -52,7 +52,7 @@ async def test_next_owner_finishes_an_interrupted_tick() -> None:
 
 
 async def test_decisions_overtake_an_outbox_backlog(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(outbox, "MAX_WINDOW", 1)
+    monkeypatch.setattr(lanes, "MAX_WINDOW", 1)
     async with running_worker() as harness:
         for number in range(3):
             await harness.start_turn(f"u{number}", f"t{number}/1", to_call=0)
@@ -203,7 +203,7 @@ async def test_full_consumer_queue_does_not_block_decisions() -> None:
 async def test_message_waits_for_a_deleted_queue(
     queue: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("actors.worker.outbox.DROP_AFTER", 0)
+    monkeypatch.setattr("actors.worker.outbox.stalls.DROP_AFTER", 0)
     async with running_worker() as harness, asyncio.timeout(30):
         harness.broker.delete(queue)
         await harness.publish_raw(b"{", "55")

@@ -1,0 +1,54 @@
+"""Ending a lease that has stopped committing."""
+
+import asyncio
+from collections.abc import Callable
+
+from actors.broker.transport import (
+    Connection,
+)
+from actors.worker.journal import LeaseLossReason, LeaseLostError
+from actors.worker.journal.writer import ELECTION_SECONDS
+
+
+class LeaseWatchdog:
+    """Ends a lease after `seconds` without a commit, since another worker may have taken over.
+
+    Time spent waiting for a confirm does not count, up to `ELECTION_SECONDS`, and the timer
+    restarts while the broker blocks the connection. No other worker could commit then either.
+    Ending the lease would only add a restore of the shard to the outage, once the broker is back.
+    """
+
+    def __init__(
+        self, connection: Connection, seconds: float, is_waiting: Callable[[], bool]
+    ) -> None:
+        self._connection = connection
+        self._seconds = seconds
+        self._is_waiting = is_waiting
+        self.reset()
+
+    def reset(self) -> None:
+        """Restart the timer."""
+        self._last = asyncio.get_running_loop().time()
+        self._waited = 0.0
+
+    def check(self) -> None:
+        """Raise LeaseLostError if the timer has expired."""
+        if self._connection.is_blocked:
+            self.reset()
+        if self._elapsed() > self._seconds + min(self._waited, ELECTION_SECONDS):
+            detail = f"nothing was committed for {self._elapsed():.1f} s"
+            raise LeaseLostError(LeaseLossReason.EXPIRED, detail)
+
+    async def run(self, set_stalled: Callable[[bool], None]) -> None:
+        """Check periodically until cancelled, reporting whether a commit is overdue."""
+        loop = asyncio.get_running_loop()
+        while True:
+            started = loop.time()
+            await asyncio.sleep(self._seconds / 10)
+            if self._is_waiting():
+                self._waited += loop.time() - max(started, self._last)
+            self.check()
+            set_stalled(self._elapsed() > self._seconds)
+
+    def _elapsed(self) -> float:
+        return asyncio.get_running_loop().time() - self._last
