@@ -36,14 +36,17 @@ def redact_url(url: str) -> str:
     '(invalid URL)'
     """
     urls = split_urls(url)
-    return _INVALID_URL if any(map(find_url_error, urls)) else ",".join(map(_redact, urls))
+    if any(find_url_error(each) for each in urls):
+        return _INVALID_URL
+    return ",".join(_redact(each) for each in urls)
 
 
 def _redact(url: str) -> str:
     parts = urlsplit(url)
     host = parts.netloc.rpartition("@")[2]
-    user = f"{parts.username or ''}:***@" if "@" in parts.netloc else ""
-    return f"{parts.scheme}://{user}{host}{parts.path}"
+    if "@" in parts.netloc:
+        return f"{parts.scheme}://{parts.username or ''}:***@{host}{parts.path}"
+    return f"{parts.scheme}://{host}{parts.path}"
 
 
 def find_url_error(url: str) -> str | None:
@@ -60,13 +63,16 @@ def find_url_error(url: str) -> str | None:
     try:
         parts = urlsplit(url)
         options = dict(parse_qsl(parts.query, keep_blank_values=True))
-        _ = parts.port, (parts.hostname or "").encode("idna")  # urlsplit does not validate these.
+        host = parts.hostname or ""
+        # urlsplit validates neither of these, but using them raises if they are invalid.
+        host.encode("idna")
+        _ = parts.port
     except ValueError:
         return "its host or port is invalid"
     if parts.scheme not in _SCHEMES:
         return "it does not begin with amqp:// or amqps://"
-    if not parts.hostname or "," in parts.hostname:
-        return "each node needs a complete URL" if parts.hostname else "it has no host"
+    if not host or "," in host:
+        return "each node needs a complete URL" if host else "it has no host"
     if "@" in parts.path + parts.query + parts.fragment:
         return "characters such as / ? # @ in its password must be written as %2F %3F %23 %40"
     return _find_option_error(parts.scheme, options)
@@ -78,10 +84,12 @@ def _find_option_error(scheme: str, options: Mapping[str, str]) -> str | None:
             f"{_NO_VERIFY} is not supported, because an impostor could steal the password."
             " To trust a private CA, set SEATWARDEN_AMQP_CA_FILE or ?cafile="
         )
-    if option := next((name for name in _UNSUPPORTED_OPTIONS if name in options), None):
-        return f"{option} is not supported; put the certificates in one file and use ?cafile="
-    if scheme == "amqp" and (file := next((name for name in TLS_FILES if name in options), None)):
-        return f"{file} requires amqps://; amqp:// is not encrypted"
+    for option in _UNSUPPORTED_OPTIONS:
+        if option in options:
+            return f"{option} is not supported; put the certificates in one file and use ?cafile="
+    for option in TLS_FILES:
+        if option in options and scheme == "amqp":
+            return f"{option} requires amqps://; amqp:// is not encrypted"
     return None
 
 

@@ -35,14 +35,17 @@ class SystemClock(Clock):
     """The system time. It advances with the monotonic clock, and records when it has to jump."""
 
     def __init__(self) -> None:
-        self.steps = self._steps = list[ClockStep]()
+        self._steps: list[ClockStep] = []
+        self.steps = self._steps
         self._now_ns = time.time_ns()
         self._monotonic_ns = time.monotonic_ns()
 
     def now(self) -> int:
-        before, wall, monotonic = time.monotonic_ns(), time.time_ns(), time.monotonic_ns()
-        elapsed, self._monotonic_ns = monotonic - self._monotonic_ns, monotonic
-        self._now_ns += elapsed
+        before = time.monotonic_ns()
+        wall = time.time_ns()
+        monotonic = time.monotonic_ns()
+        self._now_ns += monotonic - self._monotonic_ns
+        self._monotonic_ns = monotonic
         behind = wall - self._now_ns
         # The process may have been suspended between the readings.
         if abs(behind) > MAX_OFFSET_NS + monotonic - before:
@@ -51,8 +54,11 @@ class SystemClock(Clock):
         return self._now_ns // 1_000
 
     async def wait(self, wakeup: asyncio.Event, until: int | None) -> None:
-        # Round up: uvloop rounds to the nearest millisecond, so a short wait would end at once.
-        seconds = None if until is None else max(0, math.ceil((until - self.now()) / 1000)) / 1000
+        seconds = None
+        if until is not None:
+            # Round up: uvloop rounds to the nearest millisecond, so a short wait would end at once.
+            milliseconds = math.ceil((until - self.now()) / 1000)
+            seconds = max(0, milliseconds) / 1000
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await wakeup.wait()

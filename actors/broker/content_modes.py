@@ -26,11 +26,12 @@ def to_structured(body: bytes, headers: Mapping[str, object]) -> bytes:
     """
     if not headers or len(body) > _MAX_BYTES:
         return body
-    attributes = {
-        match[1].lower(): _format_attribute(match[1].lower(), value)
-        for name, value in headers.items()
-        if (match := _ATTRIBUTE.fullmatch(name)) and value is not None
-    }
+    attributes = {}
+    for header, value in headers.items():
+        match = _ATTRIBUTE.fullmatch(header)
+        if match and value is not None:
+            name = match[1].lower()
+            attributes[name] = _format_attribute(name, value)
     if not attributes:
         return body
     envelope = json.dumps(attributes, sort_keys=True).encode().removesuffix(b"}")
@@ -50,4 +51,6 @@ def _format_attribute(name: str, value: object) -> str:
             value = datetime.fromtimestamp(value / 1000, UTC)
     if isinstance(value, datetime):
         return value.isoformat()
-    return value.decode(errors="replace") if isinstance(value, bytes | bytearray) else str(value)
+    if isinstance(value, bytes | bytearray):
+        return value.decode(errors="replace")
+    return str(value)

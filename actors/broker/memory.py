@@ -76,7 +76,9 @@ class Channel:
         """Deliver an entry and keep it under its tag until it is acknowledged."""
         self.last_tag += 1
         self.unacknowledged[self.last_tag] = entry
-        message, headers, kind = entry.message, entry.message.headers, self.store.properties.kind
+        message = entry.message
+        headers = entry.message.headers
+        kind = self.store.properties.kind
         if entry.requeue_count and kind == "quorum":
             headers = {**headers, "x-delivery-count": entry.requeue_count}
         self.deliver(
@@ -111,7 +113,10 @@ class MessageQueue:
 
     def ready(self) -> deque[Entry]:
         """Drop expired entries from the head, and return those that await delivery."""
-        while self._ready and (expires := self._ready[0].expires) and expires <= self._clock.now():
+        while self._ready:
+            expires = self._ready[0].expires
+            if not expires or expires > self._clock.now():
+                break
             self._ready.popleft()
         return self._ready
 
@@ -128,8 +133,12 @@ class MessageQueue:
         if limit is not None and sum(len(entry.message.body) for entry in self.ready()) >= limit:
             return False
         entry = Entry(next(self._positions), message)
-        days = self.properties.max_days
-        if ttls := [ttl for ttl in (message.expires, days and days * 86_400) if ttl is not None]:
+        ttls = []
+        if message.expires is not None:
+            ttls.append(message.expires)
+        if self.properties.max_days is not None:
+            ttls.append(self.properties.max_days * 86_400)
+        if ttls:
             entry.expires = self._clock.now() + round(min(ttls) * 1_000_000)
         self._ready.append(entry)
         self.dispatch()
@@ -144,12 +153,17 @@ class MessageQueue:
 
     def dispatch(self) -> None:
         """Deliver as many messages as prefetch allows."""
-        while self.ready() and (channel := self._next_channel()):
+        while self.ready():
+            channel = self._next_channel()
+            if channel is None:
+                return
             channel.send(self._ready.popleft())
 
     def _next_channel(self) -> Channel | None:
         if self.properties.single_active:
-            return self.channels[0] if self.channels and self.channels[0].has_room else None
+            if self.channels and self.channels[0].has_room:
+                return self.channels[0]
+            return None
         for channel in tuple(self.channels):
             self.channels.rotate(-1)
             if channel.has_room:
@@ -170,8 +184,10 @@ class Stream:
         self.properties = properties
         self.channels: list[Channel] = []
         self.entries: dict[int, Entry] = {}
-        self._first = self._next = 0
-        self._bytes = self._segment_bytes = 0
+        self._first = 0
+        self._next = 0
+        self._bytes = 0
+        self._segment_bytes = 0
 
     def offset_of(self, position: StreamPosition) -> int:
         """Return where to start reading. Times are not stored, so they mean the beginning."""
@@ -185,7 +201,8 @@ class Stream:
 
     def put(self, message: Message) -> bool:
         """Append a message, which always succeeds."""
-        limit, segment_limit = self.properties.max_bytes, self.properties.segment_bytes
+        limit = self.properties.max_bytes
+        segment_limit = self.properties.segment_bytes
         if segment_limit is not None and self._segment_bytes >= segment_limit:
             self._segment_bytes = 0
             self._next += 1
@@ -194,7 +211,8 @@ class Stream:
         self._bytes += len(message.body)
         self._segment_bytes += len(message.body)
         while limit is not None and self._bytes > limit and len(self.entries) > 1:
-            self._bytes -= len(self.entries.pop(self._first).message.body)
+            oldest = self.entries.pop(self._first)
+            self._bytes -= len(oldest.message.body)
             self._first = next(iter(self.entries))
         self.dispatch()
         return True
@@ -242,19 +260,20 @@ class MemoryBroker:
         for channel in tuple(self.channels[connection]):
             self.unsubscribe(connection, channel)
         del self.channels[connection]
-        for name in [name for name, store in self.stores.items() if store.owner is connection]:
+        private = [name for name, store in self.stores.items() if store.owner is connection]
+        for name in private:
             self.remove(name)
 
     def declare(self, connection: MemoryConnection, topology: Topology) -> None:
         self._exchanges.update(exchange.name for exchange in topology.exchanges)
         for queue in topology.queues:
-            if not self._matches(connection, queue):
+            if self._matches(connection, queue):
+                continue
+            if queue.kind == "stream":
+                self.stores[queue.name] = Stream(queue)
+            else:
                 owner = connection if queue.kind == "private" else None
-                self.stores[queue.name] = (
-                    Stream(queue)
-                    if queue.kind == "stream"
-                    else MessageQueue(queue, owner, self.clock)
-                )
+                self.stores[queue.name] = MessageQueue(queue, owner, self.clock)
         for binding in topology.bindings:
             if binding.exchange not in self._exchanges:
                 raise TransportError(f"NOT_FOUND - no exchange '{binding.exchange}'")
@@ -308,16 +327,25 @@ class MemoryBroker:
             self.cut(connection, f"PRECONDITION_FAILED - {detail} '{connection.user}'")
         elif message.exchange and message.exchange not in self._exchanges:
             self.cut(connection, f"NOT_FOUND - no exchange '{message.exchange}'")
-        elif accepted := [store.put(message) for store in self.route(message)]:
-            confirm(PublishResult.CONFIRMED if all(accepted) else PublishResult.NACKED)
         else:
-            confirm(PublishResult.RETURNED if message.mandatory else PublishResult.CONFIRMED)
+            result = self._store(message)
+            confirm(result)
+
+    def _store(self, message: Message) -> PublishResult:
+        stores = self.route(message)
+        if not stores and message.mandatory:
+            return PublishResult.RETURNED
+        result = PublishResult.CONFIRMED
+        for store in stores:
+            if not store.put(message):
+                result = PublishResult.NACKED
+        return result
 
     def route(self, message: Message) -> list[Store]:
         """Return the distinct queues and streams that receive a message."""
         names = [message.routing_key]
         if message.exchange:
-            keys = [key and f".{key}" for key in (message.routing_key, *message.bcc)]
+            keys = [f".{key}" if key else "" for key in (message.routing_key, *message.bcc)]
             names = [
                 binding.queue
                 for key in keys
@@ -372,9 +400,11 @@ class MemoryBroker:
         if tag not in channel.unacknowledged:
             self.cut(connection, f"PRECONDITION_FAILED - unknown delivery tag {tag}")
             return
-        earlier = takewhile(lambda other: other < tag, channel.unacknowledged) if multiple else ()
-        for settled in (*earlier, tag):
-            del channel.unacknowledged[settled]
+        if multiple:
+            earlier = list(takewhile(lambda other: other < tag, channel.unacknowledged))
+            for other in earlier:
+                del channel.unacknowledged[other]
+        del channel.unacknowledged[tag]
         channel.store.dispatch()
 
     def _find(self, connection: MemoryConnection, name: str) -> Store | None:
@@ -386,13 +416,16 @@ class MemoryBroker:
     def _matches(self, connection: MemoryConnection, queue: Queue) -> bool:
         """Return whether a queue exists. Raise `TopologyConflictError` if it differs."""
         store = self._find(connection, queue.name)
-        for name, current in asdict(store.properties).items() if store else ():
-            if (requested := getattr(queue, name)) != current:
+        if store is None:
+            return False
+        for name, current in asdict(store.properties).items():
+            requested = getattr(queue, name)
+            if requested != current:
                 raise TopologyConflictError(
                     f"PRECONDITION_FAILED - inequivalent arg '{name}' for queue"
                     f" '{queue.name}': received '{requested}' but current is '{current}'"
                 )
-        return store is not None
+        return True
 
 
 def _locked(queue: str) -> str:
@@ -430,7 +463,8 @@ class Pipe:
 
     def _run_next(self) -> None:
         if self._waiting:
-            self._waiting.popleft()()
+            action = self._waiting.popleft()
+            action()
 
 
 @dataclass

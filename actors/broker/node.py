@@ -77,25 +77,34 @@ class Installation:
             directories += sorted(erlangs, reverse=True)
         if erl := shutil.which("erl"):
             directories.append(Path(erl).resolve().parent)
-        return os.pathsep.join([*map(str, directories), os.defpath, *os.get_exec_path()])
+        own = [str(directory) for directory in directories]
+        return os.pathsep.join([*own, os.defpath, *os.get_exec_path()])
 
 
 def installations() -> Iterator[Installation]:
     """Yield the installations on `PATH`, then those of conda, Homebrew, the system and `make`."""
-    cache = Path(os.environ.get("SEATWARDEN_TEST_CACHE") or Path.home() / ".cache" / "seatwarden")
+    for root in _possible_roots():
+        if not os.access(root, os.X_OK):
+            continue
+        for application in root.glob("plugins/rabbit-*.*.*"):
+            major, minor, *_ = application.name.removeprefix("rabbit-").split(".")
+            yield Installation((int(major), int(minor)), root.resolve())
+
+
+def _possible_roots() -> Iterator[Path]:
     prefixes = [Path(os.environ.get("CONDA_PREFIX") or sys.prefix)]
     if server := shutil.which("rabbitmq-server"):
         prefixes.insert(0, Path(server).resolve().parent.parent)
-    for root in (
-        *(prefix / suffix for prefix in prefixes for suffix in ("", "lib/rabbitmq")),
-        *(Path(prefix, "opt/rabbitmq") for prefix in _HOMEBREW_PREFIXES),
-        # Debian's command on PATH is a wrapper that switches to the rabbitmq user.
-        *Path("/usr/lib/rabbitmq/lib").glob("rabbitmq_server-*"),
-        *sorted(cache.glob("rabbitmq-*/lib/rabbitmq"), reverse=True),  # see tests/setup.sh
-    ):
-        for application in root.glob("plugins/rabbit-*.*.*") if os.access(root, os.X_OK) else ():
-            major, minor, *_ = application.name.removeprefix("rabbit-").split(".")
-            yield Installation((int(major), int(minor)), root.resolve())
+    for prefix in prefixes:
+        yield prefix
+        yield prefix / "lib/rabbitmq"
+    for homebrew in _HOMEBREW_PREFIXES:
+        yield Path(homebrew, "opt/rabbitmq")
+    # Debian's command on PATH is a wrapper that switches to the rabbitmq user.
+    yield from Path("/usr/lib/rabbitmq/lib").glob("rabbitmq_server-*")
+    # tests/setup.sh installs here.
+    cache = Path(os.environ.get("SEATWARDEN_TEST_CACHE") or Path.home() / ".cache" / "seatwarden")
+    yield from sorted(cache.glob("rabbitmq-*/lib/rabbitmq"), reverse=True)
 
 
 def find_installation() -> Installation:
@@ -262,7 +271,8 @@ class Node:
 
     def kill(self) -> None:
         """Kill the node with SIGKILL, if it is running. Its data is kept."""
-        processes, self._processes = self._processes, None
+        processes = self._processes
+        self._processes = None
         if processes is not None:
             processes.kill()
             # The Erlang VM is a grandchild, so it cannot be waited for directly.

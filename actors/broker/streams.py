@@ -51,8 +51,10 @@ class Subscription:
 
     async def next(self, seconds: float) -> Delivery:
         """Return the next delivery, or raise `StreamTimeoutError` or `ConnectionLostError`."""
-        is_waiting = not self.deliveries.empty()
-        delivery = self.deliveries.get_nowait() if is_waiting else await self._wait(seconds)
+        if self.deliveries.empty():
+            delivery = await self._wait(seconds)
+        else:
+            delivery = self.deliveries.get_nowait()
         if self._acknowledge_every and delivery.tag % self._acknowledge_every == 0:
             await self.consumer.acknowledge(delivery.tag, multiple=True)
         return delivery
@@ -143,7 +145,10 @@ async def read_range(
     """
 
     async def read() -> AsyncIterator[Delivery]:
-        while ((delivery := await reader.next(READ_TIMEOUT_SECONDS)).offset or 0) < until:
+        while True:
+            delivery = await reader.next(READ_TIMEOUT_SECONDS)
+            if (delivery.offset or 0) >= until:
+                return
             yield delivery
 
     async with subscribe(connection, stream, PREFETCH, since) as reader:
@@ -174,8 +179,9 @@ async def read_batches(
             await asyncio.sleep(LINGER_SECONDS)
         size = len(batch[0].body)
         while size < BATCH_BYTES and not reader.deliveries.empty():
-            batch.append(await reader.next(quiet_seconds))
-            size += len(batch[-1].body)
+            delivery = await reader.next(quiet_seconds)
+            batch.append(delivery)
+            size += len(delivery.body)
         return batch
 
     async with subscribe(connection, stream, prefetch, since) as reader:

@@ -37,9 +37,10 @@ def create_context(url: str) -> ssl.SSLContext:
     for option, file in files.items():
         try:
             Path(file).open("rb").close()
-        except (OSError, ValueError) as error:
-            detail = error.strerror if isinstance(error, OSError) else "invalid path"
-            raise TlsError(f"{SETTINGS[option]}: {file} cannot be read: {detail}") from None
+        except OSError as error:
+            raise TlsError(f"{SETTINGS[option]}: {file} cannot be read: {error.strerror}") from None
+        except ValueError:
+            raise TlsError(f"{SETTINGS[option]}: {file} cannot be read: invalid path") from None
     context = _create_verifying_context(files.get("cafile"), "amqp_ca_file")
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     if "certfile" in files:
@@ -59,12 +60,14 @@ def _create_verifying_context(cafile: str | None, setting: str) -> ssl.SSLContex
 
 def _load_client_certificate(context: ssl.SSLContext, files: Mapping[str, str]) -> None:
     """Load the client certificate and key, or raise a `TlsError` that names the faulty file."""
-    certificate, key = files["certfile"], files.get("keyfile")
-    password_file = files.get("keypasswordfile")
-    try:
-        password = read_secret(Path(password_file)) if password_file else None
-    except ValueError as error:
-        raise TlsError(f"amqp_key_password_file: {error}") from None
+    certificate = files["certfile"]
+    key = files.get("keyfile")
+    password = None
+    if password_file := files.get("keypasswordfile"):
+        try:
+            password = read_secret(Path(password_file))
+        except ValueError as error:
+            raise TlsError(f"amqp_key_password_file: {error}") from None
     is_encrypted = False
 
     def get_password() -> str:
@@ -75,7 +78,8 @@ def _load_client_certificate(context: ssl.SSLContext, files: Mapping[str, str]) 
     try:
         context.load_cert_chain(certificate, key, get_password)
     except (ssl.SSLError, OSError, ValueError) as error:
-        setting, key_path = ("amqp_key_file", key) if key else ("amqp_cert_file", certificate)
+        setting = "amqp_key_file" if key else "amqp_cert_file"
+        key_path = key or certificate
         if is_encrypted and password is None:
             detail = f"{setting}: the key in {key_path} is encrypted; set amqp_key_password_file"
         elif is_encrypted:

@@ -1,5 +1,6 @@
 """The exchanges, queues, streams and bindings that the service needs on the broker."""
 
+from itertools import product
 from typing import NamedTuple
 
 from actors.broker.slots import BROADCAST_KEY, GROUPS, HEARTBEAT_KEY, SLOTS, slot_of
@@ -95,26 +96,25 @@ class Layout(NamedTuple):
         a group's key only after a slot's key has proved routable.
         """
         shards = {self.queue(shard): self.slots(shard) for shard in range(self.shards)}
-        groups = (
-            Binding(queue, exchange, name)
-            for exchange in EVENT_EXCHANGES
-            for name, group in GROUPS.items()
-            for queue, slots in shards.items()
-            if slots.start < group.stop and group.start < slots.stop
-        )
-        single_slots = (
-            Binding(queue, exchange, str(slot))
-            for queue, slots in shards.items()
-            for slot in slots
-            for exchange in EVENT_EXCHANGES
-        )
+        groups = []
+        for exchange, (name, group) in product(EVENT_EXCHANGES, GROUPS.items()):
+            for queue, slots in shards.items():
+                overlaps = slots.start < group.stop and group.start < slots.stop
+                if overlaps:
+                    groups.append(Binding(queue, exchange, name))
+
+        single_slots = []
+        for queue, slots in shards.items():
+            for slot, exchange in product(slots, EVENT_EXCHANGES):
+                single_slots.append(Binding(queue, exchange, str(slot)))
+
         broadcasts = (Binding(queue, GATEWAY_EVENTS, BROADCAST_KEY) for queue in shards)
         return Topology(bindings=(*groups, *single_slots, *broadcasts))
 
     def journals(self) -> Topology:
         """Return the shards' journals."""
-        names = map(self.journal, range(self.shards))
-        return Topology(queues=tuple(map(journal_stream, names)))
+        journals = [journal_stream(self.journal(shard)) for shard in range(self.shards)]
+        return Topology(queues=tuple(journals))
 
 
 def journal_stream(name: str) -> Queue:
@@ -129,15 +129,14 @@ def shared_topology(audit: Retention = DEFAULT_RETENTION) -> Topology:
         audit: The audit stream's retention. It always has a size limit, because a full disk makes
             the broker block all publishers.
     """
+    exchanges = (*EVENT_EXCHANGES, DECISIONS, DEAD_LETTER_EXCHANGE)
     return Topology(
-        exchanges=tuple(map(Exchange, (*EVENT_EXCHANGES, DECISIONS, DEAD_LETTER_EXCHANGE))),
+        exchanges=tuple(Exchange(name) for name in exchanges),
         queues=(
             Queue(DEAD_LETTERS, max_bytes=GIB, max_days=DEAD_LETTER_DAYS),
             Queue(WORKERS),
-            *(
-                Queue(name, "stream", max_bytes=SEGMENT_BYTES, segment_bytes=SEGMENT_BYTES // 8)
-                for name in (HEARTBEATS, ROSTER)
-            ),
+            Queue(HEARTBEATS, "stream", max_bytes=SEGMENT_BYTES, segment_bytes=SEGMENT_BYTES // 8),
+            Queue(ROSTER, "stream", max_bytes=SEGMENT_BYTES, segment_bytes=SEGMENT_BYTES // 8),
             Queue(
                 AUDIT,
                 "stream",

@@ -331,7 +331,9 @@ class Transport(Protocol):
 def parse_version(broker_version: str) -> tuple[int, ...]:
     """Return the major and minor version, or an empty tuple if they cannot be parsed."""
     match = re.match(r"(\d{1,9})\.(\d{1,9})", broker_version, re.ASCII)
-    return tuple(map(int, match.groups())) if match else ()
+    if match is None:
+        return ()
+    return int(match[1]), int(match[2])
 
 
 def has_delivery_limit(broker_version: str) -> bool:

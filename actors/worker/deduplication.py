@@ -55,7 +55,8 @@ class Deduplicator:
 
     def take_uncommitted(self) -> tuple[str, ...]:
         """Return the keys that have been registered since the last call."""
-        keys, self.uncommitted = tuple(self.uncommitted), []
+        keys = tuple(self.uncommitted)
+        self.uncommitted = []
         return keys
 
     def is_suspect(self, delivery: Delivery) -> bool:
@@ -68,11 +69,16 @@ class Deduplicator:
 
     def attempt_count(self, delivery: Delivery) -> int:
         """Return the number of unfinished attempts at a suspected poison message."""
-        return self.attempts.get(dedup_key(delivery), 0) if self.attempts else 0
+        if not self.attempts:
+            return 0  # The usual case, which saves hashing the body.
+        return self.attempts.get(dedup_key(delivery), 0)
 
     def record_attempts(self, deliveries: Iterable[Delivery]) -> None:
         """Count one attempt for each distinct delivery."""
-        for key in dict.fromkeys(map(dedup_key, deliveries)):
-            self.attempts[key] = self.attempts.pop(key, 0) + 1
+        distinct_keys = dict.fromkeys(dedup_key(delivery) for delivery in deliveries)
+        for key in distinct_keys:
+            earlier = self.attempts.pop(key, 0)  # Inserting it again makes it the newest.
+            self.attempts[key] = earlier + 1
         while len(self.attempts) > MAX_SUSPECTS:
-            del self.attempts[next(iter(self.attempts))]
+            oldest = next(iter(self.attempts))
+            del self.attempts[oldest]

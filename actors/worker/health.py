@@ -62,7 +62,8 @@ class _Config(Config):
     @property
     def h2_max_concurrent_streams(self) -> int:  # type: ignore[override]
         if connection := asyncio.current_task():
-            _first_request.set(connection.get_loop().call_later(REQUEST_SECONDS, connection.cancel))
+            timer = connection.get_loop().call_later(REQUEST_SECONDS, connection.cancel)
+            _first_request.set(timer)
         return Config.h2_max_concurrent_streams
 
 
@@ -105,7 +106,10 @@ async def serve_app(
         await app(scope, receive, send)
 
     def log_failure(task: asyncio.Task[None]) -> None:
-        if not task.cancelled() and (error := task.exception()) is not None:
+        if task.cancelled():
+            return
+        error = task.exception()
+        if error is not None:
             log.error("http_task_failed", server=name, exc_info=error)
 
     server_task = asyncio.create_task(
@@ -148,7 +152,8 @@ def serve_probes(
 
     async def ready(_: Request) -> Response:
         body = readiness()
-        return JSONResponse(body, 200 if body["ready"] else 503, headers=_NO_CACHE)
+        status = 200 if body["ready"] else 503
+        return JSONResponse(body, status, headers=_NO_CACHE)
 
     async def metrics(_: Request) -> Response:
         body = generate_latest(registry())
@@ -190,11 +195,14 @@ def _describe_readiness(worker: Worker) -> dict[str, Any]:
 
 
 def _collect(worker: Worker) -> CollectorRegistry:
-    metrics, shards, leases = worker.metrics, worker.supervisors, worker.leases
+    metrics = worker.metrics
+    leases = worker.leases
     for state in State:
-        metrics.seats.labels(state.value).set(sum(lease.seats.get(state, 0) for lease in leases))
+        seats = sum(lease.seats.get(state, 0) for lease in leases)
+        metrics.seats.labels(state.value).set(seats)
+    shards = Counter(supervisor.state for supervisor in worker.supervisors)
     for ownership in OwnershipState:
-        metrics.shards.labels(ownership).set(sum(shard.state is ownership for shard in shards))
+        metrics.shards.labels(ownership).set(shards[ownership])
     metrics.unconfirmed.set(sum(lease.unconfirmed for lease in leases))
     _set_by_process(metrics.stalled, (lease.stalled for lease in leases))
     _set_by_process(metrics.without_heartbeats, (lease.without_heartbeats for lease in leases))
@@ -212,14 +220,16 @@ def _set_by_process(gauge: Gauge, by_source: Iterable[Mapping[str, int]]) -> Non
         for source, count in counts.items():
             totals[process_name(source)] += count
     gauge.clear()
-    for process, _ in totals.most_common(MAX_PROCESS_LABELS):
-        gauge.labels(process).set(totals.pop(process))
+    for process, total in totals.most_common(MAX_PROCESS_LABELS):
+        gauge.labels(process).set(total)
+        del totals[process]
     gauge.labels("other").inc(totals.total())
 
 
 async def _poll_backlog(worker: Worker) -> None:
     """Keep the backlog gauge current. It has no samples while the broker does not respond."""
-    loop, gauge = asyncio.get_running_loop(), worker.metrics.backlog
+    loop = asyncio.get_running_loop()
+    gauge = worker.metrics.backlog
     while True:
         expiry = loop.call_later(BACKLOG_EXPIRY_SECONDS - BACKLOG_POLL_SECONDS, gauge.clear)
         try:

@@ -63,8 +63,11 @@ class HeartbeatDecoder:
         """
         try:
             event = decode(stored.body)
-        except Exception as error:  # noqa: BLE001 - no message may stop the worker
-            self._drop(error.detail if isinstance(error, EventRefusedError) else "unreadable", now)
+        except EventRefusedError as error:
+            self._drop(error.detail, now)
+            return None
+        except Exception:  # noqa: BLE001 - no message may stop the worker
+            self._drop("unreadable", now)
             return None
         if event.name is not Trigger.GATEWAY_HEARTBEAT:
             self._drop(f"{event.name} from {event.source} needs another routing key", now)
@@ -89,12 +92,17 @@ class HeartbeatDecoder:
         hide a crash. An estimate before `stored_after` means that the clock has been set back.
         """
         recent = self._skews.pop(event.source, ())
-        self._skews[event.source] = (*recent, event.timestamp - now)[-SKEW_SAMPLES:]
+        skew = event.timestamp - now
+        self._skews[event.source] = (*recent, skew)[-SKEW_SAMPLES:]
         if len(self._skews) > MAX_SOURCES:
-            del self._skews[next(iter(self._skews))]
+            least_recent = next(iter(self._skews))
+            del self._skews[least_recent]
+
         estimate = event.timestamp - median_low(recent or (0,))
         latest = min(event.timestamp, now)
-        return latest if estimate < stored_after else min(estimate, latest)
+        if estimate < stored_after:
+            return latest
+        return min(estimate, latest)
 
 
 class HeartbeatQueue:

@@ -41,7 +41,8 @@ class LayoutError(Exception):
 
 async def find(connection: Connection) -> Layout | None:
     """Count the shards that have a queue or a journal. Return None on a new broker."""
-    names, shards = Layout(SLOTS), 0
+    names = Layout(SLOTS)
+    shards = 0
     # `streams.exists` takes a slow answer for a yes. On a busy broker that would add shards to the
     # count, and the first worker would claim that number instead of its setting.
     lookup = connection.queue_stats
@@ -73,7 +74,8 @@ async def agree(connection: Connection, shards: int) -> Layout:
         TopologyConflictError: If another program has declared the queue that holds the claim.
     """
     likeliest = await find(connection) or Layout(shards)
-    for layout in (likeliest, *map(Layout, range(1, SLOTS + 1))):
+    for count in (likeliest.shards, *range(1, SLOTS + 1)):
+        layout = Layout(count)
         with suppress(TopologyConflictError):
             await connection.declare(layout.claim())
             return layout
@@ -133,10 +135,11 @@ async def restore_routing(connection: Connection, layout: Layout, check: int) ->
     """
     exchanges = Topology(shared_topology().exchanges)
     problems = await connection.differences(exchanges)
-    for exchange in () if problems else EVENT_EXCHANGES:
-        probe = Message(exchange, str(check % SLOTS), b"", kind=PROBE_TYPE, expires=1)
-        if await connection.publish(probe) is PublishResult.RETURNED:
-            problems.append(f"bindings of '{exchange}': missing")
+    if not problems:  # Publishing to a missing exchange would close the connection.
+        for exchange in EVENT_EXCHANGES:
+            probe = Message(exchange, str(check % SLOTS), b"", kind=PROBE_TYPE, expires=1)
+            if await connection.publish(probe) is PublishResult.RETURNED:
+                problems.append(f"bindings of '{exchange}': missing")
     if problems:
         await connection.declare(replace(exchanges, bindings=_shard_bindings(layout)))
     return problems

@@ -451,7 +451,8 @@ class Lease:
         a late action count, and the gap between its confirms would look like an outage.
         """
         while True:
-            now, earliest = self._ticker.now(), self._processor.shard.deadlines.next()
+            now = self._ticker.now()
+            earliest = self._processor.shard.deadlines.next()
             due = self._ticker.due(earliest[0] if earliest else None)
             if due > now:
                 self._reschedule_tick.clear()

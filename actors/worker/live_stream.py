@@ -36,7 +36,12 @@ class LiveStream:
         self._clock = clock
         self._on_message = on_message
         self._id = uuid4().hex
-        self._sent = self._read_back = self._last_tag = 0
+        self._sent = 0
+        """The number of the latest own message."""
+        self._read_back = 0
+        """The number of the latest own message that has been read."""
+        self._last_tag = 0
+        """The tag of the latest delivery, or 0 if that has been acknowledged."""
         self._first = 0
         """The number of the current subscription's first own message."""
         self._unread_intervals = 0
@@ -65,7 +70,9 @@ class LiveStream:
             ConnectionLostError: If the connection closes.
         """
         while True:
-            self._read_back, self.read_until, self._last_tag = self._sent, self._clock.now(), 0
+            self._read_back = self._sent
+            self.read_until = self._clock.now()
+            self._last_tag = 0
             self._first = self._sent + 1
             reader = await connection.consume(
                 self._name, self._read, since="next", prefetch=PREFETCH
@@ -74,7 +81,8 @@ class LiveStream:
                 self._sent += 1
                 await connection.publish(self._message(body()))
                 await asyncio.sleep(WRITE_SECONDS)
-                tag, self._last_tag = self._last_tag, 0
+                tag = self._last_tag
+                self._last_tag = 0
                 if tag:
                     await reader.acknowledge(tag, multiple=True)
             await close_consumer(reader)
@@ -85,9 +93,11 @@ class LiveStream:
         return Message("", self._name, body, "application/json", kind, headers)
 
     def _read(self, delivery: Delivery) -> None:
-        self._last_tag, headers = delivery.tag, delivery.headers
+        self._last_tag = delivery.tag
+        headers = delivery.headers
         if headers.get("writer") == self._id:
-            self._read_back, self.read_until = int(headers["number"]), int(headers["time"])
+            self._read_back = int(headers["number"])
+            self.read_until = int(headers["time"])
             # A reader that is dropped every second still gets each subscription's first message,
             # but may miss all of another writer's.
             if self._read_back > self._first and not self.is_delayed:

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 
 from actors.broker.transport import Delivery
 from actors.worker.messages import sanitize
@@ -47,6 +47,6 @@ class Mailbox:
         """Remove and return the oldest delivery."""
         return self._received.popleft()
 
-    def put_back(self, received: Iterable[Delivery]) -> None:
+    def put_back(self, received: Sequence[Delivery]) -> None:
         """Return deliveries to the front of the mailbox, preserving their order."""
-        self._received.extendleft(reversed([*received]))
+        self._received.extendleft(reversed(received))

@@ -67,15 +67,19 @@ def merge_batches(messages: Iterable[Message]) -> list[Message]:
             continue
         group, size = open_batches.get(message.routing_key, ([], 0))
         size += len(message.body)
-        if not 0 < len(group) < batches.MAX_EVENTS or size > batches.MAX_BYTES:
-            group, size = [], len(message.body)
+        is_full = len(group) >= batches.MAX_EVENTS or size > batches.MAX_BYTES
+        if not group or is_full:
+            group = []
+            size = len(message.body)
             groups.append(group)
         group.append(message)
         open_batches[message.routing_key] = group, size
-    return [_join(group) if group[1:] else group[0] for group in groups]
+    return [_join(group) for group in groups]
 
 
 def _join(group: list[Message]) -> Message:
+    if len(group) == 1:
+        return group[0]
     body = b"[%b]" % b",".join(message.body[1:-1] for message in group)
     return dataclasses.replace(group[0], body=body)
 
@@ -94,7 +98,9 @@ def refusal_message(notice: EventRefused, refused: Delivery) -> Message:
 
 def size_limit(body: bytes) -> int:
     """Return the maximum size of an event or batch that starts like `body`."""
-    return batches.MAX_BYTES if batches.is_batch(body[: batches.MAX_BYTES]) else events.MAX_BYTES
+    if batches.is_batch(body[: batches.MAX_BYTES]):
+        return batches.MAX_BYTES
+    return events.MAX_BYTES
 
 
 def sanitize(delivery: Delivery, service_user: str) -> Delivery:
@@ -113,7 +119,8 @@ def truncate_oversized(delivery: Delivery) -> Delivery:
 
 def check_complete(delivery: Delivery) -> None:
     """Raise `EventRefusedError` if `truncate_oversized` has cut a delivery's body."""
-    if isinstance(size := delivery.headers.get(TRUNCATED), int):
+    size = delivery.headers.get(TRUNCATED)
+    if isinstance(size, int):
         detail = f"the message has {size} bytes; the limit is {size_limit(delivery.body)}"
         raise EventRefusedError(RefusalCode.TOO_LARGE, detail)
 
@@ -123,8 +130,10 @@ def find_sender(delivery: Delivery) -> str | None:
     if sender := delivery.headers.get(_SENDER):
         return str(sender)[:TRUNCATED_BYTES]
     match = _SOURCE.search(delivery.body, 0, batches.MAX_BYTES)
+    if match is None:
+        return None
     try:
-        return str(pydantic_core.from_json(match[1])) if match else None
+        return str(pydantic_core.from_json(match[1]))
     except ValueError:
         return None
 
@@ -141,10 +150,12 @@ def dead_letter(delivery: Delivery, refusal: EventRefusedError, received: int) -
         "code": refusal.code.value,
         "detail": refusal.detail,
         "received": to_rfc3339(received),
-        **({} if delivery.user is None else {PUBLISHER: delivery.user}),
     }
+    if delivery.user is not None:
+        headers[PUBLISHER] = delivery.user
     delivery = truncate_oversized(delivery)  # An element of a batch is still complete.
-    if isinstance(size := delivery.headers.get(TRUNCATED), int):
+    size = delivery.headers.get(TRUNCATED)
+    if isinstance(size, int):
         headers[TRUNCATED] = size
         headers["detail"] = f"{refusal.detail} (truncated to {TRUNCATED_BYTES} bytes)"
     body = delivery.body
@@ -164,17 +175,24 @@ def select_owned(delivery: Delivery, slots: range) -> Delivery | None:
     try:
         elements = batches.split(delivery.body)
     except EventRefusedError:  # A single event, or a batch that is refused as a whole.
-        return delivery if _slot_in_group(delivery.body, group) in slots else None
+        if _slot_in_group(delivery.body, group) in slots:
+            return delivery
+        return None
     owned = [element for element in elements if _slot_in_group(element, group) in slots]
-    return replace(delivery, body=b"[%b]" % b",".join(owned)) if owned else None
+    if not owned:
+        return None
+    return replace(delivery, body=b"[%b]" % b",".join(owned))
 
 
 def _slot_in_group(body: bytes, group: range) -> int:
     with suppress(ValueError, EventRefusedError):
         events.check_size(body)
         match pydantic_core.from_json(body):
-            case {"subject": str(subject)} if (slot := slot_of(subject.partition("/")[0])) in group:
-                return slot
+            case {"subject": str(subject)}:
+                table_id, _, _ = subject.partition("/")
+                slot = slot_of(table_id)
+                if slot in group:
+                    return slot
     return group[0]
 
 
@@ -183,7 +201,9 @@ def unbatch(delivery: Delivery, element: bytes) -> Message:
     # A batch routed by a CC header can have an unbound key, which would be retried forever.
     key = delivery.routing_key
     is_broadcast = key == BROADCAST_KEY and roles.role_of(delivery) is Role.GATEWAY
-    return _republish(delivery, element, key if is_broadcast or key in _TABLE_KEYS else "0", {})
+    if not is_broadcast and key not in _TABLE_KEYS:
+        key = "0"
+    return _republish(delivery, element, key, {})
 
 
 def reroute(delivery: Delivery, table_id: str) -> Message:

@@ -36,4 +36,6 @@ class Options:
     @property
     def max_retained(self) -> int:
         """The most processed deliveries that stay unacknowledged between batches."""
-        return max(1, self.prefetch // 4) if self.commit_interval_seconds else 1
+        if not self.commit_interval_seconds:
+            return 1
+        return max(1, self.prefetch // 4)

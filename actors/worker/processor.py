@@ -34,7 +34,7 @@ from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.batches import Batch, is_batch, split
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event, decode
-from statecharts.messages.outputs import SeatChanged
+from statecharts.messages.outputs import Output, SeatChanged
 from statecharts.model.step import Outage
 from statecharts.policies.policy import Policies
 
@@ -127,8 +127,10 @@ class DeliveryProcessor:
         Args:
             choose_unchanged: Given the changed seats and tables, returns others to include.
         """
-        pending, self._pending = self._pending, _Pending()
-        changes = self.shard.snapshot([*choose_unchanged(pending.changed), *pending.changed])
+        pending = self._pending
+        self._pending = _Pending()
+        unchanged = choose_unchanged(pending.changed)
+        changes = self.shard.snapshot([*unchanged, *pending.changed])
         record = Record(
             changes,
             dedup_keys=self.deduplicator.take_uncommitted(),
@@ -148,12 +150,7 @@ class DeliveryProcessor:
             return []
         is_new = self.deduplicator.register(delivery)  # The next owner must know a tick too.
         if ticks.is_tick(delivery):
-            if (sent := ticker.receive(delivery)) is None:
-                return []
-            self.last_tick = sent
-            self.reporter.unapplied(self._decisions.expire(sent))
-            self._check_heartbeats(sent, now)
-            return self.fire(sent, now)
+            return self._process_tick(delivery, now, ticker)
         if delivery.redelivered:
             self.reporter.count(self._metrics.redeliveries)
         if not is_new:
@@ -161,15 +158,29 @@ class DeliveryProcessor:
             self.reporter.count(self._metrics.events, UNDECODED, SkipReason.DUPLICATE)
             return []
         owned = messages.select_owned(delivery, self._slots)
-        return self._process_body(owned, now) if owned else []
+        if owned is None:
+            return []
+        return self._process_body(owned, now)
+
+    def _process_tick(self, tick: Delivery, now: int, ticker: ticks.Ticker) -> list[Message]:
+        sent = ticker.receive(tick)
+        if sent is None:
+            return []
+        self.last_tick = sent
+        overdue = self._decisions.expire(sent)
+        self.reporter.unapplied(overdue)
+        self._check_heartbeats(sent, now)
+        return self.fire(sent, now)
 
     # -- 2. Decode
 
     def _process_body(self, delivery: Delivery, now: int) -> list[Message]:
         """Apply, reroute or refuse the contents of a message."""
+        batch = None
         try:
             messages.check_complete(delivery)
-            batch = Batch(delivery.body) if is_batch(delivery.body) else None
+            if is_batch(delivery.body):
+                batch = Batch(delivery.body)
         except Exception as error:  # noqa: BLE001 - no message may stop the shard
             self._pending.events += 1
             return self._refuse(delivery, self._as_refusal(error), now)
@@ -181,7 +192,8 @@ class DeliveryProcessor:
     def _process_batch(self, delivery: Delivery, batch: Batch, now: int) -> list[Message]:
         """Process a batch's events in order, accepting or refusing each separately."""
         self.reporter.count(self._metrics.batches)
-        outgoing, refusals = [], BatchRefusals(len(delivery.body))
+        outgoing = []
+        refusals = BatchRefusals(len(delivery.body))
         indexes = refusals.group_short(batch.elements)
         self._pending.events += max(1, len(indexes))
         for index in indexes:
@@ -206,10 +218,7 @@ class DeliveryProcessor:
             event = read()
             name = event.name
             event = roles.authorize(event, delivery)
-            # The routing key proves nothing: a CC header delivers a copy to any other shard.
-            is_here = is_routed_correctly(delivery.routing_key, event.table_id) and (
-                not event.table_id or slot_of(event.table_id) in self._slots
-            )
+            is_here = self._belongs_here(event, delivery)
             if event.name is Trigger.TABLE_QUERY:
                 replies.check_query(event, delivery, is_here=is_here)
                 return self._answer(event, delivery, now)
@@ -221,6 +230,12 @@ class DeliveryProcessor:
         self._absorb(Result([Refusal(refusal, now, delivery.user)]))
         return self._refuse(delivery, refusal, now, name, batch)
 
+    def _belongs_here(self, event: Event, delivery: Delivery) -> bool:
+        if not is_routed_correctly(delivery.routing_key, event.table_id):
+            return False
+        # The routing key proves nothing: a CC header delivers a copy to any other shard.
+        return not event.table_id or slot_of(event.table_id) in self._slots
+
     def _reroute(self, event: Event, delivery: Delivery) -> list[Message]:
         if messages.REROUTED in delivery.headers:
             detail = "routing key: rerouted to the wrong shard; run `seatwarden topology check`"
@@ -231,7 +246,8 @@ class DeliveryProcessor:
     # -- 4. Apply
 
     def _answer(self, query: Event, delivery: Delivery, now: int) -> list[Message]:
-        self._pending.replies.append(replies.reply_message(delivery, self.shard.query(query, now)))
+        state = self.shard.query(query, now)
+        self._pending.replies.append(replies.reply_message(delivery, state))
         self.reporter.count(self._metrics.events, query.name, Disposition.APPLIED)
         return []
 
@@ -239,7 +255,9 @@ class DeliveryProcessor:
         self, event: Event, delivery: Delivery, now: int, batch: BatchRefusals | None = None
     ) -> list[Message]:
         # Events from the future are dated on arrival, so they need distinct times to stay in order.
-        arrival = max(now, self.shard.watermark + 1) if event.timestamp > now else now
+        arrival = now
+        if event.timestamp > now:
+            arrival = max(now, self.shard.watermark + 1)
         result = self.shard.apply(event, arrival)
         self.reporter.event(event, result, now)
         if result.refusal is None:
@@ -254,20 +272,21 @@ class DeliveryProcessor:
         self._pending.audit += recorded.records
         self._pending.changed |= dict.fromkeys(result.changed + recorded.changed)
         self.reporter.result(result, recorded)
-        self.reporter.unapplied(self._decisions.follow(result))
-        return [
-            messages.output_message(
-                output,
-                self.shard.gateways_at(output.table_id) if isinstance(output, SeatChanged) else (),
-            )
-            for output in result.outputs
-        ]
+        unapplied = self._decisions.follow(result)
+        self.reporter.unapplied(unapplied)
+        return [self._to_message(output) for output in result.outputs]
+
+    def _to_message(self, output: Output) -> Message:
+        if isinstance(output, SeatChanged):
+            return messages.output_message(output, self.shard.gateways_at(output.table_id))
+        return messages.output_message(output)
 
     # -- The shard's other inputs
 
     def fire(self, before: int, now: int) -> list[Message]:
         """Fire one batch of a tick's deadlines, and return the messages to publish."""
-        result = self.shard.fire(before, now, min(MAX_DEADLINES, self._options.commit_batch_size))
+        limit = min(MAX_DEADLINES, self._options.commit_batch_size)
+        result = self.shard.fire(before, now, limit)
         self.unfinished_tick = before if self.shard.has_overdue(before) else None
         return self._absorb(result)
 
@@ -287,8 +306,8 @@ class DeliveryProcessor:
     def apply_outage(self, outage: Outage, now: int) -> list[Message]:
         """Stop the turns' clocks, and return the messages that announce their new deadlines."""
         result = self.shard.apply_outage(outage, now)
-        if outage.end < outage.start:
-            self.last_tick = self.last_tick and self.last_tick + outage.end - outage.start
+        if self.last_tick and outage.end < outage.start:  # The clock has been set back.
+            self.last_tick -= outage.start - outage.end
         threshold = from_seconds(self._options.outage_threshold_seconds)
         self.reporter.outage(outage, threshold, len(result.outputs))
         return self._absorb(result)

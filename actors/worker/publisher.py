@@ -59,7 +59,8 @@ class OutputPublisher:
     async def publish(self, message: Message) -> PublishResult:
         """Publish a message, again on each new connection, until the broker answers."""
         while True:
-            if (connection := self._connection) is not None:
+            connection = self._connection
+            if connection is not None:
                 with suppress(ConnectionLostError):
                     return await connection.publish(message)
             if connection is self._connection:
@@ -68,9 +69,11 @@ class OutputPublisher:
     async def run(self) -> None:
         """Open the requested connections until cancelled."""
         try:
-            while await self._is_requested.wait():
+            while True:
+                await self._is_requested.wait()
                 try:
-                    await self._replace(await self._transport.connect())
+                    connection = await self._transport.connect()
+                    await self._replace(connection)
                 except ConnectError as error:
                     self._log.warning("output_connect_failed", reason=str(error))
                     await self._clock.wait(asyncio.Event(), self._clock.now() + RETRY_AFTER)
@@ -80,7 +83,9 @@ class OutputPublisher:
                 await self._connection.close()
 
     async def _replace(self, new: Connection) -> None:
-        old, self._connection, self._connected_at = self._connection, new, self._clock.now()
+        old = self._connection
+        self._connection = new
+        self._connected_at = self._clock.now()
         self.answered.clear()
         self._is_requested.clear()
         self._has_connected.set()  # Wakes those that wait now. Later ones wait for the next.

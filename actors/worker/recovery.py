@@ -32,12 +32,16 @@ def find_gap(restored: Record, deliveries: Iterable[Delivery]) -> GapReason | No
     """Compare a shard's restored state with the first deliveries that its new owner received."""
     first = next((delivery for delivery in deliveries if not is_probe(delivery)), None)
     if first is None or not first.redelivered:
-        return GapReason.QUEUE_LOST if restored.dedup_keys else None
-    if restored.dedup_keys:
-        return None if dedup_key(first) in restored.dedup_keys else GapReason.JOURNAL_ROLLED_BACK
+        if restored.dedup_keys:
+            return GapReason.QUEUE_LOST
+        return None
+    if dedup_key(first) in restored.dedup_keys:
+        return None
     # An owner that has committed no delivery has acknowledged none. An empty journal may mean that
     # too, but it is also what a power cut leaves of a new installation.
-    return None if restored.owner else GapReason.JOURNAL_ROLLED_BACK
+    if restored.owner and not restored.dedup_keys:
+        return None
+    return GapReason.JOURNAL_ROLLED_BACK
 
 
 def forget_uncertain(restored: Record) -> Record:

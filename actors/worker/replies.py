@@ -22,11 +22,11 @@ _REPLY_ADDRESS = re.compile(r"amq[._][ -~]+")
 
 def can_reply(delivery: Delivery) -> bool:
     """Return whether a delivery has a permitted reply address."""
-    return (
-        _REPLY_ADDRESS.fullmatch(delivery.reply_to or "") is not None
-        # Replacing invalid UTF-8 may have made the id too long to send back.
-        and len((delivery.correlation_id or "").encode()) <= _MAX_PROPERTY_BYTES
-    )
+    if not _REPLY_ADDRESS.fullmatch(delivery.reply_to or ""):
+        return False
+    # Replacing invalid UTF-8 may have made the id too long to send back.
+    correlation_id = delivery.correlation_id or ""
+    return len(correlation_id.encode()) <= _MAX_PROPERTY_BYTES
 
 
 def check_query(query: Event, delivery: Delivery, *, is_here: bool) -> None:
@@ -73,7 +73,8 @@ class ReplyPublisher:
         """Publish queued replies until cancelled."""
         connection: Connection | None = None
         try:
-            while await self._has_pending.wait():
+            while True:
+                await self._has_pending.wait()
                 replies = list(self._pending)
                 self._pending.clear()
                 self._has_pending.clear()
@@ -82,7 +83,7 @@ class ReplyPublisher:
                         connection = await self._transport.connect()
                     # The results are no use: RabbitMQ 3.10 returns even a delivered direct reply.
                     async with asyncio.timeout(CONFIRM_SECONDS):
-                        await asyncio.gather(*map(connection.publish, replies))
+                        await asyncio.gather(*(connection.publish(reply) for reply in replies))
                 except (TransportError, TimeoutError) as error:
                     self._log.warning("reply_failed", reason=str(error) or "not confirmed in time")
         finally:

@@ -53,8 +53,8 @@ class Reporter:
             if isinstance(step, GatewayExpiry):
                 self.count(metrics.gateway_expiries)
                 self.log.warning("gateway_expired", gateway=step.source)
-            elif isinstance(step, Outcome) and (turn := step.seat.turn):
-                self._report_step(step, is_shadow=turn.is_shadow)
+            elif isinstance(step, Outcome) and step.seat.turn:
+                self._report_step(step, is_shadow=step.seat.turn.is_shadow)
             elif isinstance(step, Exception):
                 self.internal_error(step)
         for output in result.outputs:
@@ -106,8 +106,10 @@ class Reporter:
         """Report the seats whose engine did not apply their decision."""
         for seat in seats:
             self.count(self.metrics.unapplied)
-            turn = {"turn": seat.turn.turn_id, "engine": seat.turn.engine} if seat.turn else {}
-            self.log.warning("decision_unapplied", table=seat.table_id, seat=seat.number, **turn)
+            log = self.log.bind(table=seat.table_id, seat=seat.number)
+            if seat.turn:
+                log = log.bind(turn=seat.turn.turn_id, engine=seat.turn.engine)
+            log.warning("decision_unapplied")
 
     def outage(self, outage: Outage, threshold: int, moved: int) -> None:
         """Report an outage. Only one that is longer than `threshold` is counted, and alerted on."""
@@ -115,11 +117,12 @@ class Reporter:
         if length < 0:
             self.log.warning("clock_set_back", seconds=-length / SECOND, hint="check NTP")
             return
+        period = {"start": to_rfc3339(outage.start), "end": to_rfc3339(outage.end)}
         if length > threshold:
             self.count(self.metrics.outages)
-        log = self.log.warning if length > threshold else self.log.debug
-        start, end = to_rfc3339(outage.start), to_rfc3339(outage.end)
-        log("outage_detected", start=start, end=end, moved=moved)
+            self.log.warning("outage_detected", **period, moved=moved)
+        else:
+            self.log.debug("outage_detected", **period, moved=moved)
 
     def gap(self, gap: Gap) -> None:
         """Report that the broker has lost part of the shard's journal or queue."""
@@ -134,14 +137,18 @@ class Reporter:
     def committed(self) -> None:
         """Update the metrics and log the decisions of the record that was just committed."""
         for (counter, labels), amount in self._counts.items():
-            (counter.labels(*labels) if labels else counter).inc(amount)
+            if labels:
+                counter.labels(*labels).inc(amount)
+            else:
+                counter.inc(amount)
         self._counts.clear()
         for decision, is_shadow in self._decisions:
             self._report_decision(decision, is_shadow=is_shadow)
         self._decisions.clear()
 
     def _report_step(self, outcome: Outcome, *, is_shadow: bool) -> None:
-        if not is_shadow and (cause := outcome.impairment):
+        cause = outcome.impairment
+        if cause and not is_shadow:
             self.count(self.metrics.impaired, cause)
         for effect in outcome.effects:
             if isinstance(effect, DecisionMade):

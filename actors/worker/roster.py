@@ -10,6 +10,7 @@ No exchange is bound to the stream, so that a backend cannot pose as a worker.
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
+from typing import NamedTuple
 
 import msgspec
 
@@ -30,6 +31,12 @@ class WorkerReport(msgspec.Struct, frozen=True):
     """The `restore_offset` of each live shard's journal."""
 
 
+class _Peer(NamedTuple):
+    reported_at: float
+    """When its last report was read, on the event loop's clock."""
+    live_shards: list[int]
+
+
 class Roster:
     """One worker's view of the others.
 
@@ -43,7 +50,7 @@ class Roster:
         self._worker = worker
         self._stream = live_stream.LiveStream(ROSTER, clock, self._read)
         self._on_change = on_change
-        self._latest: dict[str, tuple[float, list[int]]] = {}
+        self._latest: dict[str, _Peer] = {}
         self.restore_offsets: dict[int, int] = {}
         """The last offset reported for each shard, which outlives its owner."""
 
@@ -51,8 +58,10 @@ class Roster:
     def peers(self) -> list[list[int]]:
         """The live shards of each other worker with a recent report."""
         oldest = asyncio.get_running_loop().time() - EXPIRY_REPORTS * live_stream.WRITE_SECONDS
-        self._latest = {key: entry for key, entry in self._latest.items() if entry[0] > oldest}
-        return [shards for _, shards in self._latest.values()]
+        self._latest = {
+            worker: peer for worker, peer in self._latest.items() if peer.reported_at > oldest
+        }
+        return [peer.live_shards for peer in self._latest.values()]
 
     def is_live_elsewhere(self, shard: int) -> bool:
         """Return whether another worker reports that the shard is live."""
@@ -77,5 +86,6 @@ class Roster:
         with suppress(ValueError, RecursionError):  # Not a report.
             report = msgspec.json.decode(delivery.body, type=WorkerReport)
             self.restore_offsets |= report.live
-            self._latest[report.worker] = asyncio.get_running_loop().time(), [*report.live]
+            now = asyncio.get_running_loop().time()
+            self._latest[report.worker] = _Peer(now, list(report.live))
         self._on_change()

@@ -143,7 +143,8 @@ class ShardSupervisor:
             TransportError: If the broker cannot be queried.
         """
         stats = await self._context.connection.queue_stats(self._queue)
-        return (stats.messages if stats else 0) + len(self._mailbox)
+        in_queue = stats.messages if stats else 0
+        return in_queue + len(self._mailbox)
 
     def release(self) -> None:
         """Hand the shard over and resubscribe as a standby."""
@@ -167,28 +168,13 @@ class ShardSupervisor:
 
     async def _subscribe(self) -> float:
         """Subscribe and hold at most one lease. Return the seconds to wait before resubscribing."""
-        context, options = self._context, self._context.options
-        mailbox = self._mailbox = Mailbox(options, context.connection.user)
-        wakeup = mailbox.wakeup
-        consumer = await context.connection.consume(
-            self._queue, mailbox.put, prefetch=options.prefetch
-        )
+        connection = self._context.connection
+        options = self._context.options
+        mailbox = Mailbox(options, connection.user)
+        self._mailbox = mailbox
+        consumer = await connection.consume(self._queue, mailbox.put, prefetch=options.prefetch)
         try:
-            wait = FIRST_PROBE_SECONDS
-            while not wakeup.is_set() and not self._release.is_set():
-                # Not awaited: the probe may be delivered before it is confirmed.
-                publish = asyncio.ensure_future(
-                    self._context.connection.publish(probe_message(self._queue))
-                )
-                publish.add_done_callback(_discard_result)
-                await _wait_for_either(wakeup, self._release, wait)
-                if not wakeup.is_set():
-                    if self._journal_unreadable and await is_readable(
-                        self._context.connection, self._journal
-                    ):
-                        self._journal_unreadable = False  # It was recreated.
-                    self._set_state(OwnershipState.STANDBY)
-                wait = PROBE_INTERVAL_SECONDS * random.uniform(0.5, 1)  # noqa: S311 - jitter
+            await self._stand_by(mailbox)
             if not self._release.is_set():
                 return await self._hold_lease(consumer, mailbox)
         finally:
@@ -196,6 +182,21 @@ class ShardSupervisor:
             if self.state is not OwnershipState.FAILING:
                 self._set_state(OwnershipState.INACTIVE)
         return 0
+
+    async def _stand_by(self, mailbox: Mailbox) -> None:
+        """Send probes until a delivery shows that this worker is active, or until released."""
+        connection = self._context.connection
+        wait = FIRST_PROBE_SECONDS
+        while not mailbox.wakeup.is_set() and not self._release.is_set():
+            # Not awaited: the probe may be delivered before it is confirmed.
+            publish = asyncio.ensure_future(connection.publish(probe_message(self._queue)))
+            publish.add_done_callback(_discard_result)
+            await _wait_for_either(mailbox.wakeup, self._release, wait)
+            if not mailbox.wakeup.is_set():
+                if self._journal_unreadable and await is_readable(connection, self._journal):
+                    self._journal_unreadable = False  # It was recreated.
+                self._set_state(OwnershipState.STANDBY)
+            wait = PROBE_INTERVAL_SECONDS * random.uniform(0.5, 1)  # noqa: S311 - jitter
 
     async def _hold_lease(self, consumer: Consumer, mailbox: Mailbox) -> float:
         self._set_state(OwnershipState.ACQUIRING)
@@ -237,7 +238,8 @@ class ShardSupervisor:
         return 0
 
     async def _restore(self, journal: Journal, consumer: Consumer, mailbox: Mailbox) -> Lease:
-        context, loop = self._context, asyncio.get_running_loop()
+        context = self._context
+        loop = asyncio.get_running_loop()
         started = loop.time()
         restored = await journal.open(context.active.policies, check_writable=self._lost_last_lease)
         with garbage_collector.paused():
@@ -247,7 +249,8 @@ class ShardSupervisor:
 
     def _on_live(self) -> None:
         if self.state not in {OwnershipState.LIVE, OwnershipState.STALLED}:
-            self._lost_last_lease = self._journal_unreadable = False
+            self._lost_last_lease = False
+            self._journal_unreadable = False
             self.error = ""
             self._log.info("shard_acquired")
             self._set_state(OwnershipState.LIVE)
@@ -268,14 +271,12 @@ class ShardSupervisor:
 
     def _set_state(self, state: OwnershipState) -> None:
         """Update the state. An unreadable journal keeps the shard failing, even on standby."""
-        if not self._journal_unreadable or state in {
-            OwnershipState.LIVE,
-            OwnershipState.FAILING,
-        }:
-            if state is not self.state:
-                self.since = self._context.clock.now()
-            self.state = state
-            self._on_change()
+        if self._journal_unreadable and state not in {OwnershipState.LIVE, OwnershipState.FAILING}:
+            return
+        if state is not self.state:
+            self.since = self._context.clock.now()
+        self.state = state
+        self._on_change()
 
 
 def live_shards(supervisors: Sequence[ShardSupervisor]) -> dict[int, int]:
@@ -298,10 +299,14 @@ async def rebalance(
     exceeded = 0
     while True:
         await asyncio.sleep(REBALANCE_SECONDS)
-        owned, peers = [*live_shards(supervisors)], roster.peers
+        owned = list(live_shards(supervisors))
+        peers = roster.peers
         share = math.ceil(len(supervisors) / (len(peers) + 1))
         is_settled = sorted(chain(owned, *peers)) == list(range(len(supervisors)))
-        exceeded = exceeded + 1 if is_settled and len(owned) > share else 0
+        if is_settled and len(owned) > share:
+            exceeded += 1
+        else:
+            exceeded = 0
         if exceeded >= REBALANCE_CHECKS:
             exceeded = 0
             if await _can_subscribe_quickly(connection):

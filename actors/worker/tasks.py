@@ -28,10 +28,13 @@ async def sleep_unless_stopped(seconds: float, stop: asyncio.Event) -> None:
 
 async def run_unless_stopped(coroutine: Coroutine[Any, Any, T], stop: asyncio.Event) -> T | None:
     """Return the coroutine's result, or cancel it and return None if `stop` is set first."""
-    task, stopped = asyncio.ensure_future(coroutine), asyncio.ensure_future(stop.wait())
+    task = asyncio.ensure_future(coroutine)
+    stopped = asyncio.ensure_future(stop.wait())
     try:
         await asyncio.wait((task, stopped), return_when=asyncio.FIRST_COMPLETED)
-        return await task if task.done() else None
+        if not task.done():
+            return None
+        return await task
     finally:
         stopped.cancel()
         task.cancel()

@@ -56,17 +56,23 @@ class Ticker:
     def __init__(
         self, prefix: str, clock: Clock, threshold: int, last_tick: int | None, watermark: int
     ) -> None:
-        self._prefix, self._clock, self._threshold = prefix, clock, threshold
+        self._prefix = prefix
+        self._clock = clock
+        self._threshold = threshold
         self._count = 0
         self._in_flight: OrderedDict[bytes, int] = OrderedDict()
         """The send times of the ticks that have not returned, by body."""
-        self.confirmed = self.returned = 0
-        """The numbers of the last tick that was confirmed, and of the last that was processed."""
+        self.confirmed = 0
+        """The number of the last tick that was confirmed."""
+        self.returned = 0
+        """The number of the last tick that was processed."""
         now = clock.now()
         self._steps_followed = len(clock.steps)
         self._last_sent = now - TICK_INTERVAL
-        self._last_confirm = self._running_until = now
-        """When a tick was last confirmed, and when that tick was sent."""
+        self._last_confirm = now
+        """When a tick was last confirmed."""
+        self._running_until = now
+        """When that tick was sent. The next outage starts there."""
         self._outages: list[Outage] = []
         self._handed_over_at = now
         if last_tick is not None:
@@ -97,7 +103,8 @@ class Ticker:
         """Create a tick that is addressed directly to `queue`, and mark it as in flight."""
         self._count += 1
         body = f"{self._prefix}-{self._count}".encode()
-        self._in_flight[body] = self._last_sent = self.now()
+        self._last_sent = self.now()
+        self._in_flight[body] = self._last_sent
         if len(self._in_flight) > MAX_IN_FLIGHT:
             self._in_flight.popitem()  # Keep the oldest, which are the next to return.
         return Message("", queue, body, content_type="text/plain", kind=TICK_TYPE)
@@ -106,15 +113,20 @@ class Ticker:
         """Record that the broker has confirmed the latest tick."""
         now = self.now()
         self._check_gap(now)
-        self.confirmed, self._last_confirm = self._count, now
+        self.confirmed = self._count
+        self._last_confirm = now
         self._running_until = max(self._running_until, self._last_sent)
 
     def receive(self, delivery: Delivery) -> int | None:
         """Return when a tick was sent, or None if it is not one of those in flight."""
-        if (sent := self._in_flight.get(delivery.body)) is not None:
-            while self._in_flight.popitem(last=False)[0] != delivery.body:
-                continue
-            self.returned = int(delivery.body.rpartition(b"-")[2])
+        sent = self._in_flight.get(delivery.body)
+        if sent is None:
+            return None
+        # Forget the earlier ticks too. They are lost, or would take the shard back in time.
+        while delivery.body in self._in_flight:
+            self._in_flight.popitem(last=False)
+        _, _, number = delivery.body.rpartition(b"-")
+        self.returned = int(number)
         return sent
 
     def report_data_loss(self) -> None:
@@ -125,7 +137,8 @@ class Ticker:
         """Return the time, and the outages that the shard must apply before any delivery."""
         now = self.now()
         self._check_gap(now)
-        outages, self._outages = self._outages, []
+        outages = self._outages
+        self._outages = []
         return now, outages
 
     def _hand_over(self, last_tick: int, watermark: int, now: int) -> None:
@@ -134,10 +147,13 @@ class Ticker:
             last_tick -= watermark - now
         self._handed_over_at = last_tick
         if last_tick < now:
-            recovery = self._threshold if now - last_tick > self._threshold else 0
-            self._outages.append(Outage(last_tick, now + recovery, Impairment.HANDOVER))
+            end = now
+            if now - last_tick > self._threshold:
+                end += self._threshold  # The recovery time.
+            self._outages.append(Outage(last_tick, end, Impairment.HANDOVER))
 
     def _check_gap(self, now: int) -> None:
         if now - self._last_confirm > self._threshold:
             self._outages.append(Outage(self._running_until, now + self._threshold))
-            self._last_confirm = self._running_until = now
+            self._last_confirm = now
+            self._running_until = now

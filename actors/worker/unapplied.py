@@ -36,10 +36,14 @@ class DecisionMonitor:
         self._waiting: dict[SeatKey, tuple[int, Seat]] = {}
         """The decided seats, each with the time from which its engine should apply the decision."""
         for key, entry in restored.changes.seats.items():
-            if entry and (due := find_due_time(entry.value, restored)) is not None:
-                is_reported = restored.changes.last_tick - due >= ENGINE_TIMEOUT  # by a past owner
-                if not is_reported:
-                    self._waiting[key] = due, entry.value
+            if entry is None:
+                continue
+            due = find_due_time(entry.value, restored)
+            if due is None:
+                continue
+            is_reported = restored.changes.last_tick - due >= ENGINE_TIMEOUT  # By a past owner.
+            if not is_reported:
+                self._waiting[key] = due, entry.value
 
     def follow(self, result: Result) -> Iterator[Seat]:
         """Yield the seats whose turn a result closed in another way. Pass every result."""
@@ -47,7 +51,8 @@ class DecisionMonitor:
             if not isinstance(step, Outcome):
                 continue
             key = step.seat.table_id, step.seat.number
-            before, after = decided_at(step.before), decided_at(step.seat)
+            before = decided_at(step.before)
+            after = decided_at(step.seat)
             if before is not None and key in self._waiting:
                 due, seat = self._waiting[key]
                 data = step.cause.data if isinstance(step.cause, Event) else None
@@ -63,7 +68,7 @@ class DecisionMonitor:
     def expire(self, tick: int) -> Iterator[Seat]:
         """Yield the seats that are overdue at a tick, which follows any report in a backlog."""
         resumed = max((end for _, end in self._shard.outages), default=0)
-        for key, (due, seat) in [*self._waiting.items()]:
+        for key, (due, seat) in list(self._waiting.items()):
             if self._shard.is_paused(seat.table_id):
                 self._waiting[key] = max(due, tick), seat
             elif tick - max(due, resumed) >= ENGINE_TIMEOUT:
@@ -81,9 +86,11 @@ def find_due_time(seat: Seat, state: Record) -> int | None:
         seat: The seat.
         state: The committed state of its shard.
     """
-    due, recording = decided_at(seat), state.recordings.seats.get((seat.table_id, seat.number))
-    if due is None or recording is None or (timeline := recording.timeline) is None:
+    due = decided_at(seat)
+    recording = state.recordings.seats.get((seat.table_id, seat.number))
+    if due is None or recording is None or recording.timeline is None:
         return due
+    timeline = recording.timeline
     later = dropwhile(
         lambda entry: not (isinstance(entry, JsonEntry) and entry.kind == "decision"),
         timeline.entries,

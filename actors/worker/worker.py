@@ -147,7 +147,8 @@ class Worker:
 
     async def _serve(self, stop: asyncio.Event) -> None:
         while not stop.is_set():
-            connection, pause = None, 0.0
+            connection = None
+            pause = 0.0
             try:
                 connection = self._connection = await self._transport.connect()
                 self._log.info("connected", broker=connection.broker_version)
@@ -155,28 +156,34 @@ class Worker:
             except TopologyConflictError:
                 raise
             except (TransportError, StreamMissingError) as error:
-                self._unready_reason, self._last_error = str(error), error
+                self._unready_reason = str(error)
+                self._last_error = error
                 if connection is None:
                     self._layout = None
                 if stop.is_set() and connection is not None:
                     raise WorkerAbortedError(f"graceful shutdown failed: {error}") from None
-                pause = self._delay * random.uniform(0.5, 1.0)  # noqa: S311 - jitter
-                self._delay = min(
-                    max(MIN_RECONNECT_SECONDS, 2 * self._delay), MAX_RECONNECT_SECONDS
-                )
+                pause = self._back_off()
                 event = "connect_failed" if connection is None else "connection_lost"
                 self._log.warning(event, reason=str(error), retry_seconds=round(pause, 2))
             finally:
-                self.supervisors, self._connection = [], None
+                self.supervisors = []
+                self._connection = None
                 self._update_readiness()
                 if connection is not None:
                     await connection.close()
             if not stop.is_set():
                 await sleep_unless_stopped(pause, stop)
 
+    def _back_off(self) -> float:
+        """Return the seconds to wait before reconnecting, and double the next wait."""
+        pause = self._delay * random.uniform(0.5, 1.0)  # noqa: S311 - jitter
+        doubled = max(MIN_RECONNECT_SECONDS, 2 * self._delay)
+        self._delay = min(doubled, MAX_RECONNECT_SECONDS)
+        return pause
+
     async def _set_up(self, connection: Connection) -> Layout:
-        shards, audit = self._options.shards, self._options.audit
-        self._layout = await layout.find_or_create(connection, shards, audit)
+        options = self._options
+        self._layout = await layout.find_or_create(connection, options.shards, options.audit)
         return self._layout
 
     async def _resume(self, connection: Connection) -> tuple[Layout, bool]:
@@ -186,12 +193,15 @@ class Worker:
         """
         if self._layout is not None:
             queues = (*shared_topology().queues, *self._layout.queues().queues)
-            if all(await asyncio.gather(*(connection.queue_stats(each.name) for each in queues))):
+            lookups = [connection.queue_stats(queue.name) for queue in queues]
+            found = await asyncio.gather(*lookups)
+            if all(found):
                 return self._layout, True
         return await self._set_up(connection), False
 
     async def _supervise_shards(self, connection: Connection, stop: asyncio.Event) -> None:
-        options, roster = self._options, self._roster
+        options = self._options
+        roster = self._roster
         resumed = await run_unless_stopped(self._resume(connection), stop)
         if resumed is None:
             return  # No shard is owned yet, and the next worker completes the layout.
@@ -240,26 +250,31 @@ class Worker:
                         self._maintain_topology(connection, active_layout, is_assumed)
                     ),
                 ]
-                await asyncio.gather(
-                    *(tasks.create_task(supervisor.run(stop)) for supervisor in self.supervisors)
-                )
+                shards = [tasks.create_task(each.run(stop)) for each in self.supervisors]
+                await asyncio.gather(*shards)
                 for task in background:
                     task.cancel()
         except BaseExceptionGroup as errors:
             raise unwrap_group(errors, (TransportError, StreamMissingError)) from None
 
-    async def _maintain_topology(
-        self, connection: Connection, active: Layout, is_assumed: bool
-    ) -> None:
-        """Restore whatever is deleted from the broker, and fail readiness if that is impossible."""
-        while is_assumed:
+    async def _verify_layout(self, connection: Connection, assumed: Layout) -> None:
+        """Raise `ConnectionLostError`, which restarts every shard, if the layout has changed."""
+        while True:
             try:
-                if await self._set_up(connection) != active:
-                    raise ConnectionLostError("the shard layout has changed")
+                actual = await self._set_up(connection)
                 break
             except UnavailableError as error:
                 self._log.warning("topology_check_failed", reason=str(error))
                 await asyncio.sleep(TOPOLOGY_CHECK_SECONDS)
+        if actual != assumed:
+            raise ConnectionLostError("the shard layout has changed")
+
+    async def _maintain_topology(
+        self, connection: Connection, active: Layout, is_assumed: bool
+    ) -> None:
+        """Restore whatever is deleted from the broker, and fail readiness if that is impossible."""
+        if is_assumed:
+            await self._verify_layout(connection, active)
         for check in itertools.count():
             await asyncio.sleep(TOPOLOGY_CHECK_SECONDS)
             # An error here ends the leases: turns must not time out while events cannot arrive.
@@ -340,8 +355,9 @@ class Worker:
             return Readiness(self._since, "")
         problems = (supervisor.problem for supervisor in self.supervisors)
         unready = tuple(problem for problem in problems if problem is not None)
-        reason = self._unready_reason if self.is_blocked or not unready else _describe(unready)
-        return Readiness(self._since, reason, unready)
+        if unready and not self.is_blocked:
+            return Readiness(self._since, _describe(unready), unready)
+        return Readiness(self._since, self._unready_reason, unready)
 
     @property
     def is_connected(self) -> bool:
@@ -369,14 +385,17 @@ class Worker:
         is_settled = bool(self.supervisors) and not any(each.problem for each in self.supervisors)
         is_healthy = is_settled and not self.is_blocked and self._is_topology_intact
         if is_healthy and not (live_shards(self.supervisors) or any(self._roster.peers)):
-            is_healthy, self._unready_reason = False, "no worker has a live shard"
+            is_healthy = False
+            self._unready_reason = "no worker has a live shard"
         if is_healthy:
             was_ready = self.ready.is_set()
             self.ready.set()  # Before the log line, whose reader may look for the ready file.
             if not was_ready:
                 self._log.info("ready")
                 self._since = self._clock.now()
-            self._has_worked, self._unready_seconds, self._delay = True, 0, 0.0
+            self._has_worked = True
+            self._unready_seconds = 0
+            self._delay = 0.0
         elif self.ready.is_set():
             self.ready.clear()
             self._log.info("not_ready")
@@ -429,7 +448,8 @@ class Worker:
         raise WorkerAbortedError(f"graceful shutdown timed out after {STOP_SECONDS:g} s: {reason}")
 
     async def _fail_when_lost(self, connection: Connection) -> None:
-        raise ConnectionLostError(await asyncio.shield(connection.lost))
+        reason = await asyncio.shield(connection.lost)
+        raise ConnectionLostError(reason)
 
 
 async def _consume_probes(connection: Connection) -> None:
@@ -437,7 +457,8 @@ async def _consume_probes(connection: Connection) -> None:
     probes: asyncio.Queue[Delivery] = asyncio.Queue()
     consumer = await connection.consume(WORKERS, probes.put_nowait, prefetch=1)
     while True:
-        await consumer.acknowledge((await probes.get()).tag)
+        probe = await probes.get()
+        await consumer.acknowledge(probe.tag)
 
 
 def _describe(problems: tuple[UnreadyShard, ...]) -> str:
@@ -448,8 +469,10 @@ def _describe(problems: tuple[UnreadyShard, ...]) -> str:
     >>> _describe((inactive, UnreadyShard(5, OwnershipState.FAILING, 0, "timeout")))
     'shards not ready: 3 (inactive), 5 (failing: timeout)'
     """
-    shards = (
-        f"{problem.shard} ({problem.state}{f': {problem.error}' if problem.error else ''})"
-        for problem in problems
-    )
+    shards = []
+    for problem in problems:
+        if problem.error:
+            shards.append(f"{problem.shard} ({problem.state}: {problem.error})")
+        else:
+            shards.append(f"{problem.shard} ({problem.state})")
     return f"shards not ready: {', '.join(shards)}"

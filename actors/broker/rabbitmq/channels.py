@@ -262,11 +262,17 @@ class RabbitConsumer:
 def _to_properties(message: Message, user: str) -> Basic.Properties:
     """Return the AMQP properties. aiormq generates an id in place of a missing or oversized one."""
     id_fits = len((message.id or "").encode()) <= _MAX_ID_BYTES
+    expiration = None
+    if message.expires is not None:
+        expiration = str(round(message.expires * 1_000))
+    headers: FieldTable = dict(message.headers)
+    if message.bcc:
+        headers["BCC"] = list(message.bcc)
     return Basic.Properties(
         content_type=message.content_type,
         delivery_mode=_PERSISTENT,
-        expiration=None if message.expires is None else str(round(message.expires * 1_000)),
-        headers={**message.headers, "BCC": [*message.bcc]} if message.bcc else {**message.headers},
+        expiration=expiration,
+        headers=headers,
         message_id=message.id if id_fits else None,
         message_type=message.kind,
         user_id=user if ORIGINAL_PUBLISHER_HEADER in message.headers else message.user,

@@ -78,12 +78,14 @@ class RabbitTransport:
         """
         if problem := find_url_error(self.url):
             raise ConnectError(f"cannot connect: invalid broker URL: {problem}")
-        url, context = with_options(self.url, heartbeat=self.heartbeat), None
+        url = with_options(self.url, heartbeat=self.heartbeat)
+        context = None
         try:
             async with asyncio.timeout(self.timeout):
                 if urlsplit(url).scheme == "amqps":
                     context = await asyncio.to_thread(tls.create_context, url)
-                return RabbitConnection(await Session.open(url, self.name, context), self)
+                session = await Session.open(url, self.name, context)
+                return RabbitConnection(session, self)
         except (*errors.CONNECTION_ERRORS, ConnectionLostError, tls.TlsError) as error:
             raise errors.translate_connect_error(error, redact_url(self.url)) from error
 
@@ -144,11 +146,12 @@ class RabbitConnection:
 
     async def differences(self, topology: Topology) -> list[str]:
         entities: list[Exchange | Queue] = [*topology.exchanges, *topology.queues]
-        return [
-            f"{type(entity).__name__.lower()} '{entity.name}': {difference}"
-            for entity in entities
-            if (difference := await self._compare(entity))
-        ]
+        differences = []
+        for entity in entities:
+            if difference := await self._compare(entity):
+                kind = type(entity).__name__.lower()
+                differences.append(f"{kind} '{entity.name}': {difference}")
+        return differences
 
     async def queue_stats(self, queue: str) -> QueueStats | None:
         try:
@@ -247,13 +250,15 @@ class RabbitConnection:
         """Run a request on a channel of its own, because a rejected request closes its channel."""
 
         async def operation() -> T:
-            channel, self._idle_channel = self._idle_channel, None
+            channel = self._idle_channel
+            self._idle_channel = None
             if channel is None or channel.is_closed:
                 channel = await self._session.open_channel()
             try:
                 result = await request(channel)
                 # Workers make several requests a second, and a new channel costs two more.
-                self._idle_channel = self._idle_channel or channel
+                if self._idle_channel is None:
+                    self._idle_channel = channel
             except AMQPChannelError as error:
                 raise errors.translate_channel_error(error) from None
             finally:
@@ -300,11 +305,13 @@ class RabbitConnection:
 
 
 async def _bind(bindings: Sequence[Binding], channel: AbstractChannel) -> None:
+    if not bindings:
+        return
     # The reply to the last binding covers all of them, which saves hundreds of round trips.
-    for binding in bindings[:-1]:
+    *others, last = bindings
+    for binding in others:
         await channel.queue_bind(binding.queue, binding.exchange, binding.key, nowait=True)
-    for binding in bindings[-1:]:
-        await channel.queue_bind(binding.queue, binding.exchange, binding.key)
+    await channel.queue_bind(last.queue, last.exchange, last.key)
 
 
 def queue_arguments(queue: Queue, version: str) -> FieldTable:
@@ -322,14 +329,22 @@ def queue_arguments(queue: Queue, version: str) -> FieldTable:
     >>> queue_arguments(Queue("journal", kind="stream", max_bytes=10**9, max_days=365), "4.0.5")
     {'x-queue-type': 'stream', 'x-max-length-bytes': 1000000000, 'x-max-age': '365D'}
     """
-    arguments: FieldTable = {
-        "x-queue-type": None if queue.kind == "private" else queue.kind,
-        "x-delivery-limit": -1 if queue.kind == "quorum" and has_delivery_limit(version) else None,
-        "x-single-active-consumer": queue.single_active,
-        "x-max-length-bytes": queue.max_bytes,
-        "x-overflow": "reject-publish" if queue.kind != "stream" and queue.max_bytes else None,
-        "x-max-age": queue.kind == "stream" and queue.max_days and f"{queue.max_days}D",
-        "x-message-ttl": queue.kind != "stream" and queue.max_days and queue.max_days * 86_400_000,
-        "x-stream-max-segment-size-bytes": queue.segment_bytes,
-    }
-    return {name: value for name, value in arguments.items() if value}
+    arguments: FieldTable = {}
+    if queue.kind != "private":
+        arguments["x-queue-type"] = queue.kind
+    if queue.kind == "quorum" and has_delivery_limit(version):
+        arguments["x-delivery-limit"] = -1
+    if queue.single_active:
+        arguments["x-single-active-consumer"] = True
+    if queue.max_bytes:
+        arguments["x-max-length-bytes"] = queue.max_bytes
+        if queue.kind != "stream":
+            arguments["x-overflow"] = "reject-publish"
+    if queue.max_days:
+        if queue.kind == "stream":
+            arguments["x-max-age"] = f"{queue.max_days}D"
+        else:
+            arguments["x-message-ttl"] = queue.max_days * 86_400_000
+    if queue.segment_bytes:
+        arguments["x-stream-max-segment-size-bytes"] = queue.segment_bytes
+    return arguments

@@ -86,7 +86,8 @@ def describe(error: BaseException | None) -> str:
     """Return the reason why a connection or channel closed."""
     if isinstance(error, asyncio.CancelledError):
         return "missed heartbeats from the broker"
-    detail = [part for part in error.args if isinstance(part, str)] if error else []
+    arguments = error.args if error else ()
+    detail = [part for part in arguments if isinstance(part, str)]
     if detail == ["INTERNAL_ERROR"]:
         return "INTERNAL_ERROR in the broker; see its log for the cause"
     return " ".join(detail) or "the connection closed unexpectedly"
@@ -97,8 +98,10 @@ def _describe_tls_error(error: ssl.SSLError) -> str:
     detail = getattr(error, "verify_message", None) or error.reason or describe(error)
     hint = next((hint for pattern, hint in _TLS_HINTS.items() if re.search(pattern, detail)), None)
     if isinstance(error, ssl.SSLCertVerificationError):
-        advice = f"; {hint}" if hint else ""
-        return f"TLS: the broker's certificate failed verification: {detail.rstrip('.')}{advice}"
+        message = f"TLS: the broker's certificate failed verification: {detail.rstrip('.')}"
+        if hint:
+            message += f"; {hint}"
+        return message
     return f"TLS failed: {hint or 'check that the port uses TLS'} ({detail})"
 
 
@@ -111,8 +114,9 @@ def _diagnose(error: BaseException) -> tuple[type[ConnectError], str]:
     for cause in (error, error.__cause__):
         if isinstance(cause, ssl.SSLError):
             # A proxy in front of a stopped broker ends the handshake without an alert.
-            is_cut_off = isinstance(cause, ssl.SSLEOFError | ssl.SSLZeroReturnError)
-            return ConnectError if is_cut_off else LoginError, _describe_tls_error(cause)
+            if isinstance(cause, ssl.SSLEOFError | ssl.SSLZeroReturnError):
+                return ConnectError, _describe_tls_error(cause)
+            return LoginError, _describe_tls_error(cause)
         for caught, kind, message in _CAUSES:
             if isinstance(cause, caught):
                 return kind, message.format(describe(cause))
@@ -136,13 +140,12 @@ def translate_subscribe_error(error: amqp.ChannelPreconditionFailed, queue: str)
 
 def translate_channel_error(error: amqp.AMQPError) -> TransportError:
     """Return the transport error for a request that the broker rejected."""
+    reason = describe(error)
     # RabbitMQ also replies 404 for a queue that exists but is unavailable, as during start-up.
-    if isinstance(error, amqp.ChannelNotFoundEntity) and describe(error).startswith(
-        "NOT_FOUND - no "
-    ):
-        return NotFoundError(describe(error))
+    if isinstance(error, amqp.ChannelNotFoundEntity) and reason.startswith("NOT_FOUND - no "):
+        return NotFoundError(reason)
     if isinstance(error, amqp.ChannelPreconditionFailed | amqp.ChannelLockedResource):
-        return TopologyConflictError(describe(error))
+        return TopologyConflictError(reason)
     if isinstance(error, amqp.ChannelAccessRefused):
-        return TransportError(f"{describe(error)}; the user lacks a permission")
-    return TransportError(describe(error))
+        return TransportError(f"{reason}; the user lacks a permission")
+    return TransportError(reason)

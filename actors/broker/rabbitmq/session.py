@@ -95,7 +95,8 @@ class Session:
             logging.getLogger(library).addHandler(_NULL_HANDLER)
         # Not a RobustConnection: reconnecting silently would hide the loss of a shard.
         connection = aio_pika.Connection(URL(url), client_properties={"connection_name": name})
-        factory = connection.kwargs["transport_factory"] = _SocketFactory(tls)
+        factory = _SocketFactory(tls)
+        connection.kwargs["transport_factory"] = factory
         try:
             await connection.connect()
         except BaseException:
@@ -234,4 +235,6 @@ class Session:
 
 
 def _error_of(future: asyncio.Future[Any]) -> BaseException | None:
-    return asyncio.CancelledError() if future.cancelled() else future.exception()
+    if future.cancelled():
+        return asyncio.CancelledError()
+    return future.exception()

@@ -68,7 +68,8 @@ class FencingFilter:
     def feed(self, delivery: Delivery) -> list[CommittedRecord]:
         """Process the next message and return the records that it proves committed."""
         if delivery.kind == MARKER:
-            self._since = self._since or 0
+            if self._since is None:
+                self._since = 0
             self._start_epoch(delivery.offset or 0, 1)
             self._known_committed = True
             return []
@@ -89,8 +90,10 @@ class FencingFilter:
         return self._add_part(header, delivery)
 
     def _start_epoch(self, epoch: int, number: int) -> None:
-        self._epoch, self._next = epoch, number
-        self._parts, self._held_back = [], []
+        self._epoch = epoch
+        self._next = number
+        self._parts = []
+        self._held_back = []
 
     def _add_part(self, header: PartHeader, delivery: Delivery) -> list[CommittedRecord]:
         if header.part == len(self._parts):  # Otherwise reading began within this record.
@@ -99,9 +102,10 @@ class FencingFilter:
             if self._parts and header.part == len(self._parts) - 1:
                 self._held_back.append(_assemble(header, self._parts))
             self._parts = []
-        committed: list[CommittedRecord] = []
-        if self._known_committed:
-            committed, self._held_back = self._held_back, []
+        if not self._known_committed:
+            return []
+        committed = self._held_back
+        self._held_back = []
         return committed
 
 
@@ -140,7 +144,8 @@ async def find_last_record(
     window = FIRST_WINDOW
     while True:
         since = max(0, until - window)
-        fence, last = FencingFilter(), None
+        fence = FencingFilter()
+        last = None
         async with _read_range(connection, stream, since, until, tail) as deliveries:
             async for delivery in deliveries:
                 for record in fence.feed(delivery):
@@ -229,7 +234,8 @@ async def _restore(
         async with _read_range(connection, stream, since, last.first, tail) as deliveries:
             oldest = None
             async for delivery in deliveries:
-                oldest = delivery.offset if oldest is None else oldest
+                if oldest is None:
+                    oldest = delivery.offset
                 for record in fence.feed(delivery):
                     builder.merge(record.first, records.parse(record.body))
         if oldest != since:
@@ -269,16 +275,19 @@ class _StateBuilder:
         for table in data["removed_tables"]:
             self._tables.pop(table, None)
         self.policies.update(data["policies"])
+
         outbox = [records.load_outbox_entry(entry) for entry in data["outbox"]]
         self._outbox.extend(outbox)
         while self._outbox and self._outbox[0].number <= data["sent_through"]:
             self._outbox.popleft()
+
         if data["all_keys"]:
             self._dedup_keys = []
         if data["all_keys"] or self._metadata:  # Changes before the first full copy are obsolete.
             snapshots.merge_metadata(self._metadata, data["metadata"])
         self._dedup_keys += data["dedup_keys"]
         del self._dedup_keys[: -data["dedup_window"]]
+
         self.checkpoint.register(
             offset,
             [*seats, *tables],
@@ -292,7 +301,8 @@ class _StateBuilder:
     async def build(self, policies: dict[str, Policy]) -> Record:
         """Decode the merged state, periodically yielding to the event loop."""
         last = self._last
-        seats, recordings = {}, {}
+        seats = {}
+        recordings = {}
         for count, (key, seat) in enumerate(self._seats.items(), 1):
             seats[key] = snapshots.load_seat(seat, policies)
             if recording := records.load_recording(seat, policies):

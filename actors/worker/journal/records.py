@@ -34,7 +34,13 @@ VERSION = 11
 MAX_PART_BYTES = MAX_MESSAGE_BYTES
 RECORD = "seatwarden.record"
 MARKER = "seatwarden.marker"
-EPOCH, NUMBER, PART_INDEX, MORE = "epoch", "number", "part", "more"
+
+# The headers of a record part.
+EPOCH = "epoch"
+NUMBER = "number"
+PART_INDEX = "part"
+MORE = "more"
+
 MAX_EXPANDED_BYTES = 64 << 20
 """The limit on decompression. A larger record is stored uncompressed."""
 MIN_REWRITTEN_ENTRIES = 32
@@ -132,7 +138,8 @@ class Checkpoint:
         self._rewrites_due += max(1, rate, len(changed) / CHANGES_PER_REWRITE)
         if self._rewrites_due < MIN_REWRITTEN_ENTRIES:
             return []
-        count, self._rewrites_due = int(self._rewrites_due), 0
+        count = int(self._rewrites_due)
+        self._rewrites_due = 0
         first = islice(self._entries, count + len(changed))
         return [entry for entry in first if entry not in changed][:count]
 
@@ -140,12 +147,18 @@ class Checkpoint:
         self, writing: Collection[Key], sent_through: int, *, all_keys: bool
     ) -> int | None:
         """Return the oldest offset needed after the next record, or None if none is needed."""
-        offsets = (
-            next((offset for entry, offset in self._entries.items() if entry not in writing), None),
-            next((offset for last, offset in self._unconfirmed if last > sent_through), None),
-            None if all_keys else self._all_keys_offset,
-        )
-        return min((offset for offset in offsets if offset is not None), default=None)
+        needed = []
+        for entry, offset in self._entries.items():
+            if entry not in writing:
+                needed.append(offset)
+                break
+        for last_message, offset in self._unconfirmed:
+            if last_message > sent_through:
+                needed.append(offset)
+                break
+        if not all_keys and self._all_keys_offset is not None:
+            needed.append(self._all_keys_offset)
+        return min(needed, default=None)
 
     def register(
         self,
@@ -169,13 +182,15 @@ class Checkpoint:
             self._unconfirmed.popleft()
         self._records_since_all_keys += 1
         if all_keys:
-            self._all_keys_offset, self._records_since_all_keys = offset, 0
+            self._all_keys_offset = offset
+            self._records_since_all_keys = 0
 
 
 def policies_in_use(record: Record) -> dict[str, Policy]:
     """Return the policies of a record's turns, by digest."""
     seats = [entry.value for entry in record.changes.seats.values() if entry]
-    seats += (shadow.seat for item in record.recordings.seats.values() for shadow in item.shadows)
+    for recording in record.recordings.seats.values():
+        seats += [shadow.seat for shadow in recording.shadows]
     return {seat.turn.policy.digest: seat.turn.policy for seat in seats if seat.turn}
 
 
@@ -194,7 +209,8 @@ def encode(
         previous: The preceding record's changes, whose metadata is not repeated. If None, the
             record must hold all deduplication keys, and `policies` all that the shard uses.
     """
-    snapshot, recordings = record.changes, record.recordings
+    snapshot = record.changes
+    recordings = record.recordings
     data = {  # In the order of `_FIELDS`.
         "version": VERSION,
         "restore_offset": restore_offset,
@@ -225,8 +241,10 @@ def encode(
         "attempts": record.attempts,
         "unfinished_tick": record.unfinished_tick,
     }
-    body = msgspec.json.encode([*data.values()], enc_hook=dump_model)
-    return body if len(body) > MAX_EXPANDED_BYTES else zstandard.compress(body, level=1)
+    body = msgspec.json.encode(list(data.values()), enc_hook=dump_model)
+    if len(body) > MAX_EXPANDED_BYTES:
+        return body
+    return zstandard.compress(body, level=1)
 
 
 def to_messages(stream: str, body: bytes, epoch: int, number: int) -> Iterator[Message]:
@@ -243,10 +261,10 @@ def read_header(delivery: Delivery) -> PartHeader | None:
     if delivery.kind != RECORD:
         return None
     values = [delivery.headers.get(name) for name in (EPOCH, NUMBER, PART_INDEX, MORE)]
-    epoch, number, part, more = (value if isinstance(value, int) else -1 for value in values)
-    return (
-        None if -1 in (epoch, number, part, more) else PartHeader(epoch, number, part, bool(more))
-    )
+    match values:
+        case [int(epoch), int(number), int(part), int(more)] if -1 not in values:
+            return PartHeader(epoch, number, part, bool(more))
+    return None
 
 
 def parse(body: bytes) -> dict[str, Any]:
@@ -265,7 +283,8 @@ def parse(body: bytes) -> dict[str, Any]:
         raise SnapshotError(f"a record is corrupt: {error}") from None
     if not isinstance(values, list) or not values:
         raise SnapshotError("a record is not a JSON array that starts with a version")
-    if (version := values[0]) != VERSION:
+    version = values[0]
+    if version != VERSION:
         raise SnapshotError(
             f"a record of version {version!r} is not supported (expected {VERSION})"
         )
@@ -277,13 +296,18 @@ def parse(body: bytes) -> dict[str, Any]:
 
 def load_owner(values: list[Any] | None) -> Owner | None:
     """Decode a record's `owner`."""
-    return Owner(*values[: len(Owner._fields)]) if values else None
+    if not values:
+        return None
+    known = values[: len(Owner._fields)]  # A later release may have added more.
+    return Owner(*known)
 
 
 def load_recording(seat: list[Any], policies: Mapping[str, Policy]) -> turns.SeatRecording | None:
     """Decode the unfinished audit records in one entry of a record's `seats`."""
     _, _, recording, *_ = seat
-    return turns.load(recording, policies) if recording else None
+    if not recording:
+        return None
+    return turns.load(recording, policies)
 
 
 def load_hands(tables: Mapping[str, list[Any]]) -> dict[str, DiscardHand]:

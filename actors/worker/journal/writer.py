@@ -164,7 +164,9 @@ class Journal:
         reading = asyncio.create_task(self._read_tail())
         try:
             until = await self._start_epoch()
-            tail = await reading if expected is not None and expected < until else []
+            tail = []
+            if expected is not None and expected < until:
+                tail = await reading
             restored = await self._restore(until, policies, tail)
         except streams.StreamTimeoutError as error:
             raise LeaseLostError(LeaseLossReason.BROKER_TIMEOUT, str(error)) from None
@@ -180,11 +182,11 @@ class Journal:
 
     async def _start_epoch(self) -> int:
         """Write the marker, and return its offset when it has been read back."""
-        await self._wait_for(self._spawn(self._subscribe()), ELECTION_SECONDS)
-        marker = Message(
-            "", self._stream, json.dumps({"nonce": self._nonce}).encode(),
-            "application/json", MARKER, {"nonce": self._nonce},
-        )  # fmt: skip
+        subscribing = self._spawn(self._subscribe())
+        await self._wait_for(subscribing, ELECTION_SECONDS)
+        headers = {"nonce": self._nonce}
+        body = json.dumps(headers).encode()
+        marker = Message("", self._stream, body, "application/json", MARKER, headers)
         return await self._write([marker], self._opened)
 
     async def _subscribe(self) -> None:
@@ -207,7 +209,8 @@ class Journal:
                 async for delivery in read:
                     if delivery.kind == MARKER and delivery.headers.get("nonce") == self._nonce:
                         return tail
-                    if (size := size + len(delivery.body)) > MAX_TAIL_BYTES:
+                    size += len(delivery.body)
+                    if size > MAX_TAIL_BYTES:
                         break
                     tail.append(delivery)
         return []
@@ -239,30 +242,42 @@ class Journal:
         entries = _entries(record.changes)
         since = checkpoint.restore_offset(entries, record.sent_through, all_keys=all_keys)
         in_use = records.policies_in_use(record)
+
         if all_keys:
             record = replace(record, dedup_keys=tuple(self._dedup_keys))
-            body = records.encode(record, since, self._retain_policies(since) | in_use)
+            retained = self._retain_policies(since)
+            body = records.encode(record, since, retained | in_use)
         else:
             new = {digest: in_use[digest] for digest in in_use if digest not in self._policies}
             body = records.encode(record, since, new, self._previous)
-        assert self.epoch is not None  # noqa: S101 - set by _start_epoch
-        parts = [*records.to_messages(self._stream, body, self.epoch, self._number + 1)]
-        self._number += len(parts)
-        read_back: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-        self._pending = _PendingCommit(self._number - len(parts) + 1, self._number, read_back)
-        await self._write(parts, read_back)
+        await self._write_record(body)
+
         self._previous = record.changes
         self.restore_offset = self._record_offset if since is None else since
         for digest, policy in in_use.items():
             self._policies[digest] = policy, self._record_offset
         removed = [key for key, entry in entries.items() if entry is None]
+        last_message = record.outbox[-1].number if record.outbox else 0
         checkpoint.register(
-            self._record_offset, entries, removed,
-            record.outbox[-1].number if record.outbox else 0, record.sent_through,
+            self._record_offset,
+            entries,
+            removed,
+            last_message,
+            record.sent_through,
             all_keys=all_keys,
-        )  # fmt: skip
+        )
         await self._acknowledge_reads()
         return len(body)
+
+    async def _write_record(self, body: bytes) -> None:
+        """Send an encoded record in parts, and wait until the last has been read back."""
+        assert self.epoch is not None  # noqa: S101 - set by _start_epoch
+        first = self._number + 1
+        parts = list(records.to_messages(self._stream, body, self.epoch, first))
+        self._number += len(parts)
+        read_back: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+        self._pending = _PendingCommit(first, self._number, read_back)
+        await self._write(parts, read_back)
 
     def _retain_policies(self, since: int | None) -> dict[str, Policy]:
         """Forget the policies that no record from offset `since` uses, and return the others."""
@@ -334,8 +349,8 @@ class Journal:
 
     async def _write(self, messages: list[Message], read_back: asyncio.Future[int]) -> int:
         """Send messages and wait for `read_back`. The timeout starts at the last one's confirm."""
-        *_, last = map(self._send, messages)
-        await self._wait([last, read_back], ELECTION_SECONDS)
+        confirms = [self._send(message) for message in messages]
+        await self._wait([confirms[-1], read_back], ELECTION_SECONDS)
         return await self._wait_for(read_back, self._timeout)
 
     async def _wait_for(self, future: asyncio.Future[T], seconds: float) -> T:
@@ -376,6 +391,8 @@ async def is_readable(connection: Connection, stream: str) -> bool:
     try:
         until = await streams.find_end_offset(connection, stream)
         last = await reader.find_last_record(connection, stream, until)
-        return last is None or bool(records.parse(last.body))
+        if last is not None:
+            records.parse(last.body)
     except (SnapshotError, streams.StreamMissingError, UnavailableError):
         return False
+    return True

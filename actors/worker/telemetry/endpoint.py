@@ -31,8 +31,11 @@ def parse_address(text: str) -> tuple[str, int]:
     host, _, port = text.rpartition(":")
     is_number = port.isascii() and port.isdecimal() and int(port) <= MAX_PORT
     in_brackets = host.startswith("[") and host.endswith("]")
-    host = host[1:-1] if in_brackets else host
-    if not is_number or not host or (":" in host) != in_brackets or set(host) & set("/@[] "):
+    if in_brackets:
+        host = host[1:-1]
+    is_ipv6 = ":" in host
+    is_host = bool(host) and set(host).isdisjoint("/@[] ")
+    if not is_number or not is_host or is_ipv6 != in_brackets:
         raise ValueError(
             "must be host:port, such as 127.0.0.1:8641, [::1]:8641 or 0.0.0.0:8641 (all interfaces)"
         )
@@ -49,6 +52,7 @@ def listen(host: str, port: int, setting: str = "SEATWARDEN_HEALTH") -> socket.s
     try:
         return socket.create_server((host, port), family=family, backlog=BACKLOG)
     except OSError as error:
-        in_use = error.errno == errno.EADDRINUSE
-        reason = "the port is already in use" if in_use else error.strerror or str(error)
+        reason = error.strerror or str(error)
+        if error.errno == errno.EADDRINUSE:
+            reason = "the port is already in use"
         raise ListenError(f"{setting}: cannot listen on {host}:{port}: {reason}") from error

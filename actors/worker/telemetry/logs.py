@@ -42,17 +42,15 @@ def create_logger(
         log_format: `auto` selects `console` on a terminal and `json` otherwise.
         level: The minimum level, such as `info`.
     """
-    is_console = sys.stderr.isatty() if log_format == "auto" else log_format == "console"
-    renderers: list[Processor] = (
-        [
-            _escape_values,
-            structlog.dev.ConsoleRenderer(
-                colors=sys.stderr.isatty(), exception_formatter=_plain_traceback
-            ),
-        ]
-        if is_console
-        else [_TRACEBACKS, structlog.processors.JSONRenderer()]
-    )
+    is_terminal = sys.stderr.isatty()
+    renderers: list[Processor]
+    if log_format == "console" or (log_format == "auto" and is_terminal):
+        console = structlog.dev.ConsoleRenderer(
+            colors=is_terminal, exception_formatter=_plain_traceback
+        )
+        renderers = [_escape_values, console]
+    else:
+        renderers = [_TRACEBACKS, structlog.processors.JSONRenderer()]
     return cast(
         "FilteringBoundLogger",
         structlog.wrap_logger(
@@ -83,8 +81,12 @@ def _escape_values(_log: WrappedLogger, _method: str, event: EventDict) -> Event
     The console renderer itself prints strings without spaces verbatim.
     """
     for name, value in event.items():
-        if isinstance(value, str) and not value.isprintable():
-            event[name] = escape_unprintable(value) if name == "event" else _Verbatim(repr(value))
+        if not isinstance(value, str) or value.isprintable():
+            continue
+        if name == "event":
+            event[name] = escape_unprintable(value)
+        else:
+            event[name] = _Verbatim(repr(value))
     return event
 
 
