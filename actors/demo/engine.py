@@ -10,7 +10,7 @@ from collections.abc import Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from itertools import accumulate, count, pairwise
-from typing import Any
+from typing import Any, NamedTuple
 
 from actors.demo import script
 from actors.demo.events import InputEvent, Player, game_fields, seat_players, snapshot_table
@@ -57,6 +57,13 @@ class _OpenTurn:
     """When each phase begins and ends."""
     plan: Plan
     is_closed: bool = False
+
+
+class _ScheduledStep(NamedTuple):
+    arrival: int
+    turn: _OpenTurn
+    step: Step | None
+    """None for the start of the turn."""
 
 
 class Table:
@@ -108,9 +115,9 @@ class Table:
         """Connect all players for the first hand, and most disconnected ones for later hands."""
         self._pause()
         for player in players:
-            if not player.sessions and (
-                is_first or self._rng.random() < _RECONNECT_BEFORE_HAND_PROBABILITY
-            ):
+            if player.sessions:
+                continue
+            if is_first or self._rng.random() < _RECONNECT_BEFORE_HAND_PROBABILITY:
                 self._now += _EVENT_SPACING
                 yield self._connect(player)
 
@@ -119,32 +126,45 @@ class Table:
     def _play_turns(self, turns: Sequence[Turn]) -> TableRun:
         """Play one betting turn, or all discards at once: first the steps, then the decisions."""
         self._pause()
-        start = self._now + (_BEFORE_DISCARD if isinstance(turns[0], DiscardTurn) else 0)
+        start = self._now
+        if isinstance(turns[0], DiscardTurn):
+            start += _BEFORE_DISCARD
         open_turns = [self._plan_turn(turn, start) for turn in turns]
-        steps = [(start, current, None) for current in open_turns] + [
-            (self._pick_arrival_time(step, current), current, step)
-            for current in open_turns
-            for step in current.plan.steps
-        ]
-        for arrival, current, step in sorted(steps, key=lambda entry: entry[0]):
+
+        for arrival, current, step in self._schedule(open_turns, start):
             self._now = arrival
-            yield from self._perform(step, current) if step else [self._start_turn(current)]
+            if step is None:
+                yield self._start_turn(current)
+            else:
+                yield from self._perform(step, current)
+
         for current in open_turns:
             if not current.is_closed:
-                yield self._close(current, (yield self._wait_for_decision(current)))
+                decision = yield self._wait_for_decision(current)
+                yield self._close(current, decision)
+
         for current in open_turns:
-            if (
-                not current.player.sessions
-                and self._rng.random() < _RECONNECT_AFTER_TURN_PROBABILITY
-            ):
+            is_away = not current.player.sessions
+            if is_away and self._rng.random() < _RECONNECT_AFTER_TURN_PROBABILITY:
                 self._pause()
                 yield self._connect(current.player)
+
+    def _schedule(self, open_turns: Sequence[_OpenTurn], start: int) -> list[_ScheduledStep]:
+        """Return the turns' starts and their players' steps, in order of arrival."""
+        schedule = [_ScheduledStep(start, current, None) for current in open_turns]
+        for current in open_turns:
+            for step in current.plan.steps:
+                arrival = self._pick_arrival_time(step, current)
+                schedule.append(_ScheduledStep(arrival, current, step))
+        return sorted(schedule, key=lambda scheduled: scheduled.arrival)
 
     def _plan_turn(self, turn: Turn, start: int) -> _OpenTurn:
         self._turn_count += 1
         player = self._players[self._game.record.seats[turn.player]]
         conditions = {"connected" if player.sessions else "disconnected"}
-        seconds, bank, grace = self._timing.discard, 0.0, 0
+        seconds = self._timing.discard
+        bank = 0.0
+        grace = 0
         if isinstance(turn, BettingTurn):
             seconds = self._rng.choice(self._timing.turn)
             bank = self._rng.choice(self._timing.bank)
@@ -156,16 +176,24 @@ class Table:
                 )
             if bank:
                 conditions.add("bank")
-        conditions.add("betting" if isinstance(turn, BettingTurn) else "discard")
-        lengths = (_BEFORE_DISCARD, *map(from_seconds, (seconds, bank)), self._policy.buffer, grace)
+            conditions.add("betting")
+        else:
+            conditions.add("discard")
+
+        lengths = (
+            _BEFORE_DISCARD,
+            from_seconds(seconds),
+            from_seconds(bank),
+            self._policy.buffer,
+            grace,
+        )
         bounds = accumulate(lengths, initial=start - _BEFORE_DISCARD)
         phases = dict(zip(Phase, pairwise(bounds), strict=True))
         plan = script.choose_plan(
             frozenset(conditions), self._rng, exclude_uneventful=self._deal.only_turn is not None
         )
-        return _OpenTurn(
-            turn, f"{self._hand_id}-{self._turn_count}", player, seconds, bank, phases, plan
-        )
+        turn_id = f"{self._hand_id}-{self._turn_count}"
+        return _OpenTurn(turn, turn_id, player, seconds, bank, phases, plan)
 
     def _start_turn(self, current: _OpenTurn) -> InputEvent:
         data = {
@@ -177,9 +205,10 @@ class Table:
             "policy": self._policy.name,
             "connected": bool(current.player.sessions),
             "turn_seconds": current.seconds,
-            **({"time_bank_seconds": current.bank} if current.bank else {}),
-            **game_fields(current.turn),
         }
+        if current.bank:
+            data["time_bank_seconds"] = current.bank
+        data |= game_fields(current.turn)
         return self._event(Trigger.TURN_STARTED, data, current.player.seat)
 
     def _wait_for_decision(self, current: _OpenTurn) -> DecisionWait:
@@ -236,10 +265,12 @@ class Table:
                 yield from self._restart_gateway(player)
 
     def _choose_card(self, step: Step, current: _OpenTurn) -> dict[str, Any]:
-        cards = current.turn.cards if isinstance(current.turn, DiscardTurn) else ()
-        card = self._rng.choice(cards) if step.action is Action.CHOOSE else None
-        turn = {} if step.phase is Phase.BEFORE else {"turn_id": current.turn_id}
-        return {"hand_id": self._hand_id, "card": card, **turn}
+        choice = {"hand_id": self._hand_id, "card": None}
+        if step.action is Action.CHOOSE and isinstance(current.turn, DiscardTurn):
+            choice["card"] = self._rng.choice(current.turn.cards)
+        if step.phase is not Phase.BEFORE:
+            choice["turn_id"] = current.turn_id
+        return choice
 
     def _restart_gateway(self, player: Player) -> Iterator[InputEvent]:
         """Restart the player's gateway. Its other players reconnect immediately."""
@@ -272,7 +303,8 @@ class Table:
     def _disconnect(self, player: Player, last_seen: int) -> InputEvent:
         """Close the player's oldest session."""
         reason = "ping-timeout" if last_seen < self._now else "closed"
-        data = {"player_id": player.id, "session_id": player.sessions.pop(0), "reason": reason}
+        session_id = player.sessions.pop(0)
+        data = {"player_id": player.id, "session_id": session_id, "reason": reason}
         trigger = Trigger.PLAYER_DISCONNECTED
         return self._event(trigger, data, player.seat, player.gateway, last_seen)
 
@@ -285,10 +317,16 @@ class Table:
         timestamp: int | None = None,
     ) -> InputEvent:
         """Return an event that arrives now. By default that is also its `time`."""
-        id_, time = f"{self.id}-{next(self._ids)}", timestamp or self._now
-        address = self.id if seat is None else f"{self.id}/{seat}"
-        subject = None if trigger is Trigger.GATEWAY_RESET else address
-        event = to_cloudevent(full_type(trigger), id_, time, subject, data) | {"source": source}
+        id_ = f"{self.id}-{next(self._ids)}"
+        time = timestamp or self._now
+        if trigger is Trigger.GATEWAY_RESET:
+            subject = None
+        elif seat is None:
+            subject = self.id
+        else:
+            subject = f"{self.id}/{seat}"
+        event = to_cloudevent(full_type(trigger), id_, time, subject, data)
+        event["source"] = source
         table = snapshot_table(self.id, self._game, self._players)
         return InputEvent(trigger, self.id, time, self._now, event, table)
 
@@ -362,7 +400,8 @@ class Engine:
 def run_in_virtual_time(engine: Engine, shard: Shard) -> Iterator[InputEvent | Output]:
     """Run the engine against a shard in virtual time, yielding inputs and outputs in order."""
     while True:
-        due, at = shard.deadlines.next(), engine.next_time()
+        due = shard.deadlines.next()
+        at = engine.next_time()
         if due is not None and (at is None or due[0] < at):
             outputs = shard.fire(due[0] + 1).outputs
         elif at is not None:

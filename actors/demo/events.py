@@ -107,7 +107,9 @@ class Heartbeats:
 
     def before(self, event: InputEvent) -> Iterator[Message]:
         """Yield the heartbeats and resets to publish ahead of an event."""
-        due, source, at = self._due[event.table_id], event.cloud_event["source"], event.arrival
+        due = self._due[event.table_id]
+        source = event.cloud_event["source"]
+        at = event.arrival
         if event.trigger is Trigger.TABLE_CLOSED:
             for gateway in self._due.pop(event.table_id):  # The service then soon forgets them.
                 yield _broadcast(Trigger.GATEWAY_HEARTBEAT, gateway, at - 1, {"ttl_seconds": 30})
@@ -117,7 +119,8 @@ class Heartbeats:
         is_reset = event.trigger is Trigger.GATEWAY_RESET
         if is_reset or (event.trigger is Trigger.PLAYER_CONNECTED and source not in due):
             due[source] = at
-        for gateway in [gateway for gateway in due if due[gateway] <= at]:
+        overdue = [gateway for gateway in due if due[gateway] <= at]
+        for gateway in overdue:
             due[gateway] = at if is_reset else at + HEARTBEAT_INTERVAL
             yield _broadcast(
                 Trigger.GATEWAY_HEARTBEAT, gateway, at - 1, {"ttl_seconds": TTL_SECONDS}
@@ -125,9 +128,8 @@ class Heartbeats:
 
 
 def _broadcast(trigger: Trigger, source: str, at: int, data: dict[str, Any]) -> Message:
-    event = to_cloudevent(full_type(trigger), f"{trigger}-{at}", at, None, data) | {
-        "source": source
-    }
+    event = to_cloudevent(full_type(trigger), f"{trigger}-{at}", at, None, data)
+    event["source"] = source
     return Message(GATEWAY_EVENTS, BROADCAST_KEY, json.dumps(event).encode())
 
 
@@ -135,8 +137,13 @@ def snapshot_table(table_id: str, game: Game, players: Mapping[int, Player]) -> 
     """Return the present state of a table, given its players by seat number."""
     seats = {}
     for index, seat in enumerate(game.record.seats):
-        presence = "connected" if players[seat].sessions else "disconnected"
-        seats[seat] = players[seat].name, presence if game.is_in_hand(index) else "folded"
+        if not game.is_in_hand(index):
+            status = "folded"
+        elif players[seat].sessions:
+            status = "connected"
+        else:
+            status = "disconnected"
+        seats[seat] = players[seat].name, status
     pot = f"{sum(game.pots) / game.big_blind:.1f}"
     return TableSnapshot(
         table_id, game.record.name, game.record.variant, game.street, game.board, pot, seats
@@ -147,15 +154,17 @@ def game_fields(turn: Turn) -> dict[str, Any]:
     """Return the game fields of `turn.started`, with amounts as decimal strings."""
     if not isinstance(turn, BettingTurn):
         return {"kind": "discard", "street": turn.street, "cards": list(turn.cards)}
-    return {
+    fields = {
         "kind": "betting",
         "street": turn.street,
         "to_call": f"{turn.to_call:f}",
         "contributed": f"{turn.contributed:f}",
         "pots": [f"{pot:f}" for pot in turn.pots],
         "big_blind": f"{turn.big_blind:f}",
-        **({} if turn.stack is None else {"stack": f"{turn.stack:f}"}),
     }
+    if turn.stack is not None:
+        fields["stack"] = f"{turn.stack:f}"
+    return fields
 
 
 def event_name(event: Mapping[str, Any]) -> str:

@@ -19,7 +19,8 @@ from typing import cast
 
 from actors.demo.hand_history import CRAZY_PINEAPPLE, RecordedHand, nominal_big_blind
 
-FLOP, TURN = 1, 2
+FLOP = 1
+TURN = 2
 _BOARD_STREETS = ("preflop", "flop", "turn", "river")
 _DRAW_STREETS = ("predraw", "draw-1", "draw-2", "draw-3")
 _UNKNOWN = "??"
@@ -131,7 +132,8 @@ class Game:
         highest = Decimal(max(state.bets))
         if state.street_index == 0:
             highest = max(highest, self._highest_post)
-        return min(Decimal(state.stacks[player]), max(Decimal(0), highest - state.bets[player]))
+        owed = max(Decimal(0), highest - state.bets[player])
+        return min(Decimal(state.stacks[player]), owed)
 
     def _contributed(self, player: int) -> Decimal:
         return Decimal(-self._state.payoffs[player])
@@ -140,22 +142,22 @@ class Game:
     def pots(self) -> tuple[Decimal, ...]:
         """The main pot and the side pots, including bets on the current street."""
         state = self._state
-        trimmed = state.ante_trimming_status
-        antes = [
-            Decimal(0) if trimmed else Decimal(state.get_effective_ante(player))
-            for player in state.player_indices
-        ]
+        antes = [Decimal(0)] * state.player_count
+        if not state.ante_trimming_status:  # Such antes are dead money, and go to the main pot.
+            antes = [Decimal(state.get_effective_ante(player)) for player in state.player_indices]
         live = [self._contributed(player) - antes[player] for player in state.player_indices]
         caps = {
             live[player]
             for player in state.player_indices
             if state.statuses[player] and not state.stacks[player]
         }
-        main, *sides = [
-            sum((min(bet, level) - min(bet, below) for bet in live), Decimal(0))
-            for below, level in pairwise((Decimal(0), *sorted(caps | {max(live)})))
-        ]
-        return (main + sum(antes, Decimal(0)), *sides)
+        levels = sorted(caps | {max(live)})
+        pots = []
+        for below, level in pairwise((Decimal(0), *levels)):
+            shares = [min(bet, level) - min(bet, below) for bet in live]
+            pots.append(sum(shares, Decimal(0)))
+        pots[0] += sum(antes, Decimal(0))
+        return tuple(pots)
 
     def play_recorded_action(self, turn: Turn) -> str:
         """Play the recorded action if it is legal, else check or fold; return the action."""
@@ -179,7 +181,9 @@ class Game:
         return self._check_or_fold(verb, folds=action == "fold" or bool(turn.to_call))
 
     def _check_or_fold(self, recorded: str, *, folds: bool) -> str:
-        self._has_diverged |= recorded != ("f" if folds else "cc")
+        played = "f" if folds else "cc"
+        if played != recorded:
+            self._has_diverged = True
         if folds:
             with warnings.catch_warnings():
                 warnings.simplefilter("ignore")  # PokerKit warns if a check was available
@@ -189,8 +193,10 @@ class Game:
         return "check"
 
     def _call(self, turn: BettingTurn) -> str:
-        state, player = self._state, turn.player
-        before, street = state.bets[player], state.street_index
+        state = self._state
+        player = turn.player
+        before = state.bets[player]
+        street = state.street_index
         state.check_or_call()
         if state.actor_index is not None and state.street_index == street:
             # After a short blind, top the call up to the full big blind.
@@ -203,7 +209,9 @@ class Game:
     def _pop_recorded_action(self, turn: BettingTurn) -> tuple[str, int]:
         """Remove and return the player's next recorded action on this street, if any."""
         actions = self._recorded_actions.get((turn.player, self._state.street_index or 0))
-        verb, amount = actions.popleft() if actions else ("", Decimal(0))
+        if not actions:
+            return "", 0
+        verb, amount = actions.popleft()
         return verb, _to_pokerkit(amount)
 
     @property
@@ -211,7 +219,8 @@ class Game:
         """The name of the betting round."""
         index = self._state.street_index or 0
         has_board = any(street.board_dealing_count for street in self._state.streets)
-        return (_BOARD_STREETS if has_board else _DRAW_STREETS)[index]
+        names = _BOARD_STREETS if has_board else _DRAW_STREETS
+        return names[index]
 
     @property
     def board(self) -> str:
@@ -284,7 +293,8 @@ def deal_balanced(records: Sequence[RecordedHand], tables: int) -> Deals:
 
 def count_turns(record: RecordedHand) -> int:
     """Replay a hand and return its number of turns. Simultaneous discards count as one."""
-    game, length = Game(record), 0
+    game = Game(record)
+    length = 0
     while turns := game.next_turns():
         for turn in turns:
             game.play_recorded_action(turn)

@@ -90,9 +90,10 @@ def parse_hands(text: str, name: str) -> list[RecordedHand]:
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")  # PokerKit warns about unknown fields.
         is_single_hand = "variant" in tomllib.loads(text)
-        histories = (
-            [HandHistory.loads(text)] if is_single_hand else list(HandHistory.loads_all(text))
-        )
+        if is_single_hand:
+            histories = [HandHistory.loads(text)]
+        else:
+            histories = list(HandHistory.loads_all(text))
     return [
         _convert(history, f"{name} {number}")
         for number, history in enumerate(histories, 1)
@@ -160,8 +161,10 @@ def nominal_big_blind(history: HandHistory) -> int:
 def _assign_seats(history: HandHistory) -> tuple[int, ...]:
     count = len(history.starting_stacks)
     seats = tuple(history.seats or ())
-    are_valid = len(seats) == len(set(seats) & set(range(1, MAX_SEATS + 1))) == count
-    return seats if are_valid else tuple(range(1, count + 1))
+    valid = set(seats) & set(range(1, MAX_SEATS + 1))
+    if len(seats) == len(valid) == count:
+        return seats
+    return tuple(range(1, count + 1))
 
 
 def _split_cards(text: str) -> tuple[str, ...]:
@@ -170,18 +173,21 @@ def _split_cards(text: str) -> tuple[str, ...]:
 
 def _parse_bets(actions: Sequence[str]) -> Bets:
     bets: dict[tuple[int, int], list[tuple[str, Decimal]]] = defaultdict(list)
-    street, is_drawing = 0, False
+    street = 0
+    is_drawing = False
     for action in actions:
         match action.partition("#")[0].split():
             case ["d", "db", _]:
                 street += 1
             case [_, "sd", *_]:
-                street += not is_drawing
+                if not is_drawing:
+                    street += 1
                 is_drawing = True
             case [player, "f" | "cc" | "cbr" as verb, *amounts]:
                 is_drawing = False
                 amount = Decimal(amounts[0] if amounts else 0)
-                bets[int(player[1:]) - 1, street].append((verb, amount))
+                index = int(player[1:]) - 1  # PHH calls the first player p1.
+                bets[index, street].append((verb, amount))
             case _:
                 pass  # Dealing hole cards and showing them do not affect the betting.
     return dict(bets)

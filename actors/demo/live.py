@@ -4,7 +4,7 @@ import asyncio
 import time
 from collections import Counter, defaultdict, deque
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from itertools import product
 from typing import Any, Protocol
@@ -79,16 +79,19 @@ class ScaledClock(Clock):
 
     def now(self) -> int:
         real_now = time.monotonic_ns()
-        advanced = self._now + min(
-            _MAX_STEP, int((real_now - self._last_read) * self.speed) // 1_000
-        )
+        elapsed = int((real_now - self._last_read) * self.speed) // 1_000
         self._last_read = real_now
-        self._now = advanced if self._hold is None else max(self._now, min(advanced, self._hold))
+        advanced = self._now + min(_MAX_STEP, elapsed)
+        if self._hold is not None:
+            advanced = min(advanced, self._hold)
+        self._now = max(self._now, advanced)
         return self._now
 
     async def wait(self, wakeup: asyncio.Event, until: int | None) -> None:
         while not wakeup.is_set() and (until is None or self.now() < until):
-            step = _MAX_STEP // 2 if until is None else min(_MAX_STEP // 2, until - self._now)
+            step = _MAX_STEP // 2
+            if until is not None:
+                step = min(step, until - self._now)
             await sleep_unless_stopped(step / SECOND / self.speed, wakeup)
 
 
@@ -105,7 +108,9 @@ async def run_embedded_worker(
         await worker.ready.wait()
         connection = await transport.connect()
         try:
-            async with observer(transport, policies, clock) if observer else nullcontext():
+            async with AsyncExitStack() as stack:
+                if observer:
+                    await stack.enter_async_context(observer(transport, policies, clock))
                 yield connection
         finally:
             await connection.close()
@@ -168,12 +173,11 @@ class LiveRun:
             if last := self._process_inbox():
                 await consumer.acknowledge(last.tag, multiple=True)
             events = self._pop_due_events()
-            messages = (
-                message
-                for event in events
-                for message in (*self._heartbeats.before(event), event.message)
-            )
-            await asyncio.gather(*map(self._publish, messages))
+            messages: list[Message] = []
+            for event in events:
+                messages += self._heartbeats.before(event)
+                messages.append(event.message)
+            await asyncio.gather(*(self._publish(message) for message in messages))
             for event, listener in product(events, self.listeners):
                 listener.on_input(event)
 
@@ -192,7 +196,8 @@ class LiveRun:
         return last
 
     def _pop_due_events(self) -> list[InputEvent]:
-        now, due = self.clock.now(), []
+        now = self.clock.now()
+        due = []
         while (at := self.engine.next_time()) is not None and at <= now:
             if event := self.engine.advance():
                 due.append(event)
@@ -200,7 +205,10 @@ class LiveRun:
 
     async def _publish(self, message: Message) -> None:
         """Publish until confirmed."""
-        while (result := await self.connection.publish(message)) is not PublishResult.CONFIRMED:
+        while True:
+            result = await self.connection.publish(message)
+            if result is PublishResult.CONFIRMED:
+                return
             if result is PublishResult.RETURNED:
                 raise NoWorkerError(
                     "the events are unroutable: start `seatwarden run` on this broker first"
@@ -244,13 +252,15 @@ class RunRecorder:
         """Record an input event."""
         self.events.append(event)
         self.hands.add(event.table.hand)
-        data, open_turns = event.cloud_event["data"], self._open_turns[event.table_id]
+        data = event.cloud_event["data"]
+        open_turns = self._open_turns[event.table_id]
         if event.trigger is Trigger.TURN_STARTED:
             self.turns += 1
             open_turns.add(data["turn_id"])
-        delay_ms = (self.clock.now() - event.arrival) // MILLISECOND if self.clock else 0
-        for turn_id in open_turns:
-            self._publish_delays_ms[turn_id] = max(self._publish_delays_ms[turn_id], delay_ms)
+        if self.clock:
+            delay_ms = (self.clock.now() - event.arrival) // MILLISECOND
+            for turn_id in open_turns:
+                self._publish_delays_ms[turn_id] = max(self._publish_delays_ms[turn_id], delay_ms)
         if event.trigger is Trigger.TURN_ACTED:
             open_turns.discard(data["turn_id"])
             if data["by"] == "player":
@@ -258,7 +268,8 @@ class RunRecorder:
 
     def on_output(self, event: Mapping[str, Any]) -> None:
         """Record a refusal or a decision. Duplicate decisions are ignored."""
-        name, data = event_name(event), event["data"]
+        name = event_name(event)
+        data = event["data"]
         if name == EventRefused.name:
             self.refusals.append(data)
         elif name == DecisionMade.name and data["turn_id"] not in self.decisions:
@@ -281,9 +292,11 @@ class RunRecorder:
         simulated = {
             output.turn_id: output.data() for output in outputs if isinstance(output, DecisionMade)
         }
-        differences, max_gap_ms = [], 0
+        differences = []
+        max_gap_ms = 0
         for turn_id in sorted({*self.decisions, *simulated}):
-            actual, expected = self.decisions.get(turn_id), simulated.get(turn_id)
+            actual = self.decisions.get(turn_id)
+            expected = simulated.get(turn_id)
             if actual and expected:
                 max_gap_ms = max(max_gap_ms, _deadline_gap_ms(actual, expected))
             if difference := _describe_difference(actual, expected):
@@ -292,7 +305,8 @@ class RunRecorder:
 
     def _describe_delay(self, turn_id: str) -> str:
         """Return a note on the delay that probably caused a mismatch, or an empty string."""
-        if (delay_ms := self._publish_delays_ms[turn_id]) >= LATE_PUBLISH_MS:
+        delay_ms = self._publish_delays_ms[turn_id]
+        if delay_ms >= LATE_PUBLISH_MS:
             cause = f"an event was published {delay_ms} ms late"
         elif turn_id in self._acted_turns and turn_id in self.decisions:
             cause = "the player's action reached the worker after the deadline"

@@ -21,7 +21,14 @@ from actors.demo.engine import Engine, run_in_virtual_time
 from actors.demo.events import InputEvent
 from actors.demo.game import Deals
 from actors.demo.hand_history import HandHistoryError
-from actors.demo.live import LiveRun, Observer, RunRecorder, ScaledClock, run_embedded_worker
+from actors.demo.live import (
+    Listener,
+    LiveRun,
+    Observer,
+    RunRecorder,
+    ScaledClock,
+    run_embedded_worker,
+)
 from actors.demo.view import LiveView, PlainView, print_summary
 from actors.policy import load_bundled
 from actors.shard.shard import Shard
@@ -78,20 +85,35 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
         deals = _deal(options)
         console.out(f"Preparing the demo (seed {options.seed}, tables: {len(deals)})")
         event_count, seconds = _measure(options, deals, policies)
+
     is_real_time = bool(options.amqp or observer)
-    speed = 1.0 if is_real_time else options.speed or max(1.0, seconds / TARGET_SECONDS)
+    if is_real_time:
+        speed = 1.0
+    elif options.speed:
+        speed = options.speed
+    else:
+        speed = max(1.0, seconds / TARGET_SECONDS)
     pace = "real time" if speed == 1 else f"{speed:.1f}x speed"
     console.out(f"Playing {event_count} events, about {seconds / speed:.0f} s ({pace})")
+
     start = _real_start_time() if is_real_time else START
     clock = SystemClock() if options.amqp else ScaledClock(start, speed)
     recorder = RunRecorder(clock)
-    view = LiveView(options.console_url or pace, clock, event_count)
-    screen = Screen(view, console=console, auto_refresh=False) if is_terminal else None
+    listeners: list[Listener] = [recorder]
+    screen = None
+    if is_terminal:
+        view = LiveView(options.console_url or pace, clock, event_count)
+        screen = Screen(view, console=console, auto_refresh=False)
+        listeners.append(view)
+    else:
+        listeners.append(PlainView(console))
     started_at = time.monotonic()
-    listeners = (recorder, view if is_terminal else PlainView(console))
+
+    def hold(limit: int | None) -> None:
+        if isinstance(clock, ScaledClock):
+            clock.hold(limit)
 
     async def play() -> bool:
-        hold = clock.hold if isinstance(clock, ScaledClock) else lambda _: None
         hold(start)
         async with _connect(options.amqp, policies, clock, observer) as connection:
             # With a real broker, the clock keeps running while the demo connects. Choose the start
@@ -119,9 +141,12 @@ def _blame_files(paths: Sequence[Path]) -> Iterator[None]:
     except (*hand_history.INVALID_HAND, EventRefusedError) as error:
         if not paths:
             raise
-        reason = error.detail if isinstance(error, EventRefusedError) else error
-        if isinstance(error, ArithmeticError):
+        if isinstance(error, EventRefusedError):
+            reason = error.detail
+        elif isinstance(error, ArithmeticError):
             reason = "an amount is not a usable number"
+        else:
+            reason = str(error)
         files = ", ".join(map(str, paths))
         raise HandHistoryError(f"{files}: a hand cannot be played: {reason}") from None
 
@@ -136,26 +161,34 @@ def _deal(options: DemoOptions) -> Deals:
     if options.hands and not any(map(game.count_turns, hands)):
         files = ", ".join(map(str, options.hands))
         raise HandHistoryError(f"no hand with blinds and a betting action in {files}")
+    if not hands:
+        hands = hand_history.load_bundled_hands()
     if options.every_turn:
-        return game.deal_single_turns(hands or hand_history.load_bundled_hands())
-    if hands or options.amqp:
-        hands = hands or hand_history.load_bundled_hands()
-        return game.deal_balanced(hands, options.tables or (len(hands) if options.amqp else TABLES))
+        return game.deal_single_turns(hands)
+    if options.amqp:
+        return game.deal_balanced(hands, options.tables or len(hands))
+    if options.hands:
+        return game.deal_balanced(hands, options.tables or TABLES)
     rng = random.Random(options.seed)  # noqa: S311 - not used for security
-    return game.deal_shuffled(hand_history.load_bundled_hands(), options.tables or TABLES, rng)
+    return game.deal_shuffled(hands, options.tables or TABLES, rng)
 
 
 def _create_engine(options: DemoOptions, deals: Deals, policies: Policies, start: int) -> Engine:
+    if options.amqp:
+        run_id = f"{start // MILLISECOND:x}"
+        timing = script.REAL_TIME
+    else:
+        run_id = str(options.seed)
+        timing = script.ACCELERATED
+    plays_all_hands = options.hands or options.amqp or options.every_turn
     return Engine(
         deals,
-        run=f"{start // MILLISECOND:x}" if options.amqp else str(options.seed),
+        run=run_id,
         seed=options.seed,
-        timing=script.REAL_TIME if options.amqp else script.ACCELERATED,
+        timing=timing,
         policy=policies.default,
         start=start,
-        last_start=None
-        if options.hands or options.amqp or options.every_turn
-        else start + LAST_START,
+        last_start=None if plays_all_hands else start + LAST_START,
     )
 
 

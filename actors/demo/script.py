@@ -37,7 +37,9 @@ class Phase(StrEnum):
 
 
 Window = tuple[float, float]
-EARLY, MIDDLE, LATE = (0.15, 0.3), (0.4, 0.55), (0.65, 0.78)
+EARLY = (0.15, 0.3)
+MIDDLE = (0.4, 0.55)
+LATE = (0.65, 0.78)
 
 
 @dataclass(frozen=True, slots=True)

@@ -115,11 +115,13 @@ class LiveView:
 
     def on_output(self, event: Mapping[str, Any]) -> None:
         """Update countdowns and decisions from an output event."""
-        kind, data = event_name(event), event["data"]
-        if kind == SeatChanged.name and (seat := self._find_turn(event)):
-            seat.state = State(data["to"])
-            seat.since = from_rfc3339(event["time"])
-            seat.until = data["until"] and from_rfc3339(data["until"])
+        kind = event_name(event)
+        data = event["data"]
+        if kind == SeatChanged.name:
+            if seat := self._find_turn(event):
+                seat.state = State(data["to"])
+                seat.since = from_rfc3339(event["time"])
+                seat.until = from_rfc3339(data["until"]) if data["until"] else None
         elif kind == DecisionMade.name:
             row = _describe_decision(event, self._snapshots[data["table_id"]])
             self._decisions.append(row)
@@ -129,7 +131,9 @@ class LiveView:
     def _find_turn(self, event: Mapping[str, Any]) -> _OpenTurn | None:
         """Return the open turn that an event is about."""
         seat = self._seats.get(_seat_key(event))
-        return seat if seat and seat.turn_id == event["data"]["turn_id"] else None
+        if seat and seat.turn_id == event["data"]["turn_id"]:
+            return seat
+        return None
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         now = self.clock.now()
@@ -145,7 +149,7 @@ class LiveView:
             yield _render_rows(_TABLE_COLUMNS, rows, self._rows, is_wide=is_wide)
             yield Text()
         height = available - self._rows
-        latest = [*self._decisions][-height:]
+        latest = list(self._decisions)[-height:]
         yield _render_rows(_DECISION_COLUMNS, latest, height, is_wide=is_wide)
         yield Text()
         yield self._render_progress()
@@ -181,16 +185,16 @@ class LiveView:
             return Text()
         _, number, seat = min(turns, key=lambda turn: turn[:2])
         name, _ = snapshot.seats[number]
-        others = f" +{len(turns) - 1}" if len(turns) > 1 else ""
-        text = Text(f"{name}{others}".ljust(_NAME_WIDTH))
+        if len(turns) > 1:
+            name += f" +{len(turns) - 1}"
+        text = Text(name.ljust(_NAME_WIDTH))
         if seat.until is None:
             return text.append(seat.decision, "bold")
         remaining = max(0, seat.until - now)
         filled = round(_BAR_WIDTH * remaining / max(1, seat.until - seat.since))
         colour = COLOURS.get(seat.state, "")
-        return text.append(
-            f"{seat.state:<19}{remaining / SECOND:5.1f} s {'━' * min(filled, _BAR_WIDTH)}", colour
-        )
+        bar = "━" * min(filled, _BAR_WIDTH)
+        return text.append(f"{seat.state:<19}{remaining / SECOND:5.1f} s {bar}", colour)
 
     def _render_progress(self) -> Table:
         grid = Table.grid(expand=True, padding=(0, 1))
@@ -222,7 +226,8 @@ def _render_rows(
 
 def _describe_decision(event: Mapping[str, Any], table: TableSnapshot) -> dict[str, str]:
     data = event["data"]
-    rule, (name, _) = Rule(data["rule"]), table.seats[data["seat"]]
+    rule = Rule(data["rule"])
+    name, _ = table.seats[data["seat"]]
     return {
         "time": _time_of_day(event["time"]),
         "seat": f"{_number(table.table_id)}/{data['seat']}",
@@ -259,7 +264,8 @@ class PlainView:
         """Print a decision."""
         if event_name(event) == DecisionMade.name:
             table = self._snapshots[event["data"]["table_id"]]
-            row, run = _describe_decision(event, table), table.table_id.rpartition("-")[0]
+            row = _describe_decision(event, table)
+            run = table.table_id.rpartition("-")[0]
             line = "{time}  {run}-{seat:<6} {player:<6}{decision:<11}{rule:<17}{reason} ({clause})"
             self._console.out(line.format(run=run, **row))
 
