@@ -33,7 +33,10 @@ async def unless_blocked(connection: Connection, operation: Awaitable[T]) -> T:
     try:
         while not task.done():
             await asyncio.wait([task], timeout=POLL_SECONDS)
-            blocked_seconds = blocked_seconds + POLL_SECONDS if connection.is_blocked else 0.0
+            if connection.is_blocked:
+                blocked_seconds += POLL_SECONDS
+            else:
+                blocked_seconds = 0.0
             if blocked_seconds >= BLOCKED_SECONDS and not task.done():
                 raise BrokerBlockedError(
                     "the broker is blocking publishers because of a memory or disk alarm"

@@ -107,8 +107,9 @@ def parse_dead_letter(delivery: Delivery) -> DeadLetter:
 
 
 def _read_attributes(event: object) -> dict[str, str]:
-    fields = event if isinstance(event, dict) else {}
-    return {name: fields[name] for name in _ATTRIBUTES if isinstance(fields.get(name), str)}
+    if not isinstance(event, dict):
+        return {}
+    return {name: event[name] for name in _ATTRIBUTES if isinstance(event.get(name), str)}
 
 
 class Filter(NamedTuple):
@@ -134,17 +135,22 @@ class Filter(NamedTuple):
     def matches(self, letter: DeadLetter) -> bool:
         """Return whether the filter selects a dead letter."""
         attributes = letter.attributes
+        if self.ids and letter.id not in self.ids and attributes.get("id") not in self.ids:
+            return False
+        if self.codes and letter.code not in self.codes:
+            return False
+        if self.table is not None and letter.table != self.table:
+            return False
         return (
-            (not self.ids or letter.id in self.ids or attributes.get("id") in self.ids)
-            and (not self.codes or letter.code in self.codes)
-            and self._matches_source(attributes.get("source"))
-            and self.table in (None, letter.table)
+            self._matches_source(attributes.get("source"))
             and self._matches_type(attributes.get("type", ""))
             and self._matches_time(letter.refused_at)
         )
 
     def _matches_source(self, source: str | None) -> bool:
-        return self.source in (None, source, source and process_name(source))
+        if self.source is None:
+            return True
+        return source is not None and self.source in (source, process_name(source))
 
     def _matches_type(self, type_: str) -> bool:
         return self.type in (None, type_, type_.removeprefix("seatwarden.").removesuffix(".v1"))
@@ -191,11 +197,13 @@ async def fetch_dead_letters(
         )
     if has_delivery_limit(connection.broker_version) and not assume_no_delivery_limit:
         await _check_delivery_limit(connection)
-    letters, scanned = [], 0
+    letters = []
+    scanned = 0
     async with subscribe(connection, DEAD_LETTERS, PREFETCH) as subscription:
         with suppress(StreamTimeoutError):
             while scanned < min(stats.messages, PREFETCH):
-                letter = parse_dead_letter(await subscription.next(TIMEOUT_SECONDS))
+                delivery = await subscription.next(TIMEOUT_SECONDS)
+                letter = parse_dead_letter(delivery)
                 scanned += 1
                 if selection.matches(letter):
                     letters.append(letter)
@@ -245,21 +253,22 @@ def summarize_by_code(letters: Iterable[DeadLetter]) -> list[dict[str, Any]]:
     by_code = defaultdict[str, list[DeadLetter]](list)
     for letter in letters:
         by_code[letter.code].append(letter)
-    return [
-        {
-            "code": code,
-            "count": len(group),
-            "oldest": min((letter.received for letter in group if letter.received), default=None),
-            "newest": max((letter.received for letter in group if letter.received), default=None),
-            "sources": dict(
-                Counter(
-                    process_name(letter.attributes.get("source", "unreadable")) for letter in group
-                ).most_common()
-            ),
-            "remedy": get_remedy(code),
-        }
-        for code, group in sorted(by_code.items(), key=lambda item: (-len(item[1]), item[0]))
-    ]
+    codes = sorted(by_code, key=lambda code: (-len(by_code[code]), code))
+    return [_summarize(code, by_code[code]) for code in codes]
+
+
+def _summarize(code: str, letters: Sequence[DeadLetter]) -> dict[str, Any]:
+    times = [letter.received for letter in letters if letter.received]
+    sources = [letter.attributes.get("source", "unreadable") for letter in letters]
+    processes = Counter(process_name(source) for source in sources)
+    return {
+        "code": code,
+        "count": len(letters),
+        "oldest": min(times, default=None),
+        "newest": max(times, default=None),
+        "sources": dict(processes.most_common()),
+        "remedy": get_remedy(code),
+    }
 
 
 def format_group(group: dict[str, Any]) -> Iterator[str]:
@@ -305,12 +314,13 @@ def format_letter(letter: DeadLetter) -> Iterator[str]:
             "code": letter.code,
             "detail": letter.detail,
             "refused": letter.received,
-            "publisher": letter.publisher and f"broker user {letter.publisher}",
+            "publisher": f"broker user {letter.publisher}" if letter.publisher else None,
             "fix": get_remedy(letter.code),
             "body": pluralize(len(letter.body), "byte"),
         }
     )
-    yield from (f"    {line}" for line in _format_body(letter))
+    for line in _format_body(letter):
+        yield f"    {line}"
 
 
 def _format_fields(fields: Mapping[str, str | None]) -> list[str]:
@@ -322,4 +332,6 @@ def _format_body(letter: DeadLetter) -> list[str]:
         return json.dumps(letter.event, indent=2, ensure_ascii=True).splitlines()
     start = escape_unprintable(letter.body[:MAX_BYTES_SHOWN].decode(errors="backslashreplace"))
     more = len(letter.body) - MAX_BYTES_SHOWN
-    return [start, f"({more} more bytes; use --json)"] if more > 0 else [start]
+    if more > 0:
+        return [start, f"({more} more bytes; use --json)"]
+    return [start]

@@ -12,7 +12,7 @@ from collections.abc import (
     Mapping,
 )
 from contextlib import suppress
-from itertools import chain, starmap
+from itertools import chain
 from typing import TypeVar
 from uuid import uuid4
 
@@ -53,8 +53,10 @@ from statecharts.base.formatting import pluralize
 T = TypeVar("T")
 
 MIN_VERSION = (3, 10)
-NODE_SHARE, SHARD_SHARE = 0.3, 0.6
-"""The parts of the timeout in which nodes, and after them shards, must respond."""
+NODE_SHARE = 0.3
+"""The part of the timeout in which each node must respond."""
+SHARD_SHARE = 0.6
+"""The part in which, after that, each shard must respond."""
 FAILOVER_PROPERTY = "seatwarden_failover"
 """The server property that deploy/rabbitmq/advanced.config sets along with its timeouts."""
 STALLED_SECONDS = 10
@@ -82,7 +84,9 @@ _REPAIR_NODE = (
     " space and restart it."
 )
 _AMAZON_MQ = re.compile(r"\.mq\.[\w-]+\.(amazonaws\.com|on\.aws)\b")
-_BROKER, _USER, _VHOST = "broker", "credentials", "virtual host"
+_BROKER = "broker"
+_USER = "credentials"
+_VHOST = "virtual host"
 
 
 Check = Callable[[Connection, CheckContext], Awaitable[list[Finding]]]
@@ -113,26 +117,35 @@ async def run_checks(
     """
     deadline = asyncio.get_running_loop().time() + context.timeout
     async with asyncio.TaskGroup() as closing:
-        tests = (_test_node(*node, context, closing) for node in nodes.items())
-        results = dict(zip(nodes, await _gather(tests), strict=True))
-        usable = {node: ok for node, ok in results.items() if not isinstance(ok, Exception)}
-        findings = [
-            finding
-            for result in results.values()
-            if isinstance(result, Exception)
-            for finding in _diagnose_node(result, has_working_peer=bool(usable))
-        ]
+        tests = [_test_node(node, transport, context, closing) for node, transport in nodes.items()]
+        results = await _gather(tests)
+        usable: dict[str, Connection] = {}
+        failures: list[Exception] = []
+        for node, result in zip(nodes, results, strict=True):
+            if isinstance(result, Exception):
+                failures.append(result)
+            else:
+                usable[node] = result
+
+        findings: list[Finding] = []
+        for failure in failures:
+            findings += _diagnose_node(failure, has_working_peer=bool(usable))
         if usable:
-            findings += (*_CONNECTED, _assess_failover(usable, len(nodes)), *_assess_hosts(nodes))
+            findings += _CONNECTED
+            findings.append(_assess_failover(usable, len(nodes)))
+            findings += _assess_hosts(nodes)
             missing = await _find_missing_replicas(nodes, usable, context)
             findings += _assess_replicas(missing)
             best = min(usable, key=lambda node: len(missing[node]))
             findings += await _run_all(nodes[best], context, deadline)
+
         # A timeout alone is no evidence of a lost node: a busy broker causes them too.
         has_lost_node = len(nodes) > 1 and len(usable) < len(nodes)
         for finding in findings:
-            is_explained = has_lost_node and finding.remedy == _BUSY
-            yield finding._replace(remedy=_LOST_NODE) if is_explained else finding
+            if has_lost_node and finding.remedy == _BUSY:
+                yield finding._replace(remedy=_LOST_NODE)
+            else:
+                yield finding
 
 
 async def _gather(coroutines: Iterable[Coroutine[None, None, T]]) -> list[T]:
@@ -147,7 +160,8 @@ async def _test_node(
     node: str, transport: Transport, context: CheckContext, closing: asyncio.TaskGroup
 ) -> Connection | ConnectError | TimeoutError:
     """Return the connection to a working node, or else the failure. `closing` closes it."""
-    connection, seconds = None, NODE_SHARE * context.timeout
+    connection = None
+    seconds = NODE_SHARE * context.timeout
     try:
         async with asyncio.timeout(seconds):
             connection = await transport.connect()
@@ -251,7 +265,8 @@ async def _run_all(transport: Transport, context: CheckContext, deadline: float)
             remedy = _GRANT_PERMISSIONS if _ACCESS_REFUSED in str(error) else _SEE_LOG
             return [Finding(name, Level.ERROR, f"not checked: {error}", remedy)]
 
-    findings = [*chain(*await _gather(starmap(run, CHECKS.items())))]
+    results = await _gather(run(name, check) for name, check in CHECKS.items())
+    findings = list(chain.from_iterable(results))
     if blocked:
         return blocked[:1]  # An alarm distorts the other results.
     if late:
@@ -348,7 +363,8 @@ async def _temporary_queue(connection: Connection) -> str:
 
 async def check_shards(connection: Connection, context: CheckContext) -> list[Finding]:
     """Check that each shard's queue and journal confirm a probe."""
-    if (active := await layout.find(connection)) is None:
+    active = await layout.find(connection)
+    if active is None:
         return []
 
     seconds = SHARD_SHARE * context.timeout
@@ -365,9 +381,8 @@ async def check_shards(connection: Connection, context: CheckContext) -> list[Fi
         return False
 
     responses = await asyncio.gather(*map(responds, range(active.shards)))
-    if stalled := [
-        str(shard) for shard, has_responded in enumerate(responses) if not has_responded
-    ]:
+    stalled = [str(shard) for shard, has_responded in enumerate(responses) if not has_responded]
+    if stalled:
         message = f"the queue or journal confirmed nothing in {seconds:g} s: {', '.join(stalled)}"
         return [Finding("shards", Level.ERROR, message, _BUSY)]
     return [Finding("shards", Level.OK, "queues and journals respond")]
@@ -400,18 +415,17 @@ async def check_journals(connection: Connection, context: CheckContext) -> list[
     active = await layout.find(connection)
     if active is None:
         return []
-    errors = (await topology.journal_errors(connection, active, context.policies)).values()
+    errors = await topology.journal_errors(connection, active, context.policies)
     remedy = (
         "No worker can run this shard. If the journal cannot be recovered, run\n"
         "`seatwarden topology recreate --force`. This abandons all open turns."
     )
-    missing = await topology.find_missing(connection, map(active.journal, range(active.shards)))
-    result = (
-        f"not checked: {', '.join(missing)} missing" if missing else f"{active.shards} readable"
-    )
-    return [Finding("journals", Level.ERROR, error, remedy) for error in errors] or [
-        Finding("journals", Level.OK, result)
-    ]
+    if errors:
+        return [Finding("journals", Level.ERROR, error, remedy) for error in errors.values()]
+    journals = [active.journal(shard) for shard in range(active.shards)]
+    if missing := await topology.find_missing(connection, journals):
+        return [Finding("journals", Level.OK, f"not checked: {', '.join(missing)} missing")]
+    return [Finding("journals", Level.OK, f"{active.shards} readable")]
 
 
 async def check_workers(connection: Connection, context: CheckContext) -> list[Finding]:
@@ -424,7 +438,8 @@ async def check_workers(connection: Connection, context: CheckContext) -> list[F
     if not ownership.workers:
         message = "no workers are connected, so no decisions are being made"
         return [Finding("workers", Level.ERROR, message, "Start a worker with `seatwarden run`.")]
-    if lagging := [each for each in ownership.shards if (each.lag(started) or 0) > STALLED_SECONDS]:
+    lagging = [each for each in ownership.shards if (each.lag(started) or 0) > STALLED_SECONDS]
+    if lagging:
         await asyncio.sleep(PROGRESS_SECONDS)
         later = await owners.read_ownership(connection, active)
         return [_assess_lag(lagging, later, started), *_assess_heartbeats(later)]
@@ -451,9 +466,10 @@ def _assess_lag(lagging: list[ShardStatus], later: Ownership, now: int) -> Findi
     """Tell a backlog from a stall, by whether the shards have committed since they were read."""
     stalled = [status for status in lagging if later.shards[status.shard].offset == status.offset]
     shards = stalled or lagging
+    longest = max(status.lag(now) or 0 for status in shards)
+    numbers = ", ".join(str(status.shard) for status in shards)
     summary = (
-        f"up to {max(status.lag(now) or 0 for status in shards):.0f} s:"
-        f" {', '.join(str(status.shard) for status in shards)} (last owners:"
+        f"up to {longest:.0f} s: {numbers} (last owners:"
         f" {_format_owners(shards)}; {pluralize(later.workers, 'worker')} connected)"
     )
     if not stalled:

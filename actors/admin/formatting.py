@@ -7,7 +7,10 @@ from actors.broker.topology import Layout
 
 def abbreviate(items: Sequence[str], limit: int) -> list[str]:
     """Return up to `limit` items, followed by `and N more` if there are others."""
-    return [*items[:limit], f"and {len(items) - limit} more"] if items[limit:] else [*items]
+    shown = list(items[:limit])
+    if len(items) > limit:
+        shown.append(f"and {len(items) - limit} more")
+    return shown
 
 
 def format_slots(layout: Layout, shard: int) -> str:

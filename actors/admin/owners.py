@@ -33,7 +33,9 @@ class ShardStatus(NamedTuple):
 
     def lag(self, now: int) -> float | None:
         """Return the seconds since the last tick, or None if there is none."""
-        return round((now - self.last_tick) / SECOND, 1) if self.last_tick else None
+        if not self.last_tick:
+            return None
+        return round((now - self.last_tick) / SECOND, 1)
 
     def is_ahead(self, now: int) -> bool:
         """Return whether the last tick is in the future, which indicates clock skew."""
@@ -66,7 +68,8 @@ async def read_ownership(connection: Connection, layout: Layout) -> Ownership:
 async def _read_status(connection: Connection, layout: Layout, shard: int) -> ShardStatus:
     journal = layout.journal(shard)
     stats = await connection.queue_stats(layout.queue(shard))
-    status = ShardStatus(shard, format_slots(layout, shard), stats.messages if stats else 0)
+    backlog = stats.messages if stats else 0
+    status = ShardStatus(shard, format_slots(layout, shard), backlog)
     try:
         end = await find_end_offset(connection, journal)
         last = await reader.find_last_record(connection, journal, end)

@@ -21,6 +21,7 @@ from actors.broker.transport import (
     Connection,
     Message,
     PublishResult,
+    Queue,
     Topology,
 )
 from actors.policy import load_bundled
@@ -44,15 +45,25 @@ def describe(active: Layout, audit: Retention) -> Iterator[str]:
     for exchange in required.exchanges:
         yield f"exchange {exchange.name} (topic)"
     for queue in required.queues:
-        limits = [
-            *(["single active consumer"] if queue.single_active else []),
-            *([f"at most {mib} MiB"] if (mib := (queue.max_bytes or 0) >> 20) else []),
-            *([f"kept for {queue.max_days} days"] if queue.max_days else []),
-        ]
-        kind = "stream" if queue.kind == "stream" else "quorum queue"
-        yield f"{kind} {queue.name}" + (f" ({', '.join(limits)})" if limits else "")
+        yield _describe_queue(queue)
     for shard in range(active.shards):
         yield f"slots {format_slots(active, shard)} route to {active.queue(shard)}"
+
+
+def _describe_queue(queue: Queue) -> str:
+    limits = []
+    if queue.single_active:
+        limits.append("single active consumer")
+    mebibytes = (queue.max_bytes or 0) >> 20
+    if mebibytes:
+        limits.append(f"at most {mebibytes} MiB")
+    if queue.max_days:
+        limits.append(f"kept for {queue.max_days} days")
+
+    kind = "stream" if queue.kind == "stream" else "quorum queue"
+    if not limits:
+        return f"{kind} {queue.name}"
+    return f"{kind} {queue.name} ({', '.join(limits)})"
 
 
 async def apply(connection: Connection, options: Options) -> list[str]:
@@ -63,15 +74,20 @@ async def apply(connection: Connection, options: Options) -> list[str]:
     """
     is_new = await layout.find(connection) is None
     active = await layout.agree(connection, options.shards)
-    is_unbound = not is_new and any(
-        "binding" in line or any(name in line for name in EVENT_EXCHANGES)
-        for line in await differences(connection, active, options.audit)
-    )
-    created = await layout.create(connection, active, options.audit)
     if is_new:
+        await layout.create(connection, active, options.audit)
         return [f"created {pluralize(active.shards, 'shard')}"]
-    bound = ["bound the shard queues to the event exchanges"] if is_unbound else []
-    return [*(f"created {name}" for name in created), *bound]
+
+    problems = await differences(connection, active, options.audit)
+    created = await layout.create(connection, active, options.audit)
+    changes = [f"created {name}" for name in created]
+    if any(_affects_routing(problem) for problem in problems):
+        changes.append("bound the shard queues to the event exchanges")
+    return changes
+
+
+def _affects_routing(problem: str) -> bool:
+    return "binding" in problem or any(name in problem for name in EVENT_EXCHANGES)
 
 
 async def find_obstacles(connection: Connection, policies: Policies) -> list[str]:
@@ -79,7 +95,8 @@ async def find_obstacles(connection: Connection, policies: Policies) -> list[str
 
     The turns of an unreadable journal may be open, so that is a reason too.
     """
-    obstacles, turns = [], 0
+    obstacles = []
+    turns = 0
     if workers := await count_workers(connection):
         obstacles.append(f"{pluralize(workers, 'worker')} running")
     active = await layout.find(connection) or Layout(0)
@@ -89,9 +106,12 @@ async def find_obstacles(connection: Connection, policies: Policies) -> list[str
         except JournalError:
             obstacles.append(f"{active.journal(shard)} is unreadable and may have open turns")
         else:
-            seats = record.changes.seats.values()
-            turns += sum(entry.value.state in OPEN_STATES for entry in seats if entry)
-    return [*obstacles, f"{pluralize(turns, 'turn')} open"] if turns else obstacles
+            for entry in record.changes.seats.values():
+                if entry and entry.value.state in OPEN_STATES:
+                    turns += 1
+    if turns:
+        obstacles.append(f"{pluralize(turns, 'turn')} open")
+    return obstacles
 
 
 async def recreate(connection: Connection, new: Layout, audit: Retention) -> None:
@@ -150,7 +170,8 @@ async def read_journal(connection: Connection, journal: str, policies: Policies 
         end = await find_end_offset(connection, journal)
         if last := await reader.find_last_record(connection, journal, end):
             loaded = policies or load_bundled()  # A journal includes the policies that it uses.
-            return (await reader.restore(connection, journal, last, loaded)).record
+            restored = await reader.restore(connection, journal, last, loaded)
+            return restored.record
     return Record(ShardSnapshot({}, {}))
 
 
@@ -163,8 +184,10 @@ async def _find_missing_bindings(connection: Connection, active: Layout) -> Asyn
             for binding in bindings
             if binding.queue == active.queue(shard)
         ]
-        results = zip(probes, await asyncio.gather(*map(connection.publish, probes)), strict=True)
-        if missing := [probe for probe, result in results if result is PublishResult.RETURNED]:
+        results = await asyncio.gather(*(connection.publish(probe) for probe in probes))
+        answered = zip(probes, results, strict=True)
+        missing = [probe for probe, result in answered if result is PublishResult.RETURNED]
+        if missing:
             first, *rest = missing
             others = f" (and {len(rest)} more)" if rest else ""
             yield f"missing binding for routing key {first.routing_key} of {first.exchange}{others}"

@@ -5,7 +5,7 @@ import json
 import os
 from collections import Counter
 from collections.abc import Callable
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 from rich.console import Console
@@ -18,7 +18,7 @@ from actors.admin.findings import TIMEOUT_SECONDS, CheckContext, Finding, Level
 from actors.broker.clock import SystemClock
 from actors.broker.slots import SLOTS
 from actors.broker.topology import Layout
-from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, exit_with_error
+from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, exit_with_error, format_cell
 from actors.cli.connection import (
     AmqpOption,
     JsonOption,
@@ -75,14 +75,14 @@ def recreate(
     and workers first.
     """
     settings = load_settings(amqp_url)
-    if not force and (
-        obstacles := run_on_broker(settings, topology.find_obstacles, require_policies(settings))
-    ):
-        exit_with_error(
-            f"nothing was changed: {'; '.join(obstacles)}. Let the turns end and stop the workers,"
-            " or pass --force to leave open turns to the engines' fallbacks",
-            EXIT_FAILURE,
-        )
+    if not force:
+        obstacles = run_on_broker(settings, topology.find_obstacles, require_policies(settings))
+        if obstacles:
+            exit_with_error(
+                f"nothing was changed: {'; '.join(obstacles)}. Let the turns end and stop the"
+                " workers, or pass --force to leave open turns to the engines' fallbacks",
+                EXIT_FAILURE,
+            )
     old = run_on_broker(settings, layout.find) or Layout(settings.shards)
     new = Layout(shards or old.shards)
     run_on_broker(settings, topology.recreate, new, settings.options.audit)
@@ -116,24 +116,10 @@ def shards(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
     Lag is the time since the shard last made progress, normally under 2 seconds.
     """
     settings = load_settings(amqp_url)
-    ownership = run_on_broker(
-        settings, owners.read_ownership, run_on_broker(settings, layout.require)
-    )
+    active = run_on_broker(settings, layout.require)
+    ownership = run_on_broker(settings, owners.read_ownership, active)
     now = SystemClock().now()
-    rows = [
-        {
-            "shard": status.shard,
-            "slots": status.slots,
-            "owner": status.owner.worker if status.owner else None,
-            "since": to_rfc3339(status.owner.since)
-            if status.owner and status.owner.since
-            else None,
-            "backlog": status.backlog,
-            "lag_seconds": status.lag(now),
-            "error": status.error,
-        }
-        for status in ownership.shards
-    ]
+    rows = [_describe_shard(status, now) for status in ownership.shards]
     if as_json:
         typer.echo(json.dumps({"workers": ownership.workers, "shards": rows}))
         return
@@ -144,16 +130,34 @@ def shards(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
         column.overflow = "fold"  # a truncated worker name would be useless
     for row in rows:
         owner = f"({row['error']})" if row["error"] else row["owner"]
-        since = row["since"] and str(row["since"]).partition(".")[0]
+        since = row["since"]
+        if since:
+            since, _, _ = since.partition(".")
         cells = (row["shard"], row["slots"], owner, since, row["backlog"], row["lag_seconds"])
-        table.add_row(*("-" if cell is None else escape_unprintable(cell) for cell in cells))
+        table.add_row(*(format_cell(cell) for cell in cells))
     Console(highlight=False, markup=False).print(table)
+
+
+def _describe_shard(status: owners.ShardStatus, now: int) -> dict[str, Any]:
+    since = None
+    if status.owner and status.owner.since:
+        since = to_rfc3339(status.owner.since)
+    return {
+        "shard": status.shard,
+        "slots": status.slots,
+        "owner": status.owner.worker if status.owner else None,
+        "since": since,
+        "backlog": status.backlog,
+        "lag_seconds": status.lag(now),
+        "error": status.error,
+    }
 
 
 def doctor(
     amqp_url: AmqpOption = None,
     timeout: Annotated[
-        float, typer.Option(min=1, max=3600, help="Seconds allowed for the checks.")
+        float,
+        typer.Option(min=1, max=3600, metavar="SECONDS", help="Seconds allowed for the checks."),
     ] = TIMEOUT_SECONDS,
     *,
     as_json: JsonOption = False,
@@ -173,7 +177,8 @@ def doctor(
 
     status = _run_checks(amqp_url, timeout, report)
     levels = Counter(finding.level for finding in findings)
-    errors, warnings = levels[Level.ERROR], levels[Level.WARNING]
+    errors = levels[Level.ERROR]
+    warnings = levels[Level.WARNING]
     if as_json:
         details = [finding._asdict() for finding in findings]
         typer.echo(json.dumps({"errors": errors, "warnings": warnings, "findings": details}))
@@ -193,7 +198,8 @@ def _format_finding(finding: Finding) -> str:
     prefix = f"{finding.level:<8} {finding.check:<14} "
     lines = finding.message.splitlines()
     for number, line in enumerate(finding.remedy.splitlines()):
-        lines.append(f"     {line}" if number else f"Fix: {line}")
+        label = "Fix:" if number == 0 else ""
+        lines.append(f"{label:<5}{line}")
     separator = "\n" + " " * len(prefix)
     return prefix + separator.join(map(escape_unprintable, lines))
 
@@ -235,5 +241,6 @@ async def _check_servers(
 
     archive = asyncio.create_task(check_archive(settings.archive_url, context))
     findings = [each async for each in run_checks(create_node_transports(settings), context)]
-    for finding in (await archive, *findings):
+    report(await archive)
+    for finding in findings:
         report(finding)

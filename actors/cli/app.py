@@ -7,7 +7,6 @@ import errno
 import io
 import math
 import os
-import re
 import sys
 from collections.abc import Callable
 from contextlib import suppress
@@ -17,7 +16,7 @@ from typing import Annotated, Any
 
 import typer
 from pydantic import ValidationError
-from typer.core import TyperArgument, TyperGroup
+from typer.core import TyperGroup
 
 from actors.broker.pamqp_patch import patch_pamqp
 from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, exit_with_error
@@ -56,7 +55,8 @@ COMMANDS = {
     for heading, paths in HELP_SECTIONS.items()
     for name, path in paths.items()
 }
-_NOT_A_NUMBER, _NOT_AN_INTEGER = "must be a number", "must be a whole number"
+_NOT_A_NUMBER = "must be a number"
+_NOT_AN_INTEGER = "must be a whole number"
 _BOUND_ERRORS = {"greater_than_equal", "less_than_equal"}
 _MESSAGES = {
     "greater_than_equal": "must be {ge:g} or more",
@@ -67,17 +67,10 @@ _MESSAGES = {
     "int_from_float": _NOT_AN_INTEGER,
 }
 """Replacements for pydantic's messages, by error type."""
-_VALUE_NAMES = {"bool": "", "str": "TEXT", "int": "N", "float": "NUMBER"}
-"""What `--help` shows in place of a Python type."""
 
 
 class CommandGroup(TyperGroup):
-    """The top-level command group, which keeps Python's terms out of help and error messages."""
-
-    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:  # noqa: ANN401 - as below
-        """Parse the command line, which may ask for the help of any command."""
-        _name_values(self, ctx)
-        return super().parse_args(ctx, args)
+    """The top-level command group, which keeps Python's terms out of error messages."""
 
     def invoke(self, ctx: Any) -> Any:  # noqa: ANN401 - typer's context type is private
         """Run the requested command, and turn expected errors into a message and a status."""
@@ -92,23 +85,14 @@ class CommandGroup(TyperGroup):
         except Exception as error:
             from actors.cli.errors import FAILURES, INVALID_INPUT  # noqa: PLC0415 - slow import
 
-            if isinstance(error, INVALID_INPUT + FAILURES):
-                status = EXIT_USAGE if isinstance(error, INVALID_INPUT) else EXIT_FAILURE
-                exit_with_error(str(error), status)
+            if isinstance(error, INVALID_INPUT):
+                exit_with_error(str(error), EXIT_USAGE)
+            if isinstance(error, FAILURES):
+                exit_with_error(str(error), EXIT_FAILURE)
             if isinstance(error, OSError) and error.strerror:
                 file = f"{error.filename}: " if error.filename else ""
                 exit_with_error(f"{file}{error.strerror}", EXIT_FAILURE)
             raise
-
-
-def _name_values(command: Any, ctx: Any) -> None:  # noqa: ANN401 - typer's types are private
-    """Replace the types in the help of a command and its subcommands, such as `<list[str]>`."""
-    for param in command.get_params(ctx):
-        type_ = re.sub(r"^<(list\[)?|( range|\])?>$", "", param.display_type(ctx))
-        name = "" if isinstance(param, TyperArgument) else _VALUE_NAMES.get(type_, type_)
-        param.display_type = lambda _, name=name: name
-    for subcommand in getattr(command, "commands", {}).values():
-        _name_values(subcommand, ctx)
 
 
 def _simplify_message(message: str, error: ValidationError) -> str:
@@ -165,7 +149,9 @@ def _global_options(
 
 def build_requested_app() -> typer.Typer:
     """Build the application for the command in `sys.argv`."""
-    return build_app(*(name for name in sys.argv[1:2] if name in COMMANDS))
+    if len(sys.argv) > 1 and sys.argv[1] in COMMANDS:
+        return build_app(sys.argv[1])
+    return build_app()
 
 
 class _OutputError(Exception):
@@ -178,8 +164,10 @@ class _StandardOutput(io.FileIO):
     error: OSError | None = None
 
     def write(self, data: Any) -> int:  # noqa: ANN401 - any buffer
+        if self.error:
+            return len(data)
         try:
-            return len(data) if self.error else super().write(data)
+            return super().write(data)
         except OSError as error:
             self.error = error
             raise _OutputError from error

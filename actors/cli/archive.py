@@ -42,6 +42,7 @@ from actors.cli.common import (
     YesOption,
     confirm_or_exit,
     exit_with_error,
+    format_cell,
     option_group,
     parse_range,
     parse_time,
@@ -55,7 +56,7 @@ from actors.worker.tasks import run_unless_stopped
 from actors.worker.telemetry.endpoint import listen, parse_address
 from actors.worker.telemetry.logs import create_logger
 from statecharts.base.digests import digest128
-from statecharts.base.formatting import escape_unprintable, format_time_of_day
+from statecharts.base.formatting import format_time_of_day
 
 DEFAULT_ARCHIVE = "seatwarden-archive.db"
 PROGRESS_SECONDS = 5
@@ -118,7 +119,9 @@ def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connectio
         if not url and Path(DEFAULT_ARCHIVE).exists():
             url = DEFAULT_ARCHIVE
             typer.echo(f"Reading {url} in the current directory.", err=True)
-    with require_archive(url or _update_local_archive(settings)) as archive, archive.read() as db:
+    if not url:
+        url = _update_local_archive(settings)
+    with require_archive(url) as archive, archive.read() as db:
         try:
             yield db
         finally:
@@ -127,7 +130,8 @@ def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connectio
 
 def _warn_of_skipped(db: sa.Connection) -> bool:
     """Print a warning for the records that were skipped, and return whether there were any."""
-    for line in (warnings := describe_skipped(db)):
+    warnings = describe_skipped(db)
+    for line in warnings:
         typer.echo(line, err=True)
     return bool(warnings)
 
@@ -137,7 +141,8 @@ def _update_local_archive(settings: Settings) -> str:
     broker = URL(min(settings.amqp_urls))
     name = digest128(str(broker.origin()), broker.path[1:] or "/")
     state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")  # noqa: PTH111 - Path.home can raise
-    path, console = Path(state, "seatwarden", f"{name}.db"), Console(stderr=True)
+    path = Path(state, "seatwarden", f"{name}.db")
+    console = Console(stderr=True)
 
     async def catch_up(connection: Connection) -> None:
         progress = Progress(console=console, transient=True, disable=not console.is_terminal)
@@ -228,7 +233,10 @@ def _print_report(result: Report) -> None:
 
 
 def _print_shadow(shadow: ShadowReport) -> None:
-    typer.echo("\n".join(["Shadow mode:", *(f"- {sentence}" for sentence in shadow.summary), ""]))
+    typer.echo("Shadow mode:")
+    for sentence in shadow.summary:
+        typer.echo(f"- {sentence}")
+    typer.echo()
     examples = [
         {
             **{name: row[name] for name in ("table_id", "turn_id", "player_id", "pot")},
@@ -256,7 +264,9 @@ def _print_shadow(shadow: ShadowReport) -> None:
 
 
 def _print_live(result: Report) -> None:
-    share = f" ({result.returned / result.disconnects:.0%})" if result.disconnects else ""
+    share = ""
+    if result.disconnects:
+        share = f" ({result.returned / result.disconnects:.0%})"
     typer.echo(
         f"Recorded live turns: {result.turns}\n"
         f"With a disconnect:   {result.disconnects}\n"
@@ -276,15 +286,18 @@ def _print_live(result: Report) -> None:
 
 
 def _print_table(title: str, headers: tuple[str, ...], rows: Rows) -> None:
-    typer.echo(f"{title}:{'' if rows else ' none'}")
-    table = Table(*(Column(header, overflow="fold") for header in headers), box=None)
+    if not rows:
+        typer.echo(f"{title}: none\n")
+        return
+    typer.echo(f"{title}:")
+    columns = [Column(header, overflow="fold") for header in headers]
+    table = Table(*columns, box=None)
     for row in rows:
-        table.add_row(*("-" if cell is None else escape_unprintable(cell) for cell in row.values()))
-    if rows:
-        console = Console(markup=False, emoji=False)
-        if not console.is_terminal:
-            console.width = _UNLIMITED_WIDTH
-        console.print(table)
+        table.add_row(*(format_cell(cell) for cell in row.values()))
+    console = Console(markup=False, emoji=False)
+    if not console.is_terminal:
+        console.width = _UNLIMITED_WIDTH
+    console.print(table)
     typer.echo()
 
 
@@ -381,7 +394,8 @@ def verify(
     """
     saved = None
     if head is not None:
-        if not (match := re.fullmatch(r"(\d{1,18}):([0-9a-fA-F]{64})", head.strip())):
+        match = re.fullmatch(r"(\d{1,18}):([0-9a-fA-F]{64})", head.strip())
+        if match is None:
             exit_with_error("--head: must be NUMBER:HASH, exactly as this command printed it")
         saved = verification.Head(int(match[1]), bytes.fromhex(match[2]))
     with require_archive(url) as archive, archive.read() as db:
@@ -390,7 +404,9 @@ def verify(
         except VerificationError as error:
             exit_with_error(f"verification failed: {error}", EXIT_FAILURE)
         typer.echo(f"{verification.summarize(db)}\n{coverage(db).describe_period()}", err=True)
-        unread = None if saved is None or full else verification.describe_unread(db, saved)
+        unread = None
+        if saved is not None and not full:
+            unread = verification.describe_unread(db, saved)
     if saved is None:
         result = "The chain is intact, but only --head can detect a rewritten one."
     elif unread is None:
@@ -408,7 +424,10 @@ def export_records(
     *,
     format_: Annotated[Format, typer.Option("--format", help="Output format.")] = Format.JSONL,
     kind: Annotated[
-        list[Kind] | None, typer.Option(help="Select this kind of record. May be repeated.")
+        list[Kind] | None,
+        typer.Option(
+            metavar="KIND", help=f"Select this kind of record: {', '.join(Kind)}. May be repeated."
+        ),
     ] = None,
     url: ArchiveOption = None,
 ) -> None:
@@ -441,7 +460,8 @@ def prune(
     url: ArchiveOption = None,
 ) -> None:
     """Permanently delete the start of the chain, up to a time. The rest stays verifiable."""
-    cutoff, now = parse_time("--before", before) or 0, SystemClock().now()
+    cutoff = parse_time("--before", before) or 0
+    now = SystemClock().now()
     if cutoff > now:
         exit_with_error("--before: must not be in the future")
     by = _require_attribution(user, reason)
@@ -486,7 +506,8 @@ def erase(
     with require_archive(url, writable=True) as archive:
         if not yes:
             confirm_or_exit(f"Permanently erase the player id {player!r} from {archive.name}?")
-        if not retention.erase(archive, player, SystemClock().now(), by):
+        was_found = retention.erase(archive, player, SystemClock().now(), by)
+        if not was_found:
             exit_with_error(
                 "no readable record has this id; it is misspelled, was never recorded or is already"
                 " erased. Any unreadable content that could contain it was deleted"

@@ -10,6 +10,7 @@ from typing import Annotated, NoReturn
 
 import typer
 
+from statecharts.base.formatting import escape_unprintable
 from statecharts.base.time import from_rfc3339
 
 EXIT_FAILURE = 1
@@ -44,7 +45,9 @@ def option_group(build: Callable[..., object]) -> Callable[[Command], Command]:
     def add_options(command: Command) -> Command:
         @wraps(command)
         def run(**options: object) -> None:
-            command(build(**{name: options.pop(name) for name in shared}), **options)
+            for_build = {name: value for name, value in options.items() if name in shared}
+            for_command = {name: value for name, value in options.items() if name not in shared}
+            command(build(**for_build), **for_command)
 
         _, *own = signature(command).parameters.values()
         parameters = [*shared.values(), *own]
@@ -72,17 +75,27 @@ def confirm_or_exit(question: str) -> None:
         exit_with_error("cancelled; nothing was changed", EXIT_FAILURE)
 
 
+def format_cell(value: object) -> str:
+    """Return a table cell that is safe to print, with a dash for a missing value."""
+    if value is None:
+        return "-"
+    return escape_unprintable(value)
+
+
 def parse_time(option: str, value: str | None) -> int | None:
     """Convert an RFC 3339 option to microseconds since 1970, or exit if it is invalid."""
+    if value is None:
+        return None
     try:
-        return None if value is None else from_rfc3339(value)
+        return from_rfc3339(value)
     except ValueError as error:
         exit_with_error(f"{option}: {error}")
 
 
 def parse_range(since: str | None, until: str | None) -> tuple[int | None, int | None]:
     """Convert --since and --until to microseconds since 1970, or exit if they are invalid."""
-    start, end = parse_time("--since", since), parse_time("--until", until)
+    start = parse_time("--since", since)
+    end = parse_time("--until", until)
     if start is not None and end is not None and end <= start:
         exit_with_error("--until: must be later than --since")
     return start, end

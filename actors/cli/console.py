@@ -5,7 +5,7 @@ import logging
 import re
 import socket
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Annotated, Self
@@ -126,14 +126,16 @@ class ConsoleSettings(BaseSettings):
     @property
     def token(self) -> str | None:
         """The access token, from whichever setting provides it."""
-        file = self.console_token_file
-        return _read_token(file) if file else self.console_token
+        if self.console_token_file:
+            return _read_token(self.console_token_file)
+        return self.console_token
 
     @property
     def access(self) -> Access:
         """The access rules that these settings describe."""
-        header = self.console_user_header
-        proxy = Proxy(header, frozenset(_split(self.console_viewers))) if header else None
+        proxy = None
+        if self.console_user_header:
+            proxy = Proxy(self.console_user_header, frozenset(_split(self.console_viewers)))
         host, _ = parse_address(self.console)
         return Access(host, self.token, _split(self.console_origin.lower()), proxy)
 
@@ -157,7 +159,10 @@ def console(
     except ValidationError as error:
         exit_with_error(describe_errors(error))
     settings = load_settings(amqp_url, archive_url=archive_url)
-    with Archive(settings.archive_url) if settings.archive_url else nullcontext() as archive:
+    with ExitStack() as stack:
+        archive = None
+        if settings.archive_url:
+            archive = stack.enter_context(Archive(settings.archive_url))
         asyncio.run(_serve(settings, options, archive))
 
 
@@ -189,9 +194,11 @@ async def temporary_console(
     async with AsyncExitStack() as stack:
         directory = stack.enter_context(TemporaryDirectory(prefix="seatwarden-", dir=parent))
         archive = stack.enter_context(Archive(Path(directory, "archive.db"), writable=True))
-        tasks, ready = await stack.enter_async_context(asyncio.TaskGroup()), asyncio.Event()
-        archiver = tasks.create_task(Archiver(archive, log, clock, ready=ready).run(transport))
-        stack.callback(archiver.cancel)
+        tasks = await stack.enter_async_context(asyncio.TaskGroup())
+        ready = asyncio.Event()
+        archiver = Archiver(archive, log, clock, ready=ready)
+        archiving = tasks.create_task(archiver.run(transport))
+        stack.callback(archiving.cancel)
         await ready.wait()
         if listener is not None:
             from actors.console.app import serve_console  # noqa: PLC0415 - needs the http extra
@@ -210,9 +217,11 @@ async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive 
         logging.getLogger(library).addHandler(StructlogHandler(log))
     stopping = stop_on_signal()
     feed_watchdog(log)
-    has_broker = archive is None or "amqp_url" in settings.model_fields_set
-    transport = create_transport(settings, "console", check_subscribes) if has_broker else None
+    transport = None
+    if archive is None or "amqp_url" in settings.model_fields_set:
+        transport = create_transport(settings, "console", check_subscribes)
     monitor = Monitor(transport, archive, require_policies(settings), SystemClock(), log)
-    listener, access = listen(*parse_address(options.console), f"{PREFIX}CONSOLE"), options.access
-    async with serve_console(listener, access, monitor):
+    host, port = parse_address(options.console)
+    listener = listen(host, port, f"{PREFIX}CONSOLE")
+    async with serve_console(listener, options.access, monitor):
         await stopping.wait()

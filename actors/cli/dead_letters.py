@@ -45,17 +45,27 @@ class Query(NamedTuple):
 @option_group
 def _with_query(
     *,
-    code: Annotated[list[str] | None, _filter(help="Refusal code. Repeatable.")] = None,
+    code: Annotated[
+        list[str] | None, _filter(metavar="CODE", help="Refusal code. Repeatable.")
+    ] = None,
     id_: Annotated[
-        list[str] | None, _filter("--id", help="Dead-letter id or event id. Repeatable.")
+        list[str] | None,
+        _filter("--id", metavar="ID", help="Dead-letter id or event id. Repeatable."),
     ] = None,
-    source: Annotated[str | None, _filter(help="Event source, such as /engines/ring-3.")] = None,
-    table: Annotated[str | None, _filter(help="Table id.")] = None,
-    type_: Annotated[str | None, _filter("--type", help="Such as turn.started.")] = None,
+    source: Annotated[
+        str | None, _filter(metavar="SOURCE", help="Event source, such as /engines/ring-3.")
+    ] = None,
+    table: Annotated[str | None, _filter(metavar="ID", help="Table id.")] = None,
+    type_: Annotated[
+        str | None, _filter("--type", metavar="TYPE", help="Such as turn.started.")
+    ] = None,
     since: Annotated[
-        str | None, _filter(help="Refused at or after this time, such as 2026-01-31T20:15:00Z.")
+        str | None,
+        _filter(
+            metavar="TIME", help="Refused at or after this time, such as 2026-01-31T20:15:00Z."
+        ),
     ] = None,
-    until: Annotated[str | None, _filter(help="Refused before this time.")] = None,
+    until: Annotated[str | None, _filter(metavar="TIME", help="Refused before this time.")] = None,
     amqp_url: AmqpOption = None,
     assume_no_delivery_limit: Annotated[
         bool,
@@ -85,7 +95,8 @@ def list_(query: Query, *, as_json: JsonOption = False) -> None:
         return
     typer.echo(pluralize(len(letters), "dead letter"))
     for group in by_code:
-        typer.echo("\n".join(("", *dead_letters.format_group(group))))
+        typer.echo()
+        typer.echo("\n".join(dead_letters.format_group(group)))
 
 
 @app.command()
@@ -93,7 +104,9 @@ def list_(query: Query, *, as_json: JsonOption = False) -> None:
 def show(
     query: Query,
     *,
-    limit: Annotated[int, typer.Option(min=1, help="Maximum number to show, oldest first.")] = 20,
+    limit: Annotated[
+        int, typer.Option(min=1, metavar="N", help="Maximum number to show, oldest first.")
+    ] = 20,
     as_json: JsonOption = False,
 ) -> None:
     """Print dead letters in full, leaving them in the queue."""
@@ -104,6 +117,8 @@ def show(
         if as_json:
             typer.echo(json.dumps(dead_letters.to_details(letter)))
             continue
-        typer.echo("\n".join((*([""] if number else []), *dead_letters.format_letter(letter))))
+        if number > 0:
+            typer.echo()
+        typer.echo("\n".join(dead_letters.format_letter(letter)))
     if len(letters) > limit:
         typer.echo(f"{len(letters) - limit} more not shown; increase --limit to see them", err=True)

@@ -22,18 +22,19 @@ from statecharts.policies.policy import Policies
 def demo(
     *,
     seed: Annotated[
-        int, typer.Option(help="Random seed. The same seed gives the same events.")
+        int, typer.Option(metavar="N", help="Random seed. The same seed gives the same events.")
     ] = 7,
     speed: Annotated[
         float | None,
         typer.Option(
             min=0.1,
             max=10_000,
+            metavar="FACTOR",
             help="Multiple of real time. By default the demo takes about 30 seconds.",
         ),
     ] = None,
     tables: Annotated[
-        int | None, typer.Option(min=1, max=500, help="Number of simultaneous tables.")
+        int | None, typer.Option(min=1, max=500, metavar="N", help="Number of simultaneous tables.")
     ] = None,
     amqp: Annotated[
         str | None,
@@ -76,14 +77,16 @@ def demo(
     from actors.demo.hand_history import HandHistoryError  # noqa: PLC0415 - needs PokerKit
     from actors.demo.runner import DemoOptions, run  # noqa: PLC0415 - needs PokerKit
 
-    url = observer = None
+    url = None
+    observer = None
     if console:
         require_console_packages()
         listener, url = listen_locally()
         observer = partial(_web_console, listener, url)
     options = DemoOptions(seed, speed, tables, amqp, hands or (), every_turn, record, url)
     try:
-        if not run(options, Console(highlight=False), observer):
+        succeeded = run(options, Console(highlight=False), observer)
+        if not succeeded:
             raise typer.Exit(EXIT_FAILURE)
     except HandHistoryError as error:
         exit_with_error(str(error))

@@ -5,7 +5,7 @@ import json
 import os
 import signal
 import sys
-from contextlib import nullcontext
+from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import Annotated
 
@@ -61,13 +61,19 @@ def dev(
     ] = None,
     port: Annotated[
         int | None,
-        typer.Option(min=1024, max=65_535, help="The private broker's port. Default: a free one."),
+        typer.Option(
+            min=1024,
+            max=65_535,
+            metavar="PORT",
+            help="The private broker's port. Default: a free one.",
+        ),
     ] = None,
     time_scale: Annotated[
         float,
         typer.Option(
             min=1,
             max=MAX_TIME_SCALE,
+            metavar="FACTOR",
             help="Divide policy durations by this. Your engine sets turn_seconds and time banks.",
         ),
     ] = 1,
@@ -101,8 +107,12 @@ def dev(
     for number in _SIGNALS:
         signal.signal(number, lambda *_: sys.exit())
     log.info("starting", broker=redact_url(amqp_url) if amqp_url else "private")
-    with nullcontext() if amqp_url else Node.running(find_installation(), port=port) as node:
-        url = node.url if node else settings.amqp_url
+    with ExitStack() as stack:
+        node = None
+        url = settings.amqp_url
+        if not amqp_url:
+            node = stack.enter_context(Node.running(find_installation(), port=port))
+            url = node.url
         request = Request(amqp_url=url, time_scale=time_scale)
         asyncio.run(DevServer(settings, node, log, as_json).run(request, stdin=stdin))
 
@@ -118,20 +128,23 @@ class DevServer:
 
     async def run(self, first: Request, *, stdin: bool) -> None:
         """Serve until a signal arrives or, with `stdin`, the input ends."""
-        loop, lines = asyncio.get_running_loop(), asyncio.StreamReader()
+        loop = asyncio.get_running_loop()
+        lines = asyncio.StreamReader()
         for number in _SIGNALS:
             loop.add_signal_handler(number, lines.feed_eof)
         if stdin:
             await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
-        request: Request | None = first
+        request = first
         try:
             async with asyncio.TaskGroup() as tasks:
-                while request:
+                while True:
                     stop = asyncio.Event()
                     tasks.create_task(self._serve_vhost(request, stop))
                     line = await lines.readline()
                     stop.set()  # The next worker does not wait for this one's clean-up.
-                    request = _parse_request(line, first) if line else None
+                    if not line:
+                        break
+                    request = _parse_request(line, first)
         except ExceptionGroup as errors:
             raise unwrap_group(errors, (*FAILURES, *INVALID_INPUT, typer.Exit)) from None
 
@@ -149,7 +162,8 @@ class DevServer:
         overrides = {"amqp_url": url, "policy": request.policy or self.settings.policy}
         settings = self.settings.model_copy(update=overrides)
         policies = scale_policies(require_policies(settings), request.time_scale)
-        transport, is_scaled = create_transport(settings, "dev"), request.time_scale != 1
+        transport = create_transport(settings, "dev")
+        is_scaled = request.time_scale != 1
         name = SCALED_WORKER if is_scaled else f"dev-{os.getpid()}"
         worker = Worker(transport, policies, SystemClock(), settings.options, self.log, name)
 
@@ -157,7 +171,10 @@ class DevServer:
             await worker.ready.wait()  # The worker declares the audit stream.
             # The broker's directory is removed even if this process is killed.
             parent = self.node.directory if self.node else None
-            listener, console = listen_locally() if can_serve_http() else (None, None)
+            listener = None
+            console = None
+            if can_serve_http():
+                listener, console = listen_locally()
             async with temporary_console(
                 listener, transport, policies, SystemClock(), self.log, parent
             ) as archive:
@@ -181,7 +198,8 @@ class DevServer:
     def _announce(
         self, url: str, console_url: str | None, archive: Archive, policy: str, time_scale: float
     ) -> None:
-        url = url if self.node else redact_url(url)
+        if self.node is None:  # Only a private broker's password may be shown.
+            url = redact_url(url)
         archive_url = f"sqlite:///{archive.path}"
         if self.as_json:
             urls = {"amqp_url": url, "console_url": console_url, "archive_url": archive_url}
@@ -208,4 +226,5 @@ async def _has_other_workers(connection: Connection) -> bool:
     if active is None:
         return False
     workers, shards = await read_ownership(connection, active)
-    return workers > 0 or any(s.owner and s.owner.worker != SCALED_WORKER for s in shards)
+    last_owners = [shard.owner.worker for shard in shards if shard.owner]
+    return workers > 0 or any(owner != SCALED_WORKER for owner in last_owners)

@@ -83,8 +83,11 @@ def diagram(
         _check_bundled_files(regenerate=write)
         return
     selected = policies.find(policy or policies.DEFAULT, folder).default
-    other = policies.find(diff, folder).default if diff else None
-    drawn = None if everything and not (policy or diff) else selected
+    other = None
+    if diff:
+        other = policies.find(diff, folder).default
+    draws_every_feature = everything and not policy and not diff
+    drawn = None if draws_every_feature else selected
     content = _render(format_ or _infer_format(output), drawn, other, recovery=everything)
     if output is None:
         typer.echo(content, nl=False)
@@ -106,7 +109,9 @@ def _render(
     if format_ in (Format.SCXML, Format.TABLE):
         if other is not None:
             exit_with_error("--diff needs the format mermaid, svg, png or dot")
-        return (to_scxml(policy) if format_ is Format.SCXML else to_markdown(policy)).encode()
+        if format_ is Format.SCXML:
+            return to_scxml(policy).encode()
+        return to_markdown(policy).encode()
     if policy and other:
         graph = build_diff(policy, other, tabulate_impacts(policy, other), recovery=recovery)
     else:
@@ -116,7 +121,9 @@ def _render(
     dot = to_dot(graph)
     if format_ is Format.PNG:
         return render_png(dot)
-    return (render_svg(dot) if format_ is Format.SVG else dot).encode()
+    if format_ is Format.SVG:
+        return render_svg(dot).encode()
+    return dot.encode()
 
 
 def _check_bundled_files(*, regenerate: bool) -> None:
@@ -129,7 +136,8 @@ def _check_bundled_files(*, regenerate: bool) -> None:
         BUNDLED_SVG.name: is_rendering_of(BUNDLED_SVG, dot),
         BUNDLED_TABLE.name: BUNDLED_TABLE.is_file() and BUNDLED_TABLE.read_bytes() == table,
     }
-    if stale := ", ".join(name for name, current in is_current.items() if not current):
+    stale = ", ".join(name for name, current in is_current.items() if not current)
+    if stale:
         exit_with_error(f"out of date: {stale}; run `seatwarden diagram --write`", EXIT_FAILURE)
     typer.echo(f"{' and '.join(is_current)} are up to date")
 

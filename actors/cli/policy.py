@@ -32,12 +32,17 @@ def list_(folder: PolicyDirectoryOption = None) -> None:
     """List policies with their game formats and source."""
     custom = policies.load_custom(folder)
     bundled = policies.load_bundled().by_name
-    width = max(map(len, {**bundled, **custom}))
-    for name in sorted({**bundled, **custom}):
-        policy = custom[name].policy if name in custom else bundled[name]
-        source = policy.source
-        if name in custom:
-            source = f"{custom[name].path}{_OVERRIDE_NOTE if name in bundled else ''}"
+    names = sorted(bundled.keys() | custom.keys())
+    width = max(len(name) for name in names)
+    for name in names:
+        if name not in custom:
+            policy = bundled[name]
+            source = policy.source
+        else:
+            policy = custom[name].policy
+            source = str(custom[name].path)
+            if name in bundled:
+                source += _OVERRIDE_NOTE
         typer.echo(f"{name:<{width}}  {', '.join(policy.covers_formats):<16}  {source}")
 
 
@@ -74,14 +79,21 @@ def check(
         exit_with_error("the path is empty; use . for the current folder")
     is_folder = os.path.isdir(path)  # noqa: PTH112 - Path.is_dir raises PermissionError
     try:
-        files, problems = read_folder(Path(path)) if is_folder else ([read_file(Path(path))], [])
+        if is_folder:
+            files, problems = read_folder(Path(path))
+        else:
+            files = [read_file(Path(path))]
+            problems = []
     except PolicyError as error:
-        files, problems = [], [*error.problems]
+        files = []
+        problems = list(error.problems)
     for problem in problems:
         typer.echo(str(problem))
     for file in files:
-        name, digest = file.policy.name, file.policy.digest
-        note = _OVERRIDE_NOTE if is_folder and name in policies.load_bundled().by_name else ""
+        name = file.policy.name
+        digest = file.policy.digest
+        overrides = is_folder and name in policies.load_bundled().by_name
+        note = _OVERRIDE_NOTE if overrides else ""
         typer.echo(f"{file.path}: valid; policy {name}, digest {digest}{note}")
     if not files and not problems:
         typer.echo(f"{path}: no policy files (*{', *'.join(SUFFIXES)})")
@@ -91,7 +103,8 @@ def check(
 
 def diff(a: Name, b: Name, folder: PolicyDirectoryOption = None) -> None:
     """Show what changes for players if policy B replaces policy A, losses first."""
-    old, new = policies.find(a, folder).default, policies.find(b, folder).default
+    old = policies.find(a, folder).default
+    new = policies.find(b, folder).default
     keys = tabulate_keys(old, new)
     if not keys.rows:
         typer.echo("\n".join((f"{a} and {b} have the same rules.", *keys.notes)))
@@ -99,7 +112,8 @@ def diff(a: Name, b: Name, folder: PolicyDirectoryOption = None) -> None:
     _print_table(tabulate_impacts(old, new), f" from {a} to {b}")
     typer.echo()
     _print_table(keys)
-    if changes := [*describe_changes(old, new)]:
+    changes = list(describe_changes(old, new))
+    if changes:
         typer.echo("\nChanged rules")
     for heading, before, after in changes:
         typer.echo(f"  {heading}")
@@ -139,7 +153,10 @@ def schema() -> None:
 
 def _parse_number(text: str) -> float:
     """Return a whole number as an integer, which YAML prints without a fraction."""
-    return int(number) if (number := float(text)).is_integer() else number
+    number = float(text)
+    if number.is_integer():
+        return int(number)
+    return number
 
 
 def _wrap(heading: str, text: str) -> str:

@@ -19,7 +19,9 @@ POLL_SECONDS = 0.2
 
 
 def reload(
-    pid: Annotated[int, typer.Argument(min=1, max=2**31 - 1, help="The worker's process id.")],
+    pid: Annotated[
+        int, typer.Argument(min=1, max=2**31 - 1, metavar="PID", help="The worker's process id.")
+    ],
     *,
     health: Annotated[
         str,
@@ -33,7 +35,8 @@ def reload(
     ] = policies.DEFAULT,
     policy_directory: PolicyDirectoryOption = None,
     timeout: Annotated[
-        float, typer.Option(min=0, max=3600, help="Seconds to wait for the worker.")
+        float,
+        typer.Option(min=0, max=3600, metavar="SECONDS", help="Seconds to wait for the worker."),
     ] = 20,
 ) -> None:
     """Make a worker on this machine reload its policies, and wait until it uses them.

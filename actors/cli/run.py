@@ -48,8 +48,12 @@ def run(
             " closes.",
         ),
     ] = None,
-    log_format: Annotated[str | None, typer.Option(help="auto, console or json.")] = None,
-    log_level: Annotated[str | None, typer.Option(help="debug, info, warning or error.")] = None,
+    log_format: Annotated[
+        str | None, typer.Option(metavar="FORMAT", help="auto, console or json.")
+    ] = None,
+    log_level: Annotated[
+        str | None, typer.Option(metavar="LEVEL", help="debug, info, warning or error.")
+    ] = None,
 ) -> None:
     """Run a worker.
 
@@ -77,10 +81,17 @@ def config() -> None:
     settings = require_service_settings()
     require_policies(settings)
     for name, value in settings.without_secrets().items():
-        text = str(value).lower() if isinstance(value, bool) else value
-        typer.echo(f"SEATWARDEN_{name.upper()}={'' if text is None else text}")
+        typer.echo(f"SEATWARDEN_{name.upper()}={_format_setting(value)}")
     for warning in describe_unknown_variables(os.environ):
         typer.echo(f"seatwarden: {warning}", err=True)
+
+
+def _format_setting(value: object) -> str:
+    if value is None:
+        return ""
+    if isinstance(value, bool):
+        return str(value).lower()
+    return str(value)
 
 
 def require_service_settings(amqp_url: str | None = None, **flags: object) -> Settings:
@@ -103,7 +114,10 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
     feed_watchdog(log)
     for library in ("asyncio", "hypercorn"):
         logging.getLogger(library).addHandler(StructlogHandler(log))
-    listener = None if settings.health is None else listen(*parse_address(settings.health))
+    listener = None
+    if settings.health is not None:
+        host, port = parse_address(settings.health)
+        listener = listen(host, port)
     ready = ReadyFile(settings.ready_file, log)
     log.info(
         "starting",
@@ -120,8 +134,7 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
         node_transports(settings.amqp_url, f"seatwarden {name}", settings.heartbeat_seconds)
     )
     async with AsyncExitStack() as stack:
-        clock, options = SystemClock(), settings.options
-        worker = Worker(transport, active, clock, options, log, name, ready)
+        worker = Worker(transport, active, SystemClock(), settings.options, log, name, ready)
         load = partial(policies.load_for_service, settings.policy, settings.policies)
         on_failure = partial(worker.metrics.reload_failed.set, 1)
         reload_task = asyncio.create_task(
@@ -197,7 +210,8 @@ async def reload_policies(
         on_failure()
         log.error("policy_reload_failed", detail=_POLICIES_KEPT, **fields)
 
-    while await requested.wait():
+    while True:
+        await requested.wait()
         requested.clear()
         try:
             reloaded = await asyncio.to_thread(load)  # file I/O must not delay decisions
@@ -209,7 +223,8 @@ async def reload_policies(
         except Exception as error:  # noqa: BLE001 - a reload must not stop the worker
             report_failure(reason="internal error", exc_info=error)
         else:
-            changes, active = _policy_changes(active, reloaded), reloaded
+            changes = _policy_changes(active, reloaded)
+            active = reloaded
             activate(active)
             default = active.default
             log.info("policies_reloaded", policy=default.name, digest=default.digest, **changes)
@@ -218,7 +233,8 @@ async def reload_policies(
 
 def _policy_changes(before: Policies, after: Policies) -> dict[str, dict[str, str]]:
     """Return the names and digests of added, changed and removed policies."""
-    old, new = _digests(before), _digests(after)
+    old = _digests(before)
+    new = _digests(after)
     return {
         "added": {name: new[name] for name in sorted(new.keys() - old.keys())},
         "changed": {
@@ -232,7 +248,8 @@ def _policy_changes(before: Policies, after: Policies) -> dict[str, dict[str, st
 
 def _warn_overridden(active: Policies, log: FilteringBoundLogger) -> None:
     """Log a warning for each bundled policy that a file overrides with different rules."""
-    bundled, loaded = _digests(policies.load_bundled()), _digests(active)
+    bundled = _digests(policies.load_bundled())
+    loaded = _digests(active)
     for name in sorted(bundled):
         if loaded[name] != bundled[name]:
             log.warning(

@@ -143,13 +143,17 @@ class Settings(BaseSettings):
     @classmethod
     def _empty_as_none(cls, value: object, info: ValidationInfo) -> object:
         is_optional = cls.model_fields[info.field_name or ""].default is None
-        return None if value == "" and is_optional else value
+        if value == "" and is_optional:
+            return None
+        return value
 
     @field_validator("amqp_url")
     @classmethod
     def _complete_urls(cls, text: str, info: ValidationInfo) -> str:
         urls = [cls._complete_url(url, info) for url in split_urls(text)]
-        if len({(url_user(url), unquote(urlsplit(url).path[1:]) or "/") for url in urls}) > 1:
+        users = {url_user(url) for url in urls}
+        vhosts = {unquote(urlsplit(url).path[1:]) or "/" for url in urls}
+        if len(users) > 1 or len(vhosts) > 1:
             raise ValueError("all URLs must have the same user and virtual host")
         return ",".join(urls)
 
@@ -177,8 +181,11 @@ class Settings(BaseSettings):
     @field_validator("archive_url")
     @classmethod
     def _read_archive_url(cls, url: str | None, info: ValidationInfo) -> str | None:
-        file = info.data.get("archive_url_file")
-        return url or (read_secret(file, "URL") if file else None)
+        if url:
+            return url
+        if file := info.data.get("archive_url_file"):
+            return read_secret(file, "URL")
+        return None
 
     @model_validator(mode="after")
     def _check_tls_files(self) -> Self:
@@ -200,9 +207,12 @@ class Settings(BaseSettings):
 
     def without_secrets(self) -> dict[str, Any]:
         """Return the settings by name, with passwords redacted."""
-        pattern = r"(?<=password=).*|(?<=:)(?!//).*(?=@)"
-        archive = self.archive_url and re.sub(pattern, "***", self.archive_url)
-        return {**self.model_dump(), "amqp_url": redact_url(self.amqp_url), "archive_url": archive}
+        values = self.model_dump()
+        values["amqp_url"] = redact_url(self.amqp_url)
+        if self.archive_url:
+            password = r"(?<=password=).*|(?<=:)(?!//).*(?=@)"  # noqa: S105 - a pattern
+            values["archive_url"] = re.sub(password, "***", self.archive_url)
+        return values
 
 
 def describe_unknown_variables(environment: Iterable[str]) -> list[str]:
@@ -238,8 +248,10 @@ def load_settings(amqp_url: str | None = None, **flags: Any) -> Settings:  # noq
     """
     flags["amqp_url"] = amqp_url
     given = {name: value for name, value in flags.items() if value is not None}
+    unset = dict.fromkeys(_settings_in_urls(amqp_url or ""))
+    overrides = unset | given
     try:
-        return Settings(**dict.fromkeys(_settings_in_urls(amqp_url or "")) | given)
+        return Settings(**overrides)
     except ValidationError as error:
         raise SettingsError(describe_errors(error)) from None
 

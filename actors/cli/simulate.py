@@ -2,7 +2,7 @@
 
 import sys
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, BinaryIO
 
 import typer
 
@@ -17,7 +17,7 @@ from statecharts.model.context import MAX_CLOCK_LAG
 
 def simulate(
     file: Annotated[
-        str, typer.Argument(help="CloudEvents, one per line; - is standard input.")
+        str, typer.Argument(metavar="FILE", help="CloudEvents, one per line; - is standard input.")
     ] = "-",
     policy: PolicyOption = None,
     folder: PolicyDirectoryOption = None,
@@ -26,6 +26,7 @@ def simulate(
         typer.Option(
             min=0,
             max=600,
+            metavar="SECONDS",
             help="Start a turn's timer at most this many seconds before the event arrives.",
         ),
     ] = MAX_CLOCK_LAG / SECOND,
@@ -36,7 +37,7 @@ def simulate(
     lag = from_seconds(max_clock_lag)
     counts = InputCounts()
     try:
-        with sys.stdin.buffer if file == "-" else Path(file).open("rb") as lines:
+        with _open_input(file) as lines:
             for output in run_outputs(lines, Shard(available, max_clock_lag=lag), counts):
                 stdout.write(output.encode() + b"\n")
     except OSError as error:
@@ -44,6 +45,12 @@ def simulate(
     stdout.flush()
     if counts.messages and counts.messages == counts.malformed:
         exit_with_error(f"{file}: no line is a valid event; see the output for details")
+
+
+def _open_input(file: str) -> BinaryIO:
+    if file == "-":
+        return sys.stdin.buffer
+    return Path(file).open("rb")
 
 
 def run_scenarios(
@@ -57,7 +64,8 @@ def run_scenarios(
     The exit status is 1 if a scenario fails and 2 if a file is invalid.
     """
     loaded = [(file, *scenarios.load(file, folder)) for file in files]
-    passed = failed = 0
+    passed = 0
+    failed = 0
     for file, available, cases in loaded:
         for case in cases:
             mismatches = scenarios.run_scenario(case, available)

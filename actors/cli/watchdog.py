@@ -16,11 +16,13 @@ def feed_watchdog(log: FilteringBoundLogger) -> None:
 
     Like `/live`, they do not depend on the broker or the database, which a restart cannot repair.
     """
-    path, timeout = os.environ.get("NOTIFY_SOCKET"), os.environ.get("WATCHDOG_USEC", "")
+    path = os.environ.get("NOTIFY_SOCKET")
+    timeout = os.environ.get("WATCHDOG_USEC", "")
     if not path or not timeout.isdecimal():
         return
     address = f"\0{path[1:]}" if path.startswith("@") else path  # `@` marks an abstract socket.
-    loop, interval = asyncio.get_running_loop(), int(timeout) / SECOND / MESSAGES_PER_TIMEOUT
+    loop = asyncio.get_running_loop()
+    interval = int(timeout) / SECOND / MESSAGES_PER_TIMEOUT
 
     def send() -> None:
         loop.call_later(interval, send)

@@ -61,8 +61,10 @@ def generate(folder: Path, database: str | None) -> list[str]:
     (folder / "tls").chmod(0o755)
     definitions = json.loads(DEFINITIONS.read_text())
     report = []
-    for name in [*(user["name"] for user in definitions["users"]), *OTHER_SECRETS, *ARCHIVE_ROLES]:
-        if not (file := folder / name).exists():
+    users = [user["name"] for user in definitions["users"]]
+    for name in (*users, *OTHER_SECRETS, *ARCHIVE_ROLES):
+        file = folder / name
+        if not file.exists():
             secret = secrets.token_urlsafe(32)
             if name in ARCHIVE_ROLES:
                 secret = f"postgresql://{name}:{secret}@{database or COMPOSE_DATABASE}/seatwarden"

@@ -176,7 +176,7 @@ def command_lines(command: object, *path: str) -> Iterator[tuple[str, ...]]:
 
 
 @pytest.mark.parametrize("path", [*command_lines(get_command(app))], ids=" ".join)
-def test_help_names_no_python_types(path: tuple[str, ...]) -> None:
+def test_help_names_the_value_of_each_option(path: tuple[str, ...]) -> None:
     output = invoke(*path, "--help", COLUMNS="200").stdout
     assert "--help" in output
-    assert re.findall(r"<[A-Za-z][^>=]*>|\[default: \(", output) == []
+    assert re.findall(r"-\w+ +<(?:str|int|float|list|path)|\[default: \(", output) == []
