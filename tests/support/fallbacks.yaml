@@ -9,6 +9,7 @@
 # `ends` is [second, by, action, card], and a fallback that had to wait for a reply ends 1.5 s late.
 # `shows` lists the calls of the deadline callback as [second, deadline]. The service counts as
 # answering unless `answering` is false. No turn may end before the deadline that was last shown.
+# `charges` is [second, milliseconds]: when the time bank used is known, and how much it is.
 - name: a connected player's buffer is not shown
   steps:
     - [20, receive, seat.changed, {until: 23, act_by: 23}]
@@ -404,6 +405,56 @@
   turn: *discard
   steps: [[3, act, discard, {card: As}]]
   ends: [3, player, discard, As]
+
+# The time bank used
+- name: an action before the time bank does not wait for a figure
+  turn: &bank {time_bank_seconds: 10}
+  steps: [[19, act, call, {}]]
+  ends: [19, player, call]
+  charges: [19, 0]
+- name: an action in the time bank is charged the service's figure for that turn
+  turn: *bank
+  steps:
+    - &in_bank [20, receive, seat.changed, {to: time_bank, until: 30, act_by: 33}]
+    - [24, act, call, {}]
+    - [24.5, receive, seat.changed, {to: idle, turn_id: u0, time_bank_used_ms: 9000}]
+    - [25, receive, seat.changed, {to: idle, time_bank_used_ms: 4000}]
+  ends: [24, player, call]
+  charges: [25, 4000]
+- name: a late figure makes the turn free
+  turn: *bank
+  steps: [*in_bank, [24, act, call, {}], [26, receive, seat.changed, {to: idle, time_bank_used_ms: 4000}]]
+  ends: [24, player, call]
+  charges: [25.5, 0]
+- name: the figure of a decision that crossed the action is not charged
+  turn: *bank
+  steps:
+    - *in_bank
+    - [29.5, act, call, {}]
+    - [30, receive, seat.changed, {to: auto_action, time_bank_used_ms: 10000}]
+    - [30.5, receive, seat.changed, {to: idle, time_bank_used_ms: 9500}]
+  ends: [29.5, player, call]
+  charges: [30.5, 9500]
+- name: a decision is charged at once
+  turn: *bank
+  steps: [*in_bank, &used_up [33, receive, decision.made, {time_bank_used_ms: 10000}]]
+  ends: [33, decision, fold]
+  charges: [33, 10000]
+- name: a decision that missed an extension is free
+  turn: *bank
+  steps: [*in_bank, [29, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 5}], *used_up]
+  ends: [35, decision, fold]
+  charges: [35, 0]
+- name: a fallback is free
+  turn: *bank
+  steps: [*in_bank]
+  ends: [59.5, fallback, fold]
+  charges: [59.5, 0]
+- name: a cancelled turn is free
+  turn: *bank
+  steps: [*in_bank, [24, publish, table.closed, {}]]
+  ends: [24, cancelled]
+  charges: [24, 0]
 
 # The backend's own stalls
 - name: a frozen backend reads the decision that was waiting

@@ -32,7 +32,7 @@ ALLOWANCES = [
     outputs.Allowance(policy="double", seconds=10, turn_time_factor=2),
 ]
 OUTPUTS: dict[str, tuple[type[outputs.OutputEvent], dict[str, Any]]] = {
-    "decision.made": (outputs.Decision, {"action": "fold", "card": None}),
+    "decision.made": (outputs.Decision, {"action": "fold", "card": None, "time_bank_used_ms": 0}),
     "event.refused": (outputs.EventRefused, {"refused_id": "start"}),
     "seat.changed": (outputs.SeatChanged, {"to": "buffer", "trigger": "deadline", "until": None}),
     "table.state": (TableState, {"default_policy": "house", "allowances": ALLOWANCES}),
@@ -119,6 +119,8 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
     turn.start_id = "start"
     following = asyncio.create_task(turn.follow(show))
     turn.outcome.add_done_callback(lambda _: ended.append(now()))
+    charges: list[float] = []
+    turn.bank_used_ms.add_done_callback(lambda used: charges.extend([now(), used.result()]))
     for second, kind, name, data in case.get("steps", []):
         if second > now():
             await asyncio.sleep(second - now())
@@ -139,6 +141,9 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
     await asyncio.sleep(1000)
     await following
     assert asyncio.all_tasks() == {asyncio.current_task()}
+    assert charges
+    if "charges" in case:
+        assert charges == pytest.approx(case["charges"], abs=0.2)
     return ended[0], turn.outcome.result()
 
 

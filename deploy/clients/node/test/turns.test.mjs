@@ -30,13 +30,13 @@ async function stall(mock, { seconds, passes = 1 }) {
   }
 }
 
-for (const { name, turn: fields, steps = [], ends, shows, ...options } of JSON.parse(process.env.CASES)) {
+for (const { name, turn: fields, steps = [], ends, shows, charges, ...options } of JSON.parse(process.env.CASES)) {
   const { learned = true, answering = true, shadow } = options;
   test(name, async ({ mock }) => {
     mock.timers.enable({ apis: ['setTimeout', 'Date'] });
     mock.method(performance, 'now', () => Date.now());
     const [reported, shown] = [[], []];
-    let seat, ended;
+    let seat, ended, charged;
     const client = {
       _options: { shadow, allowanceSeconds: 300 },
       isAnswering: answering,
@@ -52,6 +52,7 @@ for (const { name, turn: fields, steps = [], ends, shows, ...options } of JSON.p
     if (learned) turns.observeOutput(output('table.state'));
     const onDeadline = (date) => shown.push([Date.now() / 1000, date && date / 1000]);
     const turn = turns.add({ ...IDS, turn_seconds: 20, to_call: 100, ...fields }, { id: 'start' }, onDeadline);
+    turn.bankUsedMs.promise.then((usedMs) => (charged = [Date.now() / 1000, usedMs]));
     turn.result.promise.then((outcome) => (ended = { ...outcome, second: Date.now() / 1000 }));
 
     for (; Date.now() < (ends[0] + 15) * 1000; mock.timers.tick(STEP_MS)) {
@@ -74,6 +75,8 @@ for (const { name, turn: fields, steps = [], ends, shows, ...options } of JSON.p
     assert.ok(Math.abs(ended.second - second) <= 0.2, `ended at ${ended.second}`);
     if (['decision', 'fallback'].includes(ended.by)) assert.ok(ended.second >= shown.at(-1)[1]);
     const rounded = (calls) => calls.map((call) => call.map((time) => time && Math.round(time * 2)));
+    assert.ok(charged);
+    if (charges) assert.deepEqual(rounded([charged]), rounded([charges]));
     if (shows) assert.deepEqual(rounded(shown), rounded(shows));
     assert.deepEqual(reported, ended.by === 'cancelled' ? [] : [expected]);
   });

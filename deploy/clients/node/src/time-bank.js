@@ -1,0 +1,35 @@
+// The time bank used by turns that ended with an action. The engine cannot measure it, because only
+// the service knows whether a failure has made a turn free.
+
+const WAIT_MS = 1500; // How long to wait for the service's figure. Without one, the turn is free.
+
+const keyOf = ({ table_id, turn_id }) => `${table_id}/${turn_id}`;
+
+/** The turns that have ended, and are waiting for the service's figure. */
+export class PendingCharges {
+  #waiting = new Map();
+
+  /** Call `resolve` with the service's figure, or with 0 if that is late. */
+  add(turn, resolve) {
+    const key = keyOf(turn);
+    this.#settle(key, 0); // If a `turn_id` is reused, its earlier turn must not wait for ever.
+    const timer = setTimeout(() => this.#settle(key, 0), WAIT_MS);
+    this.#waiting.set(key, { resolve, timer });
+  }
+
+  /** Take the figure from the `seat.changed` that closes a turn. */
+  observe(change) {
+    // A decision that crossed the action has a figure too, which may yet be refunded.
+    if (change.to === 'idle' && typeof change.time_bank_used_ms === 'number') {
+      this.#settle(keyOf(change), change.time_bank_used_ms);
+    }
+  }
+
+  #settle(key, usedMs) {
+    const waiting = this.#waiting.get(key);
+    if (!waiting) return;
+    this.#waiting.delete(key);
+    clearTimeout(waiting.timer);
+    waiting.resolve(usedMs);
+  }
+}
