@@ -15,6 +15,7 @@ import pytest
 
 from actors.broker.node import Installation, free_ports
 from actors.contract import examples
+from tests.conftest import Broker
 from tests.support.arguments import cases
 from tests.support.clients import CLIENTS, FALLBACK_CASES, run
 from tests.support.invalid_events import INVALID_EVENTS
@@ -163,6 +164,16 @@ async def test_events_that_the_service_refuses_fail_at_the_call(package: Path) -
 async def test_arguments_that_both_clients_accept_or_refuse(package: Path, tmp_path: Path) -> None:
     (file := tmp_path / "cases.json").write_text(json.dumps(list(cases())))
     await run_node("test/arguments.test.mjs", cwd=package, CASES_FILE=str(file))
+
+
+async def test_missing_worker_is_explained(package: Path, broker: Broker) -> None:
+    script = """
+        import { Engine } from './src/index.js';
+        const warn = (line) => line.includes('`seatwarden run`') && process.exit(0);
+        setTimeout(() => process.exit(1), 30_000);
+        await new Engine(process.env.URL, { logger: { warn, error: warn } }).start();
+    """
+    await run_node("--input-type=module", "--eval", script, cwd=package, URL=broker.url)
 
 
 async def test_certificates_are_always_verified(package: Path, tmp_path: Path) -> None:

@@ -142,8 +142,7 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
     await following
     assert asyncio.all_tasks() == {asyncio.current_task()}
     assert charges
-    if "charges" in case:
-        assert charges == pytest.approx(case["charges"], abs=0.2)
+    assert charges == pytest.approx(case.get("charges", charges), abs=0.2)
     return ended[0], turn.outcome.result()
 
 

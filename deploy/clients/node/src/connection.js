@@ -9,6 +9,7 @@ export const OUTPUTS = 'seatwarden.decisions';
 const REPLIES = 'amq.rabbitmq.reply-to';
 const QUEUE_ARGUMENTS = { 'x-queue-type': 'quorum', 'x-expires': 300_000 };
 const REFUSED_HOST = "Check that the URL's virtual host exists, is running, admits this user and is not full";
+const START_A_WORKER = 'start a worker on this virtual host with `seatwarden run`';
 const PREFETCH = 1000;
 // By message, because amqplib gives handshake errors no code.
 const DENIALS = [
@@ -38,6 +39,15 @@ export function parseUrls(role, url) {
 export function denial(error) {
   const [, code, fix] = DENIALS.find(([pattern]) => pattern.test(error.message)) ?? [];
   return code && new ClientError(code, fix, error);
+}
+
+/** Return the error that ended a connection, with the fix if it is a common mistake. */
+function explain(error) {
+  if (!error) return new Error('The connection closed');
+  // Not a denial: amqplib drops the reason, so a wrong virtual host looks like one that is stopped or full.
+  if (/got <ConnectionClose/.test(error.message)) return new Error(REFUSED_HOST);
+  if (/NOT_FOUND - no exchange/.test(error.message)) return new Error(`${error.message}: ${START_A_WORKER}`);
+  return error;
 }
 
 /** One AMQP connection, for publishing or for outputs. Any failure ends it, and the client then opens another. */
@@ -94,7 +104,7 @@ export class Connection {
     });
     const error = await this.#guard(confirmed, 'publisher confirm');
     // The broker also confirms an unroutable message, after returning it.
-    if (this.#returned.delete(id)) throw new Error('Unroutable: has the service been started?');
+    if (this.#returned.delete(id)) throw new Error(`Unroutable: ${START_A_WORKER}`);
     if (error) throw error;
     this.hasWorked = true;
   }
@@ -110,7 +120,7 @@ export class Connection {
   /** Destroy the socket, without a closing handshake that a dead peer would never answer. */
   destroy = (error) => {
     this.isOpen = false;
-    this.#abort.abort(error ?? new Error('The connection closed'));
+    this.#abort.abort(explain(error));
   };
 
   /** End the connection if the broker does not answer in time. */
@@ -126,8 +136,7 @@ export class Connection {
       await this.#guard(this.#connect(this.#options.source + nameSuffix), 'connection');
       await setUp();
     } catch (error) {
-      // Not a denial: amqplib drops the reason, so a wrong virtual host looks like one that is stopped or full.
-      this.destroy(/got <ConnectionClose/.test(error.message) ? new Error(REFUSED_HOST) : error);
+      this.destroy(error);
     }
     this.isOpen = !this.hasEnded;
   }

@@ -683,6 +683,25 @@ test('start retries a refused virtual host, which may be stopped or at its conne
   await until(() => logged.some((line) => line.includes('virtual host')));
 });
 
+test('a turn before any answer warns once of its fallback', async () => {
+  for (const shadow of [false, true]) {
+    const engine = await startEngine({ url: UNREACHABLE, shadow, timeoutMs: 100 });
+    cleanups.pop();
+    for (const seat of [0, 1]) engine.startTurn(turn({ seat, turn_id: `t${seat}`, time_bank_seconds: 5 }));
+    await assert.rejects(engine.close(), { code: 'timeout' });
+  }
+  const warnings = logged.filter((line) => line.includes('allowanceSeconds'));
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0], / 306 /);
+});
+
+test('a turn gives the time bank that it used', async () => {
+  const engine = await startEngine();
+  await engine.query(table_id);
+  assert.equal(await engine.startTurn(turn({ time_bank_seconds: 1 })).timeBankUsedMs, 1000);
+  assert.ok(!logged.some((line) => line.includes('allowanceSeconds')));
+});
+
 test('a client that is closed before or while it starts does not start', async () => {
   const [before, during] = [new Gateway(GATEWAY_URL), new Gateway(GATEWAY_URL)];
   await before.close();

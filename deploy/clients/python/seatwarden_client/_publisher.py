@@ -15,7 +15,15 @@ from aio_pika import DeliveryMode, Message
 from aio_pika.abc import AbstractIncomingMessage
 from aio_pika.exceptions import DeliveryError, PublishError
 
-from seatwarden_client._connection import Backoff, Connector, Link, Tasks, log, raise_if_cancelled
+from seatwarden_client._connection import (
+    START_A_WORKER,
+    Backoff,
+    Connector,
+    Link,
+    Tasks,
+    log,
+    raise_if_cancelled,
+)
 from seatwarden_client.errors import BufferFullError, ClientError
 from seatwarden_client.events import InputEvent, TableEvent, TableQuery
 from seatwarden_client.outputs import OutputEvent, decode
@@ -295,7 +303,7 @@ class Publisher:
             # A partitioned node keeps its connections open but confirms nothing.
             raise ConnectionError(f"no confirm within {self._confirm_seconds} seconds") from None
         except PublishError:
-            self._connector.report("a message was unroutable (has the service been started?)")
+            self._connector.report(f"a message was unroutable; {START_A_WORKER}")
         except DeliveryError:
             self._connector.report("a message was rejected (is a queue full?)")
         else:

@@ -5,21 +5,31 @@ The service's JSON Schemas (`seatwarden schema NAME`) describe every field.
 
 import re
 from collections.abc import Sequence
+from decimal import Decimal
 from fractions import Fraction
 from typing import Annotated, Any, ClassVar, Literal, Self
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, model_validator
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_validator
 
 MAX_STRING_LENGTH = 256
 MAX_AMOUNT_DIGITS = 38
+_AMOUNT_FORMS = 'an integer in minor units, a Decimal or a decimal string such as "0.50"'
 _IDENTIFIER = re.compile(rf"[^\ud800-\udfff]{{1,{MAX_STRING_LENGTH}}}")
 _DECIMAL = re.compile(r"(\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)|-0(\.0*)?)([eE][+-]?[0-9]{1,4})?")
 
 
-def _check_amount(amount: int | str) -> int | str:
+def _check_amount(amount: object) -> int | str:
+    """Return an amount as it is sent. Pydantic reports only a `ValueError` with its field."""
+    if isinstance(amount, float):
+        raise ValueError(f"a float is not exact, so pass {_AMOUNT_FORMS}")  # noqa: TRY004
+    if isinstance(amount, Decimal):
+        amount = str(amount)
+
     text = str(amount)
-    if len(text) > MAX_STRING_LENGTH or not (match := _DECIMAL.fullmatch(text)):
-        raise ValueError('must be a non-negative integer or a decimal string such as "0.50"')
+    match = len(text) <= MAX_STRING_LENGTH and _DECIMAL.fullmatch(text)
+    if not match or not isinstance(amount, int | str):
+        raise ValueError(f"must be finite and not negative; pass {_AMOUNT_FORMS}")
+
     digits = match[1].replace(".", "").strip("+-0")
     if len(digits) > MAX_AMOUNT_DIGITS or Fraction(amount) >= 10**MAX_AMOUNT_DIGITS:
         raise ValueError(f"must have at most {MAX_AMOUNT_DIGITS} digits")
@@ -33,7 +43,7 @@ def is_identifier(value: object) -> bool:
     return isinstance(value, str) and bool(_IDENTIFIER.fullmatch(value))
 
 
-Amount = Annotated[int | str, AfterValidator(_check_amount)]
+Amount = Annotated[int | str | Decimal, BeforeValidator(_check_amount)]
 Identifier = Annotated[str, Field(min_length=1, max_length=MAX_STRING_LENGTH)]
 Card = Annotated[str, Field(min_length=1, max_length=8)]
 TurnSeconds = Annotated[float, Field(gt=0, le=600)]
@@ -117,7 +127,7 @@ class TurnStarted(SeatEvent):
 class BettingTurn(TurnStarted):
     """The player must check, bet, call, raise or fold.
 
-    Amounts are either all integers in minor units or all decimal strings.
+    Amounts are either all integers in minor units, or all decimals: `Decimal`s or strings.
 
     Attributes:
         to_call: The cost of calling, or 0 if the player can check.
@@ -142,7 +152,7 @@ class BettingTurn(TurnStarted):
         required = (self.to_call, self.contributed, self.big_blind, *self.pots)
         amounts = (*required, self.stack, self.contributed_voluntarily)
         if len({isinstance(amount, str) for amount in amounts if amount not in (0, None)}) > 1:
-            raise ValueError("amounts must be all integers or all decimal strings")
+            raise ValueError("amounts must be all integers, or all Decimals or decimal strings")
         if Fraction(self.contributed) > sum(map(Fraction, self.pots)):
             raise ValueError("contributed must not exceed the sum of pots")
         if self.stack is not None and not Fraction(self.stack):

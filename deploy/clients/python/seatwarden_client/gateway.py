@@ -125,10 +125,11 @@ class Session:
 
         Args:
             reason: The cause, of which the first 256 characters are sent. Policies know
-                `background` and `kicked`. Pass `server-restart` if your server is closing the
-                socket for its own shutdown: the player is then not charged, and gets time to
-                return. Never derive it from a close code or text, which the player can choose. A
-                `websockets` connection that the server closes with 1001 or 1012 needs no reason.
+                `closed`, `background` and `kicked`, which the client never sends by itself. Pass
+                `server-restart` if your server is closing the socket for its own shutdown: the
+                player is then not charged, and gets time to return. Never derive it from a close
+                code or text, which the player can choose. A `websockets` connection that the
+                server closes with 1001 or 1012 needs no reason.
 
         Raises:
             TypeError: If `reason` is not a string. Nothing is changed.
