@@ -14,7 +14,9 @@ from msgspec.structs import replace
 from transitions.extensions.nesting import HierarchicalMachine, NestedState
 
 from statecharts.actions import header
-from statecharts.admission import Admission, admit, forget_departed, resolve_action
+from statecharts.admission import Admission, admit
+from statecharts.admission.departures import forget_departed
+from statecharts.admission.turns import resolve_action
 from statecharts.base.states import OPEN_STATES, Impairment, Signal, State, Trigger
 from statecharts.base.time import MILLISECOND, Instant, date_event
 from statecharts.chart import CHART, PATHS, TRANSITIONS

@@ -21,6 +21,8 @@ MAX_HANDS = 32
 MAX_SOURCES = 8
 MAX_PAUSES = 16
 MAX_FUTURE_EVENTS = 32
+EVERYONE = 0
+"""The `player` of a `PlayerEvent` that concerns the whole table."""
 
 
 class PauseEvent(Stored, frozen=True):
@@ -44,21 +46,26 @@ class HandWatermarks(Stored, frozen=True):
 
 
 class PlayerEvent(Stored, frozen=True):
-    """The latest event of some type about one player from one source. Player 0 means everyone."""
+    """The latest event of some type from one source, about one player or `EVERYONE`."""
 
     player: int
     source: str
     date: int
 
 
+def is_newer(known: tuple[PlayerEvent, ...], event: PlayerEvent) -> bool:
+    """Return whether an event is later than the entry for its player and source, if any."""
+    for other in known:
+        if other.player == event.player and other.source == event.source:
+            return event.date > other.date
+    return True
+
+
 def add_if_newer(known: tuple[PlayerEvent, ...], event: PlayerEvent) -> tuple[PlayerEvent, ...]:
     """Replace the entry for an event's player and source. Return `known` if that is no older."""
-    others = []
-    for other in known:
-        if (other.player, other.source) != (event.player, event.source):
-            others.append(other)
-        elif other.date >= event.date:
-            return known
+    if not is_newer(known, event):
+        return known
+    others = [item for item in known if item.player != event.player or item.source != event.source]
     return (*others, event)[-MAX_SOURCES:]
 
 

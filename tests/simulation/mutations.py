@@ -22,6 +22,7 @@ from actors.worker.lease import Lease
 from actors.worker.processor import DeliveryProcessor
 from actors.worker.ticks import Ticker
 from statecharts import admission
+from statecharts.admission import timing
 from statecharts.messages.batches import Batch
 from statecharts.messages.events import Event
 from statecharts.model import seat
@@ -254,7 +255,7 @@ MUTATIONS = {
     ),
     "backlog-as-outage": Mutation(_backlog_as_outage, "has no cause", ("stream-lag",)),
     "outage-skips-open-turns": Mutation(
-        lambda: mock.patch.object(admission, "_admit_outage", _as_unaffected),
+        lambda: mock.patch.object(timing, "admit_outage", _as_unaffected),
         "decided early",
         ("clock-step",),
         first_seed=13,

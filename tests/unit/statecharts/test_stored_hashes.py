@@ -8,7 +8,7 @@ from pydantic import BaseModel, Field, create_model
 
 from actors.policy import load_bundled
 from actors.policy.scenarios import START, encode_event
-from statecharts.admission import start_hashes
+from statecharts.admission.turns import start_hashes
 from statecharts.messages.events import Event, decode
 from statecharts.messages.payloads import EVENT_TYPES, TURN_MODELS, Payload
 from statecharts.model.table import Table

@@ -1,0 +1,99 @@
+"""Admit `seat.vacated` and `table.closed`.
+
+A departure has two parts. `admit_departure` decides whether it closes the turn. `forget_departed`
+runs after the chart, because closing the turn may still charge the account that it resets.
+
+A delayed departure must not affect a player who has since taken the seat. It therefore spares a
+later turn from the same engine, and any session with a later event.
+"""
+
+from msgspec.structs import replace
+
+from statecharts.admission.results import Admission
+from statecharts.admission.timing import sync_pauses
+from statecharts.base.digests import digest64
+from statecharts.messages import payloads
+from statecharts.model import accounts, presence
+from statecharts.model.presence import (
+    Session,
+)
+from statecharts.model.step import Step
+from statecharts.model.table import PlayerEvent, add_if_newer, is_newer
+
+
+def admit_departure(step: Step) -> Admission:
+    """Admit `seat.vacated` or `table.closed`. The table has already recorded its own closing."""
+    admission = _classify_departure(step)
+
+    data = step.event.data
+    if isinstance(data, payloads.SeatVacated):
+        step.seat.departures = add_if_newer(step.seat.departures, _as_player_event(step, data))
+    if admission is Admission.DEPARTURE_RECORDED and _concerns_turn(step):
+        sync_pauses(step)  # The turn continues, but closing a table ends its pause.
+    return admission
+
+
+def _classify_departure(step: Step) -> Admission:
+    data = step.event.data
+    closing = Admission.TABLE_CLOSED
+    if isinstance(data, payloads.SeatVacated):
+        if not is_newer(step.seat.departures, _as_player_event(step, data)):
+            return Admission.DUPLICATE
+        closing = Admission.PLAYER_LEFT
+
+    if not _concerns_turn(step):
+        return Admission.DEPARTURE_RECORDED
+    if step.turn.engine == step.source and step.turn.date > step.date:
+        return Admission.DEPARTURE_RECORDED
+    return closing
+
+
+def _concerns_turn(step: Step) -> bool:
+    """Return whether the seat has a turn whose player is among those who left."""
+    turn = step.seat.turn
+    if turn is None:
+        return False
+    data = step.event.data
+    return not isinstance(data, payloads.SeatVacated) or data.player_id == turn.player_id
+
+
+def _as_player_event(step: Step, vacated: payloads.SeatVacated) -> PlayerEvent:
+    return PlayerEvent(digest64(vacated.player_id), step.source, step.date)
+
+
+def forget_departed(step: Step, admission: Admission) -> None:
+    """Discard the sessions, card choices and per-sitting budget of a player who has left.
+
+    Sessions with a later event are kept, whatever their source. If the departure's source has
+    already started a later turn here, it affects only that source's earlier sessions.
+    """
+    seat = step.seat
+    latest_start = dict(seat.latest_starts).get(step.source, step.date)
+    is_outdated = latest_start > step.date
+
+    sessions = []
+    for session in seat.sessions:
+        if _ends_session(step, session, is_outdated=is_outdated):
+            sessions.append(replace(session, status=presence.SessionStatus.GONE))
+        else:
+            sessions.append(session)
+    seat.sessions = tuple(sessions)
+    if is_outdated:
+        return
+
+    data = step.event.data
+    if isinstance(data, payloads.SeatVacated):
+        account = accounts.find(step.table.accounts, digest64(data.player_id))
+        step.store(account.after_departure())
+    elif admission is Admission.TABLE_CLOSED:
+        step.store(accounts.Account(seat.player))
+    seat.choices_from = max(seat.choices_from, step.date)
+
+
+def _ends_session(step: Step, session: Session, *, is_outdated: bool) -> bool:
+    data = step.event.data
+    if isinstance(data, payloads.SeatVacated) and digest64(data.player_id) != session.player:
+        return False
+    if session.source == step.source:
+        return session.latest <= step.date
+    return not is_outdated and session.last_change <= step.date

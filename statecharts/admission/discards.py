@@ -1,0 +1,130 @@
+"""Admit `card.chosen`, and select the choice that applies to a discard.
+
+A card can be chosen before its discard starts, so the seat stores all recent choices, and the turn
+holds the one that applies. That is never a card that the player does not hold. Within a source the
+latest date wins; between sources, the latest arrival (assumption 7 in `policies/adda52.md`).
+"""
+
+from msgspec.structs import replace
+
+from statecharts.admission.results import Admission, refusal
+from statecharts.base.digests import digest64
+from statecharts.base.states import (
+    OPEN_STATES,
+)
+from statecharts.messages import payloads
+from statecharts.messages.errors import RefusalCode
+from statecharts.model.seat import (
+    MAX_CHOICES,
+)
+from statecharts.model.step import Step
+from statecharts.model.turn import CardChoice, Turn
+
+
+def admit_choice(step: Step) -> Admission:
+    """Admit `card.chosen`."""
+    chosen = step.payload(payloads.CardChosen)
+    choice = _as_choice(step, chosen, chosen.card)
+    admission = _classify_choice(step, chosen, choice)
+
+    if not admission.is_ignored:
+        _store_choice(step, choice)
+    if admission is Admission.CARD_CHOSEN:
+        is_valid = choice.card is None or choice.card in step.turn.cards
+        if is_valid and not _has_later_choice(step):
+            step.turn.choice = choice
+    return admission
+
+
+def _classify_choice(step: Step, chosen: payloads.CardChosen, choice: CardChoice) -> Admission:
+    seat = step.seat
+    if choice.hand in step.table.ended_hands:
+        return Admission.HAND_CLOSED
+    if chosen.turn_id is not None and seat.has_closed(chosen.turn_id):
+        return Admission.TURN_CLOSED
+
+    is_current = _is_for_turn(chosen, seat.turn)
+    if is_current and seat.state not in OPEN_STATES:
+        return Admission.TURN_CLOSED
+    # Only an engine is refused a card that the player does not hold. A gateway could otherwise try
+    # the whole deck, and learn the hand from the refusals.
+    if is_current and step.event.role is payloads.Role.ENGINE:
+        validate_card(step, chosen.card, step.turn.cards)
+
+    if choice in seat.choices:
+        return Admission.DUPLICATE
+    if is_current:
+        return Admission.CARD_CHOSEN
+    return Admission.CARD_CHOSEN_IN_ADVANCE
+
+
+def _is_for_turn(chosen: payloads.CardChosen, turn: Turn | None) -> bool:
+    if turn is None or turn.kind != "discard":
+        return False
+    return chosen.hand_id == turn.hand_id and chosen.turn_id in (None, turn.turn_id)
+
+
+def validate_card(step: Step, card: str | None, held: tuple[str, ...]) -> None:
+    """Raise `EventRefusedError` if a card is chosen that the player does not hold."""
+    if card is not None and card not in held:
+        detail = "the chosen card is not one of the player's cards"
+        raise refusal(step, RefusalCode.UNKNOWN_CARD, detail)
+
+
+def apply_initial_choice(step: Step, start: payloads.DiscardTurn) -> None:
+    """Set the choice of a new discard, from the stored choices and its `turn.started`."""
+    candidates = [item for item in _valid_choices(step) if item.date > step.seat.choices_from]
+
+    # An engine that restarts a discard may repeat a choice that the player has since changed.
+    is_repeated = any(item.is_initial and item.card == start.chosen for item in candidates)
+    if start.chosen is not None and not is_repeated:
+        initial = _as_choice(step, start, start.chosen)
+        candidates.append(initial)
+        _store_choice(step, initial)
+
+    latest_dates: dict[str, int] = {}
+    for choice in candidates:
+        if choice.date >= latest_dates.get(choice.source, choice.date):
+            latest_dates[choice.source] = choice.date
+            step.turn.choice = choice
+
+
+def release_choices(step: Step, turn_id: str) -> None:
+    """Let the choices for a cancelled discard apply to the one that restarts it (clause D6a)."""
+    cancelled = digest64(turn_id)
+    choices = list(step.seat.choices)
+    for index, choice in enumerate(choices):
+        if choice.turn == cancelled:
+            choices[index] = replace(choice, turn=None)
+    step.seat.choices = tuple(choices)
+
+
+def _store_choice(step: Step, choice: CardChoice) -> None:
+    step.seat.choices = (*step.seat.choices, choice)[-MAX_CHOICES:]
+
+
+def _valid_choices(step: Step) -> list[CardChoice]:
+    """Return the stored choices that are for the open discard and its player's cards."""
+    turn = step.turn
+    return [
+        choice
+        for choice in (*step.seat.choices, turn.choice)
+        if choice is not None
+        and choice.hand == digest64(turn.hand_id)
+        and choice.turn in (None, digest64(turn.turn_id))
+        and choice.card in (None, *turn.cards)
+    ]
+
+
+def _has_later_choice(step: Step) -> bool:
+    return any(
+        item.source == step.source and item.date > step.date for item in _valid_choices(step)
+    )
+
+
+def _as_choice(
+    step: Step, data: payloads.CardChosen | payloads.DiscardTurn, card: str | None
+) -> CardChoice:
+    turn = None if data.turn_id is None else digest64(data.turn_id)
+    is_initial = isinstance(data, payloads.DiscardTurn)
+    return CardChoice(digest64(data.hand_id), turn, card, step.source, step.date, is_initial)

@@ -1,0 +1,214 @@
+"""Admit connects, disconnects and the events of a whole gateway.
+
+A player can have several sessions, so an event's type does not determine its signal: closing one of
+two tabs is no disconnect. The event is first applied to the sessions (`model.presence`), and then
+classified by the difference that it made.
+
+`Turn.presence_at_end` changes only in the player's favour here. A late report can show that they
+were disconnected when the turn ended, but no report takes that back.
+"""
+
+from msgspec.structs import replace
+
+from statecharts.admission.results import Admission
+from statecharts.base.digests import digest64
+from statecharts.base.states import (
+    OPEN_STATES,
+    TURN_TIME_STATES,
+    State,
+    Trigger,
+)
+from statecharts.base.time import Instant
+from statecharts.messages import payloads
+from statecharts.model import accounts, impairment, presence
+from statecharts.model.entitlements import turn_end_date
+from statecharts.model.presence import (
+    SERVER_RESTART,
+    Presence,
+    Session,
+    SessionEnd,
+    SessionReset,
+    Sessions,
+)
+from statecharts.model.step import Step
+from statecharts.policies.fields import DISCONNECT_REASONS
+
+
+def admit_presence(step: Step) -> Admission:
+    """Apply a report to the seat's sessions, and to the impairment of an open turn."""
+    seat = step.seat
+    before = seat.sessions
+    was_connected = seat.presence() is Presence.CONNECTED
+    _update_sessions(step)
+    admission = _classify_change(step, before, was_connected=was_connected)
+
+    if admission is not Admission.DUPLICATE:
+        _reset_disconnected_turns(step)
+    if seat.state not in OPEN_STATES:
+        return admission
+
+    if admission is Admission.RECONNECTED:
+        _record_reconnect(step, before)
+    elif admission is Admission.DISCONNECTED:
+        _record_disconnect(step, was_connected=was_connected)
+
+    # A gateway's failure changes no session of a player who had already left, but it may hide their
+    # return. Ignoring it as a duplicate would discard the impairment.
+    previous_impairment = step.turn.impairment
+    impairment.record_presence(step, before)
+    if admission.is_ignored and step.turn.impairment is not previous_impairment:
+        return Admission.GATEWAY_FAILED
+    return admission
+
+
+def _classify_change(step: Step, before: Sessions, *, was_connected: bool) -> Admission:
+    seat = step.seat
+    if seat.sessions == before:
+        return Admission.DUPLICATE
+    if seat.state not in OPEN_STATES:
+        return Admission.SESSION_RECORDED
+
+    opened = _open_ids(seat.sessions, seat.player) - _open_ids(before, seat.player)
+    if opened:
+        return Admission.RECONNECTED
+    if seat.presence() is not Presence.CONNECTED:
+        return Admission.DISCONNECTED
+    if was_connected:
+        return Admission.SESSION_RECORDED
+    return Admission.RECOVERED
+
+
+def _open_ids(sessions: Sessions, player: int) -> set[int]:
+    return {session.id for session in sessions if session.player == player and session.is_open}
+
+
+# -- Updating the sessions
+
+
+def _update_sessions(step: Step) -> None:
+    seat = step.seat
+    source = step.event.gateway
+    match step.event.name:
+        case Trigger.GATEWAY_RESET:
+            _apply_reset(step)
+        case Trigger.GATEWAY_EXPIRED:
+            end = SessionEnd(step.date, step.at)
+            seat.sessions = tuple(presence.suspend(item, source, end) for item in seat.sessions)
+        case Trigger.GATEWAY_FORGOTTEN:
+            seat.sessions = tuple(presence.forget(item, source) for item in seat.sessions)
+        case Trigger.GATEWAY_HEARTBEAT:
+            seat.sessions = tuple(presence.resume(item, source) for item in seat.sessions)
+        case _:
+            _apply_report(step, step.payload(payloads.SessionPayload))
+
+
+def _apply_reset(step: Step) -> None:
+    event = step.event
+    known = step.context.resets.get(event.gateway, ())
+    reset = next((item for item in known if item.timestamp == event.timestamp), None)
+    if reset is None:  # The statechart is used as a library, so no shard has recorded it.
+        reset = SessionReset.of(event, step.at, step.date, step.date)
+        step.context = replace(step.context, resets={event.gateway: (*known, reset)})
+
+    # The shard dates the loss by the gateway's last heartbeat. By the reset's own date, a player
+    # whose gateway crashed before the turn ended would seem connected at its end.
+    step.date = Instant(reset.end.date)
+    step.seat.sessions = tuple(presence.reset(session, reset) for session in step.seat.sessions)
+
+
+def _apply_report(step: Step, report: payloads.SessionPayload) -> None:
+    """Apply `player.connected` or `player.disconnected`."""
+    seat = step.seat
+    session_id = digest64(report.session_id)
+    player = digest64(report.player_id)
+    known = _find_session(seat.sessions, session_id, player)
+
+    session = known or Session(session_id, player, step.source)
+    if isinstance(report, payloads.PlayerDisconnected):
+        reason = report.reason if report.reason in (*DISCONNECT_REASONS, SERVER_RESTART) else None
+        session = presence.disconnect(session, SessionEnd(step.date, step.at, reason))
+    else:
+        session = presence.connect(session, step.source, step.date)
+    if session == known:
+        return
+
+    # A connect that its gateway's reset has overtaken would otherwise stay live.
+    for reset in step.context.resets.get(session.source, ()):
+        session = presence.reset(session, reset)
+
+    others = [other for other in seat.sessions if other is not known]
+    if isinstance(report, payloads.PlayerConnected) and report.sole and session.is_open:
+        others = [presence.supersede(other, session, step.at, seat.sessions) for other in others]
+    acting_player = seat.player if seat.turn else 0
+    seat.sessions = presence.add_session(others, session, acting_player)
+
+
+def _find_session(sessions: Sessions, session_id: int, player: int) -> Session | None:
+    for session in sessions:
+        if session.id == session_id and session.player == player:
+            return session
+    return None
+
+
+# -- Updating the turn and the accounts
+
+
+def _record_disconnect(step: Step, *, was_connected: bool) -> None:
+    turn = step.turn
+    if was_connected:
+        turn.disconnects += 1
+
+    if _is_after_turn_end(step) and turn.presence_at_end is Presence.CONNECTED:
+        if step.is_future_dated:  # Its date cannot show that the player stayed until the end.
+            turn.presence_at_end = step.seat.presence()
+        else:
+            turn.presence_at_end = step.seat.presence(turn_end_date(turn))
+
+
+def _record_reconnect(step: Step, before: Sessions) -> None:
+    """Record a new session. The old one may still appear live: a dead socket is detected late."""
+    seat = step.seat
+    turn = step.turn
+    turn.reconnects += 1
+
+    if _is_after_turn_end(step) and turn.presence_at_end is Presence.CONNECTED:
+        if seat.state is not State.ACTING or not turn.bank:
+            turn.presence_at_end = Presence.DISCONNECTED
+        elif step.used > turn.end:
+            # This has overtaken the tick that starts the time bank. Counting it would give a bank
+            # that the policy denies to a disconnected player, only because the tick was late.
+            end = turn_end_date(turn)
+            turn.presence_at_end = presence.find_presence(
+                before, seat.player, turn.engine_connected, end
+            )
+
+    had_session = any(session.player == seat.player for session in before)
+    is_return = had_session or turn.engine_connected is not None
+    if seat.state in TURN_TIME_STATES and is_return and turn.policy.min_after_reconnect:
+        turn.minimum_end = step.now + turn.policy.min_after_reconnect
+
+
+def _is_after_turn_end(step: Step) -> bool:
+    """Return whether a report arrived in the buffer, or is dated after a turn end that is due."""
+    if step.seat.state in TURN_TIME_STATES:
+        reading = step.turn.clock.reading(min(step.date, step.at))
+        return reading > step.turn.end
+    return step.seat.state is State.BUFFER
+
+
+def _reset_disconnected_turns(step: Step) -> None:
+    """Restart the count of consecutive disconnected turns for the players who are back."""
+    for account in step.table.accounts:
+        if account.disconnected_turns and _has_reconnected(account, step.seat.sessions):
+            step.store(account.after_reconnect())
+
+
+def _has_reconnected(account: accounts.Account, sessions: Sessions) -> bool:
+    """Return whether a player is connected, or has been since their last disconnected turn."""
+    for session in sessions:
+        if session.player != account.player:
+            continue
+        connected_at = session.connected_at or 0
+        if session.is_live or connected_at > account.disconnected_turn_at:
+            return True
+    return False

@@ -1,0 +1,161 @@
+"""Admit the inputs that concern a turn's time: its timer, extensions, pauses and outages.
+
+Pauses and outages send no signal. They stop the turn's clock, which postpones every deadline.
+An extension counts once, even if it arrives before its turn. A decision is never taken back, so a
+pause or an extension that arrives too late to move it makes the turn free instead.
+"""
+
+from msgspec.structs import replace
+
+from statecharts.admission.results import Admission
+from statecharts.base.digests import digest64
+from statecharts.base.states import (
+    OPEN_STATES,
+    Impairment,
+    Trigger,
+)
+from statecharts.base.time import from_seconds
+from statecharts.messages import payloads
+from statecharts.model import impairment
+from statecharts.model.seat import (
+    MAX_EXTENSIONS,
+    Extension,
+)
+from statecharts.model.step import Outage, Step
+
+
+def admit_timer(step: Step) -> Admission:
+    """Admit an expired timer, unless the deadline has moved since it was set."""
+    if step.seat.deadline == step.at:
+        return Admission.TIMER_DUE
+    return Admission.NOT_AFFECTED
+
+
+# -- Extensions
+
+
+def admit_extension(step: Step) -> Admission:
+    """Admit `turn.extended`. The chart adds the time."""
+    extended = step.payload(payloads.TurnExtended)
+    duration = from_seconds(extended.seconds)
+    extension = Extension(digest64(extended.turn_id), step.source, step.event.timestamp, duration)
+    admission = _classify_extension(step, extended.turn_id, extension)
+
+    if admission is Admission.MISSED_BY_DECISION:
+        step.turn.is_outdated = True
+    elif not admission.is_ignored:
+        step.seat.extensions = (*step.seat.extensions, extension)[-MAX_EXTENSIONS:]
+    return admission
+
+
+def _classify_extension(step: Step, turn_id: str, extension: Extension) -> Admission:
+    seat = step.seat
+    if extension in seat.extensions:
+        return Admission.DUPLICATE
+
+    is_current = seat.turn is not None and seat.turn.turn_id == turn_id
+    if seat.has_closed(turn_id):
+        if is_current and _outdates_decision(step):
+            return Admission.MISSED_BY_DECISION
+        return Admission.TURN_CLOSED
+    if is_current:
+        return Admission.EXTENDED
+    return Admission.EXTENSION_BEFORE_START
+
+
+def _outdates_decision(step: Step) -> bool:
+    """Return whether the turn was decided only because this pause or extension was delayed.
+
+    The engine holds such a decision, and lets the player use the time that it had promised. Without
+    this, a player who acts in a 30 s extension would be charged the whole time bank for it.
+    """
+    turn = step.seat.turn
+    if turn is None or turn.decision is None or turn.is_outdated:
+        return False
+    return step.event.timestamp - turn.skew < turn.decision.at
+
+
+# -- Pauses
+
+
+def admit_pause(step: Step) -> Admission:
+    """Admit `table.paused` or `table.resumed`, which the table has already recorded."""
+    admission = _classify_pause(step)
+
+    if admission is Admission.MISSED_BY_DECISION:
+        step.turn.is_outdated = True
+    elif admission is Admission.PAUSE_RECORDED:
+        _record_pause(step)
+    return admission
+
+
+def _classify_pause(step: Step) -> Admission:
+    if step.seat.state in OPEN_STATES:
+        return Admission.PAUSE_RECORDED
+    if step.event.name is Trigger.TABLE_PAUSED and _outdates_decision(step):
+        return Admission.MISSED_BY_DECISION
+    return Admission.NOT_AFFECTED
+
+
+def _record_pause(step: Step) -> None:
+    sync_pauses(step)
+
+    turn = step.turn
+    if turn.skew and step.event.name is Trigger.TABLE_PAUSED and step.table.paused_at is not None:
+        # If the engine's clock is ahead, the table dates a delayed pause at its arrival, and the
+        # player would lose the delay. The turn knows the skew, and can work out the real start.
+        paused_at = min(step.event.timestamp - turn.skew, step.at)
+        turn.clock = turn.clock.stop([(paused_at, step.at)])
+
+    # A resume that waited in the queue moves the end of the turn. A player who was disconnected at
+    # the real end and is back by the new one would lose their grace period.
+    if step.is_backlogged:
+        impairment.record_clock_fault(step, Impairment.BACKLOG)
+
+
+def sync_pauses(step: Step) -> None:
+    """Stop the turn's clock for the table's pauses."""
+    table = step.table
+    if not table.pauses and table.paused_at is None:
+        return
+
+    turn = step.turn
+    pauses = [(start, end) for start, end in table.pauses if end > turn.clock.started]
+    turn.clock = replace(turn.clock.stop(pauses), paused_at=table.paused_at)
+    impairment.stop_clock(step)
+
+
+# -- Outages
+
+
+def admit_outage(step: Step, outage: Outage) -> Admission:
+    """Admit a period in which the service could not run the turn."""
+    admission = _classify_outage(step, outage)
+
+    if admission is Admission.OUTAGE:
+        _record_outage(step, outage)
+    return admission
+
+
+def _classify_outage(step: Step, outage: Outage) -> Admission:
+    if step.seat.state not in OPEN_STATES:
+        return Admission.NOT_AFFECTED
+    if outage.start <= outage.end <= step.turn.clock.started:
+        return Admission.NOT_AFFECTED
+    return Admission.OUTAGE
+
+
+def _record_outage(step: Step, outage: Outage) -> None:
+    turn = step.turn
+    offset = outage.end - outage.start
+    if offset < 0:  # The shard's time has been set back.
+        turn.clock = turn.clock.shift(offset)
+        turn.skew -= offset
+        if turn.cut_off_at is not None:
+            turn.cut_off_at += offset
+    else:
+        turn.clock = turn.clock.stop([(outage.start, outage.end)])
+
+    # A step back is a fault too. To a new owner whose clock is 60 s behind, an 8 s handover looks
+    # like one, and a player who returned during it would be judged as if all was well.
+    impairment.record_clock_fault(step, outage.reason)
