@@ -6,6 +6,7 @@ exact for any number of decimal places.
 
 import re
 from collections.abc import Mapping, Sequence
+from decimal import MAX_EMAX, MIN_EMIN, Context, Decimal
 from fractions import Fraction
 from functools import lru_cache
 from typing import Any, cast
@@ -16,6 +17,8 @@ MAX_LENGTH = 256
 _LIMIT = 10**MAX_DIGITS
 _DECIMAL_PATTERN = r"(\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)|-0(\.0*)?)([eE][+-]?[0-9]{1,4})?"
 _DECIMAL = re.compile(_DECIMAL_PATTERN, re.ASCII)
+_EXACT = Context(prec=MAX_LENGTH, Emin=MIN_EMIN, Emax=MAX_EMAX, clamp=0, traps=[])
+"""Holds any amount without rounding. The thread's own context has 28 digits by default."""
 _NEGATIVE = "must not be negative"
 _OUT_OF_RANGE = (
     f"must be below 1E+{MAX_DIGITS}, with at most {MAX_DIGITS} significant digits"
@@ -38,44 +41,59 @@ def validate_amount(amount: object) -> int | str:
     Raises:
         ValueError: If it has the wrong type or format, is negative, or has too many digits.
     """
-    if type(amount) is int:
-        if not 0 <= amount < _LIMIT:
-            raise ValueError(_NEGATIVE if amount < 0 else _OUT_OF_RANGE)
-    elif isinstance(amount, str):
+    if type(amount) is int:  # `isinstance` would accept a boolean.
+        if amount < 0:
+            raise ValueError(_NEGATIVE)
+        if amount >= _LIMIT:
+            raise ValueError(_OUT_OF_RANGE)
+        return amount
+    if isinstance(amount, str):
         _parse(amount)
-    else:
-        cause = ", not a JSON float" if isinstance(amount, float) else ""
-        msg = f'must be an integer in minor units or a decimal string such as "0.50"{cause}'
-        raise ValueError(msg)
-    return amount
+        return amount
+
+    msg = 'must be an integer in minor units or a decimal string such as "0.50"'
+    if isinstance(amount, float):
+        msg += ", not a JSON float"
+    raise ValueError(msg)
 
 
 @lru_cache(maxsize=1024)  # Each amount is read several times, and blinds recur.
 def _parse(amount: str) -> tuple[int, int]:
     """Return a decimal string as an integer and its decimal places, or raise ValueError."""
-    whole, _, fraction = amount.partition(".")
-    if len(plain := whole + fraction) <= MAX_DIGITS and plain.isascii() and plain.isdigit():
-        return int(plain), len(fraction)  # A shortcut for the usual form.
+    _check_syntax(amount)
+    value = Decimal(amount)
+
+    # The usual form is always within the limits, and keeps its places: "0.50" is 50 hundredths.
+    # Any other loses its trailing zeros, which do not count towards the limits.
+    without_point = amount.replace(".", "")
+    if not without_point.isdigit() or len(without_point) > MAX_DIGITS:
+        value = value.normalize(_EXACT)
+
+    places = max(0, -int(value.as_tuple().exponent))
+    scaled = value.scaleb(places, _EXACT)
+    if scaled >= _LIMIT or places > MAX_LENGTH:
+        raise ValueError(_OUT_OF_RANGE)
+    return int(scaled), places
+
+
+def _check_syntax(amount: str) -> None:
+    """Enforce `SCHEMA`. `Decimal` alone would accept "NaN", "1_000" and non-ASCII digits."""
     if len(amount) > MAX_LENGTH:
         raise ValueError(_OUT_OF_RANGE)
-    if not _DECIMAL.fullmatch(amount):
-        msg = 'must be a decimal such as "0.50" or "1E+2", with an exponent of at most 4 digits'
-        raise ValueError(_NEGATIVE if amount.startswith("-") else msg)
-    mantissa, _, exponent = amount.lower().partition("e")
-    whole, _, fraction = mantissa.partition(".")
-    padded = (whole + fraction).lstrip("+-0")
-    if not (digits := padded.rstrip("0")):
-        return 0, 0
-    places = len(fraction) - int(exponent or 0) - (len(padded) - len(digits))
-    zeros = max(0, -places)
-    if len(digits) + zeros > MAX_DIGITS or places > MAX_LENGTH:
-        raise ValueError(_OUT_OF_RANGE)
-    return int(digits + "0" * zeros), max(0, places)
+    if _DECIMAL.fullmatch(amount):
+        return
+    if amount.startswith("-"):
+        raise ValueError(_NEGATIVE)
+    msg = 'must be a decimal such as "0.50" or "1E+2", with an exponent of at most 4 digits'
+    raise ValueError(msg)
 
 
 def is_zero(amount: int | str) -> bool:
     """Return whether an amount is zero."""
-    return (amount if isinstance(amount, int) else _parse(amount)[0]) == 0
+    if isinstance(amount, int):
+        return amount == 0
+    value, _ = _parse(amount)
+    return value == 0
 
 
 def add_same_unit_constraint(schema: dict[str, Any]) -> None:
@@ -83,21 +101,18 @@ def add_same_unit_constraint(schema: dict[str, Any]) -> None:
 
     >>> schema = {"properties": {"pot": dict(SCHEMA), "seat": {"type": "integer"}}}
     >>> add_same_unit_constraint(schema)
-    >>> [*schema["anyOf"][0]["properties"]]
+    >>> list(schema["anyOf"][0]["properties"])
     ['pot']
     """
     units = {"All in minor units": _MINOR_UNITS, "All decimal strings": _DECIMAL_STRINGS}
-    schema["anyOf"] = [
-        {
-            "title": title,
-            "properties": {
-                name: {"items": unit} if "items" in property_ else unit
-                for name, property_ in schema["properties"].items()
-                if _has_amount(property_)
-            },
-        }
-        for title, unit in units.items()
-    ]
+    alternatives = []
+    for title, unit in units.items():
+        properties = {}
+        for name, field in schema["properties"].items():
+            if _has_amount(field):
+                properties[name] = {"items": unit} if "items" in field else unit
+        alternatives.append({"title": title, "properties": properties})
+    schema["anyOf"] = alternatives
 
 
 _MINOR_UNITS = {"not": {"type": "string", "minLength": 1}}
@@ -106,8 +121,11 @@ _DECIMAL_STRINGS = {"anyOf": [{"not": {"type": "integer"}}, {"const": 0}]}
 
 def _has_amount(schema: Mapping[str, Any]) -> bool:
     """Return whether a schema describes an amount, an optional amount or a list of amounts."""
-    inner = [schema.get("items", {}), *schema.get("anyOf", ())]
-    return schema.get("type") == SCHEMA["type"] or any(map(_has_amount, filter(None, inner)))
+    if schema.get("type") == SCHEMA["type"]:
+        return True
+    if "items" in schema:
+        return _has_amount(schema["items"])
+    return any(_has_amount(option) for option in schema.get("anyOf", ()))
 
 
 def to_integers(amounts: Sequence[int | str]) -> Sequence[int]:
@@ -139,5 +157,6 @@ def in_big_blinds(pot: int, big_blind: int) -> str | None:
     """
     if not big_blind:
         return None
-    whole, hundredths = divmod(round(Fraction(100 * pot, big_blind)), 100)
+    rounded = round(Fraction(100 * pot, big_blind))
+    whole, hundredths = divmod(rounded, 100)
     return f"{whole}.{hundredths:02}".rstrip("0").rstrip(".")

@@ -1,5 +1,6 @@
 """Amount validation and arithmetic, checked against exact fractions."""
 
+import decimal
 import re
 from fractions import Fraction
 from typing import Any
@@ -50,6 +51,14 @@ def test_amount_validation(value: object) -> None:
         assert is_amount(value)
         assert amount == value
         assert is_zero(amount) == (Fraction(amount) == 0)
+
+
+@given(DECIMALS.filter(is_amount))
+def test_amounts_are_exact_under_any_decimal_context(amount: str) -> None:
+    every_signal = list(decimal.getcontext().traps)
+    with decimal.localcontext(decimal.Context(prec=1, Emin=-1, Emax=1, traps=every_signal)):
+        value, one = to_integers([amount, "1"])
+    assert Fraction(value, one) == Fraction(amount)
 
 
 MONEY = st.one_of(
