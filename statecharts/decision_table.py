@@ -63,15 +63,19 @@ def find_row(step: Step) -> DecisionRow:
 
 def find_basis(step: Step, row: DecisionRow) -> Basis:
     """Return whether the room whose policy applies has published the rule for this case."""
-    turn, keys, presence = step.turn, row.keys, step.seat.presence()
+    turn = step.turn
+    keys = row.keys
     if row.rule is Rule.GRACE_USED_UP:
         keys += tuple(key for key in _GRACE_LIMITS if getattr(turn.policy, key))
+
     # The published discard rules cover only disconnected players, and take no account of a card
     # that is chosen or withdrawn once the timer runs (assumptions 6 and 7).
-    is_unpublished_discard = row.action is Action.DISCARD and (
-        presence is Presence.CONNECTED or (turn.choice is not None and turn.choice.date > turn.date)
-    )
+    if row.action is Action.DISCARD:
+        is_chosen_in_turn = turn.choice is not None and turn.choice.date > turn.date
+        if step.seat.presence() is Presence.CONNECTED or is_chosen_in_turn:
+            return Basis.ASSUMED
+
     # No room says what applies after the operator's failure.
-    if is_unpublished_discard or turn.impairment or is_assumed(turn.policy, keys):
+    if turn.impairment or is_assumed(turn.policy, keys):
         return Basis.ASSUMED
     return Basis.PUBLISHED

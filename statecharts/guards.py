@@ -82,7 +82,8 @@ def check_waited(step: Step) -> bool:
 )
 def nothing_in_pot(step: Step) -> bool:
     """Return whether the player lacks the stake that a grace period needs (clause I.ii.A)."""
-    stakes, needs_stake = step.turn.stakes, step.turn.policy.grace_eligibility != "nothing"
+    stakes = step.turn.stakes
+    needs_stake = step.turn.policy.grace_eligibility != "nothing"
     return needs_stake and stakes.bet > 0 and not stakes.contributed
 
 
@@ -194,14 +195,17 @@ def forfeited(step: Step) -> bool:
 @guard("all-in protection", possible=lambda policy: policy.all_in_protection)
 def protected(step: Step) -> bool:
     """Return whether a disconnect earns all-in protection, even if only a reconnect reveals it."""
-    turn, protection = step.turn, step.turn.policy.all_in_protection
+    turn = step.turn
+    protection = step.turn.policy.all_in_protection
     if protection is None or not entitlements.has_protection(step):
         return False
     # The stop moves the end of the turn. A player who is back just before the new end, too late to
     # act, must not be folded where they would have been protected at the old one.
     if turn.is_cut_off:
         return True
-    if (step.seat.presence() if turn.grace else presence_at_end(step)) is Presence.CONNECTED:
+
+    presence = step.seat.presence() if turn.grace else presence_at_end(step)
+    if presence is Presence.CONNECTED:
         return False
     reason = entitlements.disconnect_reason(step)
     return reason not in protection.not_for_reasons or bool(gateway_failed.test(step))

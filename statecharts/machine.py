@@ -6,7 +6,7 @@ no clock or I/O: times are arguments, in microseconds since the Unix epoch.
 """
 
 from copy import copy
-from functools import partial
+from functools import cache, partial
 from typing import Any, Literal
 
 from msgspec import Struct
@@ -30,7 +30,7 @@ from statecharts.messages.outputs import (
 )
 from statecharts.messages.traces import TraceContext
 from statecharts.model.context import ShardContext
-from statecharts.model.entitlements import budget_left
+from statecharts.model.entitlements import budget_left_ms
 from statecharts.model.presence import Presence, find_presence
 from statecharts.model.seat import Seat
 from statecharts.model.step import Cause, Change, Step, TimerFired
@@ -44,16 +44,6 @@ ABANDONED = "abandoned"
 _PATH_NAMES = {name: ".".join(node.name for node in path) for name, path in PATHS.items()}
 _LEAVES = {_PATH_NAMES[state]: state for state in State}
 _TIMERS = {state: PATHS[state][-1].timer for state in State}
-_TIMEOUTS = {
-    state: [
-        transition
-        for node in reversed(PATHS[state])
-        for transition in transitions_of(node)
-        if transition.signal is Signal.TIMEOUT
-    ]
-    for state in OPEN_STATES
-}
-"""The transitions that each state's timer can take, in order of priority."""
 _DEPARTURES = (Admission.PLAYER_LEFT, Admission.TABLE_CLOSED, Admission.DEPARTURE_RECORDED)
 _FIRST_STATES = (State.ACTING, State.DISCARDING)
 
@@ -79,12 +69,15 @@ class Outcome(Struct, frozen=True):
         """The name of the input."""
         if isinstance(self.cause, Event):
             return self.cause.name
-        return Trigger.DEADLINE if isinstance(self.cause, TimerFired) else Trigger.OUTAGE
+        if isinstance(self.cause, TimerFired):
+            return Trigger.DEADLINE
+        return Trigger.OUTAGE
 
     @property
     def impairment(self) -> Impairment | None:
         """The cause, if this step impaired a turn."""
-        old, new = self.before.turn, self.seat.turn
+        old = self.before.turn
+        new = self.seat.turn
         if new is None or (old and old.impairment and old.turn_id == new.turn_id):
             return None
         return new.impairment
@@ -122,15 +115,20 @@ class Outcome(Struct, frozen=True):
 
     def _trace(self, turn_id: str | None) -> TraceContext | None:
         """Return the trace context of a turn's `turn.started`."""
-        if (turn := self.before.turn) and turn.turn_id == turn_id:
+        turn = self.before.turn
+        if turn and turn.turn_id == turn_id:
             return turn.trace
-        return self.cause.trace if isinstance(self.cause, Event) else None
+        if isinstance(self.cause, Event):
+            return self.cause.trace
+        return None
 
     def _to_message(self, effect: Change | TurnOutput, act_by: int | None) -> TurnOutput:
         if not isinstance(effect, Change):
             return effect
         turn = effect.turn
-        ends_time = _settles_charges(turn, effect.source, effect.target)
+        bank_used_ms = None
+        if _settles_charges(turn, effect.source, effect.target):
+            bank_used_ms = turn.bank_used // MILLISECOND
         return SeatChanged(
             at=self.at,
             table_id=self.seat.table_id,
@@ -146,7 +144,7 @@ class Outcome(Struct, frozen=True):
             until=effect.until,
             act_by=None if effect.until is None else act_by,
             connected=effect.presence is Presence.CONNECTED,
-            time_bank_used_ms=turn.bank_used // MILLISECOND if ends_time else None,
+            time_bank_used_ms=bank_used_ms,
             budget_left_ms=effect.budget_left_ms,
         )
 
@@ -169,28 +167,36 @@ def step(seat: Seat, cause: Cause, at: int, policy: Policy, context: ShardContex
     Raises:
         EventRefusedError: If the event cannot be applied.
     """
-    date = at = Instant(at)
+    at = Instant(at)
+    date = at
     if isinstance(cause, Event):
         cause = resolve_action(cause, seat.turn)
         date = date_event(cause.timestamp, at, context.latest_date)
+
     draft = Step(copy(seat), cause, at, date, policy, context, context.table)
-    draft.seat.turn = seat.turn and copy(seat.turn)
+    if seat.turn:
+        draft.seat.turn = copy(seat.turn)
+
     admission = admit(draft)
     if admission.is_ignored:
         return Outcome(seat, seat, context, cause, at, date, admission)
+
     if seat.turn and draft.turn.impairment is not seat.turn.impairment:
         _send(draft, Signal.IMPAIR)
     if admission.signal is Signal.START and seat.turn:  # the engine never closed the previous turn
         _send(draft, Signal.CLOSE)
     if admission.signal:
         _send(draft, admission.signal)
+
     if not draft.effects and _moves_deadline(draft, seat):
         _record_change(draft, seat.state, draft.transition or admission.id)
     if admission in _DEPARTURES:
         forget_departed(draft, admission)
+
     if draft.table is not context.table:
         context = replace(context, table=draft.table)
-    return Outcome(seat, draft.seat, context, cause, at, draft.date, admission, (*draft.effects,))
+    effects = tuple(draft.effects)
+    return Outcome(seat, draft.seat, context, cause, at, draft.date, admission, effects)
 
 
 def forecast_decision(seat: Seat, context: ShardContext) -> DecisionMade | None:
@@ -207,23 +213,37 @@ def forecast_decision(seat: Seat, context: ShardContext) -> DecisionMade | None:
         The decision, dated at its deadline. None if there is no undecided turn or the table is
         paused.
     """
-    while seat.turn and (due := seat.deadline) is not None:
+    due = seat.deadline
+    while seat.turn and due is not None:
         seat = step(seat, TimerFired(due), due, seat.turn.policy, context).seat
         if seat.turn and seat.turn.decision:
             return seat.turn.decision
+        due = seat.deadline
     return None
 
 
 def forecast_deadline(seat: Seat, context: ShardContext) -> int | None:
     """Return the time of `forecast_decision`, or None. This saves the step that would decide."""
-    while seat.turn and (due := seat.deadline) is not None:
-        timer, policy = TimerFired(due), seat.turn.policy
+    due = seat.deadline
+    while seat.turn and due is not None:
+        timer = TimerFired(due)
+        policy = seat.turn.policy
         view = Step(seat, timer, due, due, policy, context, context.table)
-        taken = next(item for item in _TIMEOUTS[seat.state] if _holds(item.guards, view))
+        taken = next(item for item in _timeouts(seat.state) if _holds(item.guards, view))
         if taken.target is State.AUTO_ACTION:
             return due
         seat = step(seat, timer, due, policy, context).seat
+        due = seat.deadline
     return None
+
+
+@cache
+def _timeouts(state: State) -> list[Transition]:
+    """Return the transitions that a state's timer can take, in order of priority."""
+    transitions = []
+    for node in reversed(PATHS[state]):
+        transitions += [item for item in transitions_of(node) if item.signal is Signal.TIMEOUT]
+    return transitions
 
 
 def abandon(
@@ -236,7 +256,8 @@ def abandon(
     Returns:
         The idle seat and the notice to publish.
     """
-    turn, idle = seat.turn, replace(seat, state=State.IDLE, turn=None)
+    turn = seat.turn
+    idle = replace(seat, state=State.IDLE, turn=None)
     assert turn is not None  # noqa: S101 - the caller has checked the state
     idle.remember_closed(turn.turn_id, turn.fingerprint)
     notice = TurnUncovered(**header(idle, turn, turn.engine, turn.policy, at), reason=reason)
@@ -246,8 +267,10 @@ def abandon(
 def _send(draft: Step, signal: Signal) -> None:
     """Send a signal to the machine, restart the timer and record any change of state."""
     seat = draft.seat
-    source, previous_turn = seat.state, seat.turn
+    source = seat.state
+    previous_turn = seat.turn
     draft.state_path = _PATH_NAMES[source]
+
     # A machine keeps a stack of scopes while it runs, so each thread needs its own.
     try:
         machine = _idle_machines.pop()
@@ -255,6 +278,7 @@ def _send(draft: Step, signal: Signal) -> None:
         machine = build_machine()
     machine.trigger_event(draft, signal.value, draft)  # the draft is both model and argument
     _idle_machines.append(machine)
+
     seat.state = _LEAVES[draft.state_path]
     if seat.turn:
         timer = _TIMERS[seat.state]
@@ -265,16 +289,15 @@ def _send(draft: Step, signal: Signal) -> None:
 
 def _moves_deadline(draft: Step, before: Seat) -> bool:
     """Return whether a step moved the state's deadline or, after the turn timer, the decision."""
-    seat, context = draft.seat, draft.context
+    seat = draft.seat
+    context = draft.context
     if seat.deadline != before.deadline:
         return True
     # The end of the turn timer is always announced, so a forecast before it can wait until then.
-    return (
-        seat.state in OPEN_STATES
-        and seat.state not in _FIRST_STATES
-        and forecast_deadline(seat, replace(context, table=draft.table))
-        != forecast_deadline(before, context)
-    )
+    if seat.state not in OPEN_STATES or seat.state in _FIRST_STATES:
+        return False
+    new_context = replace(context, table=draft.table)
+    return forecast_deadline(seat, new_context) != forecast_deadline(before, context)
 
 
 def _settles_charges(turn: Turn, source: State, target: State) -> bool:
@@ -289,12 +312,13 @@ def _record_change(draft: Step, source: State, transition: str, closed: Turn | N
     turn = seat.turn or closed
     assert turn is not None  # noqa: S101 - only turns have states and deadlines
     presence = find_presence(seat.sessions, seat.player, turn.engine_connected)
-    budget = budget_left(draft, turn) if _settles_charges(turn, source, seat.state) else None
-    budget_ms = None if budget is None else budget // MILLISECOND
-    seq, until = seat.next_seq(), seat.deadline
-    draft.effects.append(
-        Change(turn, seq, source, seat.state, transition, until, presence, budget_ms)
-    )
+    budget_ms = None
+    if _settles_charges(turn, source, seat.state):
+        budget_ms = budget_left_ms(draft, turn)
+
+    seq = seat.next_seq()
+    change = Change(turn, seq, source, seat.state, transition, seat.deadline, presence, budget_ms)
+    draft.effects.append(change)
 
 
 class _State(NestedState):
@@ -309,17 +333,23 @@ def build_machine() -> HierarchicalMachine:
     """Build a machine from the chart. Seats are not registered as models, so it can serve all."""
     machine = _Machine(
         model=None,
-        states=[*map(_declare, CHART)],
+        states=[_declare(node) for node in CHART],
         initial=State.IDLE.value,
         auto_transitions=False,
         model_attribute="state_path",
     )
     for transition in TRANSITIONS:
+        target = None  # An internal transition has none.
+        if transition.target:
+            target = _PATH_NAMES[transition.target]
+        condition = None
+        if transition.guards:
+            condition = partial(_holds, transition.guards)
         machine.add_transition(
             transition.signal.value,
             _PATH_NAMES[transition.source.name],
-            transition.target and _PATH_NAMES[transition.target],
-            conditions=partial(_holds, transition.guards) if transition.guards else None,
+            target,
+            conditions=condition,
             after=partial(_finish, transition),
         )
     for name, path in PATHS.items():
@@ -329,9 +359,10 @@ def build_machine() -> HierarchicalMachine:
 
 
 def _declare(node: Node) -> dict[str, Any]:
-    children = [*map(_declare, node.children)]
-    state = {"name": str(node.name), "on_enter": node.entry, "on_exit": node.exit}
-    return {**state, "children": children} if children else state
+    state: dict[str, Any] = {"name": str(node.name), "on_enter": node.entry, "on_exit": node.exit}
+    if node.children:
+        state["children"] = [_declare(child) for child in node.children]
+    return state
 
 
 def _holds(guards: tuple[Guard, ...], draft: Step) -> bool:

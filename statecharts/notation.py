@@ -90,7 +90,8 @@ class Node:
         """Yield the path from this state to itself and to each of its descendants."""
         yield (self,)
         for child in self.children:
-            yield from ((self, *path) for path in child.walk())
+            for path in child.walk():
+                yield (self, *path)
 
 
 @dataclass(frozen=True)
@@ -130,9 +131,11 @@ def transitions_of(node: Node) -> Iterator[Transition]:
     def routes(branches: Sequence[Branch]) -> Iterator[tuple[Branch, ...]]:
         for branch in branches:
             if isinstance(branch.target, Choice):
-                yield from ((branch, *rest) for rest in routes(branch.target.branches))
+                for rest in routes(branch.target.branches):
+                    yield (branch, *rest)
             else:
                 yield (branch,)
 
     for signal, branches in node.on.items():
-        yield from (Transition(node, signal, route) for route in routes(branches))
+        for route in routes(branches):
+            yield Transition(node, signal, route)

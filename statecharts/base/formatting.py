@@ -30,9 +30,12 @@ def format_duration(microseconds: int) -> str:
     ('850 ms', '3 s', '28.853 s')
     """
     milliseconds = microseconds // MILLISECOND
-    if abs(microseconds) < 10 * SECOND and (microseconds % SECOND or not microseconds):
+    is_short = abs(microseconds) < 10 * SECOND
+    is_fractional = microseconds % SECOND != 0
+    if microseconds == 0 or (is_short and is_fractional):
         return f"{milliseconds} ms"
-    return f"{milliseconds / 1000:.3f}".rstrip("0").rstrip(".") + " s"
+    seconds = f"{milliseconds / 1000:.3f}".rstrip("0").rstrip(".")
+    return f"{seconds} s"
 
 
 def format_lateness(milliseconds: int) -> str:
@@ -41,12 +44,16 @@ def format_lateness(milliseconds: int) -> str:
     >>> format_lateness(0), format_lateness(3), format_lateness(12_500)
     ('in time', '3 ms late', '12.5 s late')
     """
-    return f"{format_duration(milliseconds * MILLISECOND)} late" if milliseconds else "in time"
+    if milliseconds:
+        return f"{format_duration(milliseconds * MILLISECOND)} late"
+    return "in time"
 
 
 def pluralize(count: float, noun: str) -> str:
     """Return a count followed by a regular noun, such as `1 hand` or `2.5 seconds`."""
-    return f"{count:.12g} {noun}{'' if count == 1 else 's'}"
+    if count != 1:
+        noun += "s"
+    return f"{count:.12g} {noun}"
 
 
 def escape_unprintable(text: object) -> str:
@@ -55,6 +62,13 @@ def escape_unprintable(text: object) -> str:
     >>> escape_unprintable("p\x1b[31m"), escape_unprintable("Jos\u00e9")
     ('p\\x1b[31m', 'José')
     """
-    if (text := str(text)).isprintable():
+    text = str(text)
+    if text.isprintable():
         return text
-    return "".join(char if char.isprintable() else ascii(char)[1:-1] for char in text)
+    return "".join(_escape(character) for character in text)
+
+
+def _escape(character: str) -> str:
+    if character.isprintable():
+        return character
+    return ascii(character).strip("'")

@@ -97,4 +97,7 @@ def date_event(timestamp: int, arrival: int, latest_date: int) -> Instant:
     After the shard's time has been set back, the cap stays above the dates already given.
     Otherwise new events would seem outdated, and duplicates new.
     """
-    return Instant(min(timestamp, arrival if latest_date <= arrival else latest_date + 1))
+    cap = arrival
+    if latest_date > arrival:
+        cap = latest_date + 1
+    return Instant(min(timestamp, cap))

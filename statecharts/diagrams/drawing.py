@@ -21,8 +21,17 @@ _CHANGE_COLORS = {Change.ADDED: "#0b6e4f", Change.REMOVED: "#b3261e", Change.RET
 _COLUMNS = 32
 """The length at which text is wrapped in states and on arrows."""
 _SEQUENCE = (
-    *(State.IDLE, State.ACTING, State.TIME_BANK, State.DISCARDING, "end_of_turn", State.BUFFER),
-    *("extra_time", State.DISCONNECTION_GRACE, State.RETURNED, "grace", "open"),
+    State.IDLE,
+    State.ACTING,
+    State.TIME_BANK,
+    State.DISCARDING,
+    "end_of_turn",
+    State.BUFFER,
+    "extra_time",
+    State.DISCONNECTION_GRACE,
+    State.RETURNED,
+    "grace",
+    "open",
     State.AUTO_ACTION,
 )
 """The order in which time runs, from top to bottom."""
@@ -49,28 +58,34 @@ def to_dot(graph: Graph) -> str:
         f"{{rank=same; initial -> {State.IDLE}}}",
         *(_dot_arrow(graph, edges) for edges in _group_parallel(graph.edges)),
         f"graph [label={_dot_legend(graph)}]",
-        *(["graph [labelloc=t]"] if graph.summary else []),
     ]
-    return "digraph seat {\n" + "".join(f"  {statement};\n" for statement in statements) + "}\n"
+    if graph.summary:
+        statements.append("graph [labelloc=t]")
+    body = "".join(f"  {statement};\n" for statement in statements)
+    return "digraph seat {\n" + body + "}\n"
 
 
 def to_mermaid(graph: Graph) -> str:
     """Return a Mermaid state diagram, with the decision table as a note."""
-    title = f"{graph.title} ({_DIFF_KEY})" if graph.is_diff else graph.title
-    lines = [*_mermaid_vertices(graph, None), f"[*] --> {State.IDLE}"]
-    for edges in _group_parallel(graph.edges):
-        texts = [_with_remark(edge.label, edge.clause) for edge in edges]
-        label = _mermaid_text([*texts, "(recovery)"] if edges[0].is_recovery else texts)
-        lines.append(f"{edges[0].source} --> {edges[0].target}" + (label and f": {label}"))
+    lines = list(_mermaid_vertices(graph, None))
+    lines.append(f"[*] --> {State.IDLE}")
+    lines += [_mermaid_arrow(edges) for edges in _group_parallel(graph.edges)]
+
     rows = [f"{DECISION_COLUMNS[0]}:"]
     for row in graph.decision_table:
         condition, action, *references = row.cells
         remark = ", ".join(filter(None, references))
         rows.append(_with_remark(f"{row.change.value}[{condition}] / {action}", remark))
     lines.append(f"note right of {State.AUTO_ACTION}: {_mermaid_text(rows)}")
-    if graph.summary:
-        summary = [line for table in graph.summary for line in _mermaid_table(table)]
+
+    title = graph.title
+    if graph.is_diff:
+        title += f" ({_DIFF_KEY})"
+        summary: list[str] = []
+        for table in graph.summary:
+            summary += _mermaid_table(table)
         lines.append(f"note left of {State.IDLE}: {_mermaid_text(summary)}")
+
     body = "".join(f"    {line}\n" for line in lines)
     return f"---\ntitle: {title}\n---\nstateDiagram-v2\n{body}"
 
@@ -91,30 +106,45 @@ def _with_remark(text: str, remark: str) -> str:
 
 
 def _dot_vertex(graph: Graph, vertex: Vertex) -> str:
-    name, color = vertex.name, _CHANGE_COLORS.get(vertex.change, _TEXT)
+    name = vertex.name
+    color = _CHANGE_COLORS.get(vertex.change, _TEXT)
     title = vertex.change.value + name
     if vertex.is_choice:
         label = title.replace("_", " ")
         return f'{name} [shape=diamond, margin=0.03, color="{color}", label="{label}"]'
+
     heading = _font(title, color, size=18, bold=True)
-    if children := graph.children(name):
-        label = _table([_row(f"{heading}  {_font(vertex.details[0].label, _MUTED)}")])
-        content = "".join(f"{_dot_vertex(graph, child)}; " for child in children)
-        # Arrows enter a nested frame from above, so its label is below.
-        position, border = "b" if vertex.parent else "t", _CHANGE_COLORS.get(vertex.change, _FRAME)
-        style = f'style=rounded, color="{border}", penwidth=2, margin=14, labelloc={position}'
-        return f"subgraph cluster_{name} {{ graph [{style}, label=<{label}>]; {content}}}"
-    has_table = name == State.AUTO_ACTION
+    if graph.children(name):
+        return _dot_composite(graph, vertex, heading)
+
     rows = [_row(heading, "center")]
-    for detail in vertex.details:
-        detail_color = _CHANGE_COLORS.get(detail.change, _ACCENT if detail.is_timer else _MUTED)
-        lines = textwrap.wrap(detail.label, 3 * _COLUMNS if has_table else _COLUMNS)
-        rows += [_row(_font(line, detail_color, bold=detail.is_timer), "center") for line in lines]
-        rows.append(_SPACER)
-    if has_table:
+    if name == State.AUTO_ACTION:
+        rows += _dot_details(vertex, 3 * _COLUMNS)
         rows.append(_row(_dot_decision_table(graph.decision_table), "center"))
+    else:
+        rows += _dot_details(vertex, _COLUMNS)
     style = f'style="rounded,filled", color="{color}"'
     return f'{name} [id="state {name}", {style}, label=<{_table(rows)}>]'
+
+
+def _dot_composite(graph: Graph, vertex: Vertex, heading: str) -> str:
+    description = _font(vertex.details[0].label, _MUTED)
+    label = _table([_row(f"{heading}  {description}")])
+    content = "".join(f"{_dot_vertex(graph, child)}; " for child in graph.children(vertex.name))
+    # Arrows enter a nested frame from above, so its label is below.
+    position = "b" if vertex.parent else "t"
+    border = _CHANGE_COLORS.get(vertex.change, _FRAME)
+    style = f'style=rounded, color="{border}", penwidth=2, margin=14, labelloc={position}'
+    return f"subgraph cluster_{vertex.name} {{ graph [{style}, label=<{label}>]; {content}}}"
+
+
+def _dot_details(vertex: Vertex, width: int) -> Iterator[str]:
+    for detail in vertex.details:
+        usual_color = _ACCENT if detail.is_timer else _MUTED
+        color = _CHANGE_COLORS.get(detail.change, usual_color)
+        for line in textwrap.wrap(detail.label, width):
+            yield _row(_font(line, color, bold=detail.is_timer), "center")
+        yield _SPACER
 
 
 def _dot_decision_table(decision_table: Sequence[Row]) -> str:
@@ -144,7 +174,8 @@ def _dot_summary(table: Table) -> Iterator[str]:
         rows.append([heading, *(_paragraph(cell, _TEXT, 18, 56) for cell in others)])
     if table.rows:
         yield _grid(rows)
-    yield from (_paragraph(note, _MUTED, 15, 150) for note in table.notes)
+    for note in table.notes:
+        yield _paragraph(note, _MUTED, 15, 150)
     yield _font("", _TEXT)
 
 
@@ -154,39 +185,62 @@ def _paragraph(text: str, color: str, size: int, width: int) -> str:
 
 
 def _grid(rows: Iterable[Iterable[str]]) -> str:
-    lines = ("".join(f'<td align="left">{cell}</td>' for cell in cells) for cells in rows)
+    content = ""
+    for row in rows:
+        cells = "".join(f'<td align="left">{cell}</td>' for cell in row)
+        content += f"<tr>{cells}</tr>"
     style = f'border="0" cellborder="1" cellspacing="0" cellpadding="5" color="{_FRAME}"'
-    return f"<table {style}>{''.join(f'<tr>{line}</tr>' for line in lines)}</table>"
+    return f"<table {style}>{content}</table>"
 
 
 def _dot_arrow(graph: Graph, edges: Sequence[Edge]) -> str:
+    source = edges[0].source
+    target = edges[0].target
+    attributes = _dot_arrow_attributes(edges)
+
+    # Graphviz connects only nodes. It can clip an arrow at the frame around one, but cannot draw an
+    # arrow from a frame to its own content.
+    inner = [child.name for child in graph.children(source) if not child.is_choice]
+    if not inner:
+        sources = [source]
+    elif target in inner:
+        sources = [name for name in inner if name != target]
+    elif _leads_back(source, target):
+        attributes += f", lhead=cluster_{source}"
+        sources = [_outermost_leaf(graph, source, min)]
+    else:
+        attributes += f", ltail=cluster_{source}"
+        sources = [_outermost_leaf(graph, source, max)]
+
+    # An arrow that leads back is reversed for the layout, so that time runs from top to bottom.
+    arrows = []
+    for name in sources:
+        if _leads_back(name, target):
+            arrows.append(f"{target} -> {name} [dir=back, {attributes}]")
+        else:
+            arrows.append(f"{name} -> {target} [{attributes}]")
+    return "; ".join(arrows)
+
+
+def _dot_arrow_attributes(edges: Sequence[Edge]) -> str:
     first = edges[0]
-    ids = dict.fromkeys(name for edge in edges for name in edge.transition_ids)
     color = _MUTED if first.is_recovery else _TEXT
     if all(edge.change is first.change for edge in edges):
         color = _CHANGE_COLORS.get(first.change, color)
-    attributes = [f'id="transitions {" ".join(ids)}"', f'color="{color}"']
-    if rows := [row for edge in edges for row in _dot_label(edge)]:
+
+    ids: list[str] = []
+    rows: list[str] = []
+    for edge in edges:
+        ids += edge.transition_ids
+        rows += _dot_label(edge)
+    distinct_ids = " ".join(dict.fromkeys(ids))
+
+    attributes = [f'id="transitions {distinct_ids}"', f'color="{color}"']
+    if rows:
         attributes.append(f"label=<{_table(rows)}>")
     if first.is_recovery:
         attributes.append("style=dashed")
-    source, target = first.source, first.target
-    inner = [child.name for child in graph.children(source) if not child.is_choice]
-    if target in inner:  # Graphviz cannot draw an arrow from a frame to its own content
-        sources = [name for name in inner if name != target]
-    elif inner:  # it connects only nodes, but can clip the arrow at the frame around one
-        is_upward = _leads_back(source, target)
-        attributes.append(f"{'lhead' if is_upward else 'ltail'}=cluster_{source}")
-        sources = [_outermost_leaf(graph, source, min if is_upward else max)]
-    else:
-        sources = [source]
-    # An arrow that leads back is reversed for the layout, so that time runs from top to bottom.
-    return "; ".join(
-        f"{target} -> {name} [dir=back, {', '.join(attributes)}]"
-        if _leads_back(name, target)
-        else f"{name} -> {target} [{', '.join(attributes)}]"
-        for name in sources
-    )
+    return ", ".join(attributes)
 
 
 def _leads_back(source: str, target: str) -> bool:
@@ -201,11 +255,15 @@ def _outermost_leaf(graph: Graph, name: str, select: Callable[..., str]) -> str:
 
 def _dot_label(edge: Edge) -> Iterator[str]:
     """Yield a label's rows. Long labels break before the guard and between its terms."""
-    color = _CHANGE_COLORS.get(edge.change, _MUTED if edge.is_recovery else _TEXT)
+    usual_color = _MUTED if edge.is_recovery else _TEXT
+    color = _CHANGE_COLORS.get(edge.change, usual_color)
     parts = [edge.label]
     if len(edge.label) > _COLUMNS:
         parts = re.split(r"(?<=,) |(?<=\w) (?=\[)| (?=/)", edge.label)
-    lines = [_font(line, color) for part in parts for line in textwrap.wrap(part, _COLUMNS)]
+
+    lines = []
+    for part in parts:
+        lines += [_font(line, color) for line in textwrap.wrap(part, _COLUMNS)]
     if edge.clause:
         lines.append(_font(f"({edge.clause})", _MUTED, size=13))
     yield from map(_row, lines)
@@ -214,25 +272,27 @@ def _dot_label(edge: Edge) -> Iterator[str]:
 
 
 def _dot_legend(graph: Graph) -> str:
-    has_recovery = any(edge.is_recovery for edge in graph.edges)
-    lines = [
-        *(
-            [f"{_DIFF_KEY}. Here, colours mean new and old, not gain and loss."]
-            if graph.is_diff
-            else []
-        ),
-        *_NOTATION,
-        "Dashed arrows are recovery paths, for outages and delayed events."
-        if has_recovery
-        else "Recovery paths for outages and delayed events are shown by: seatwarden diagram --all",
-    ]
-    rows = [_font("", _TEXT), _font(graph.title, _TEXT, size=18, bold=True)]
+    blank = _font("", _TEXT)
     if graph.summary:
-        rows = [_font(graph.title, _TEXT, size=28, bold=True), _font("", _TEXT)]
-        rows += [line for table in graph.summary for line in _dot_summary(table)]
-        rows.append(_font("For engineers: the statechart", _TEXT, size=22, bold=True))
-    rows += [_font(line, _MUTED, size=13) for line in lines]
-    return f"<{_table(map(_row, rows))}>"
+        lines = [_font(graph.title, _TEXT, size=28, bold=True), blank]
+        for table in graph.summary:
+            lines += _dot_summary(table)
+        lines.append(_font("For engineers: the statechart", _TEXT, size=22, bold=True))
+    else:
+        lines = [blank, _font(graph.title, _TEXT, size=18, bold=True)]
+    lines += [_font(note, _MUTED, size=13) for note in _legend_notes(graph)]
+    rows = [_row(line) for line in lines]
+    return f"<{_table(rows)}>"
+
+
+def _legend_notes(graph: Graph) -> Iterator[str]:
+    if graph.is_diff:
+        yield f"{_DIFF_KEY}. Here, colours mean new and old, not gain and loss."
+    yield from _NOTATION
+    if any(edge.is_recovery for edge in graph.edges):
+        yield "Dashed arrows are recovery paths, for outages and delayed events."
+    else:
+        yield "Recovery paths for outages and delayed events are shown by: seatwarden diagram --all"
 
 
 def _font(text: str, color: str, size: int = 15, *, bold: bool = False) -> str:
@@ -258,10 +318,22 @@ def _mermaid_vertices(graph: Graph, parent: str | None) -> Iterator[str]:
             yield f"state {vertex.name} <<choice>>"
         elif graph.children(vertex.name):
             yield f'state "{_mermaid_text([": ".join(lines)])}" as {vertex.name} {{'
-            yield from (f"    {line}" for line in _mermaid_vertices(graph, vertex.name))
+            for line in _mermaid_vertices(graph, vertex.name):
+                yield f"    {line}"
             yield "}"
         else:
             yield f"{vertex.name}: {_mermaid_text(lines)}"
+
+
+def _mermaid_arrow(edges: Sequence[Edge]) -> str:
+    first = edges[0]
+    texts = [_with_remark(edge.label, edge.clause) for edge in edges]
+    if first.is_recovery:
+        texts.append("(recovery)")
+    arrow = f"{first.source} --> {first.target}"
+    if label := _mermaid_text(texts):
+        return f"{arrow}: {label}"
+    return arrow
 
 
 def _mermaid_table(table: Table) -> Iterator[str]:

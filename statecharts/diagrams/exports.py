@@ -24,17 +24,18 @@ state handles the signal. On entering `auto_action`, the decision table gives th
 def to_markdown(policy: Policy | None) -> str:
     """Return a reference document."""
     transitions = graph.reachable_transitions(policy)
-    admissions = [
-        (item.id, item.description, item.signal or ("ignored" if item.is_ignored else "recorded"))
-        for item in Admission
-    ]
+    admissions = [_admission_row(admission) for admission in Admission]
     states = [_state_row(name, policy) for name in graph.states_of(transitions)]
     routes = [_transition_row(item, policy) for item in transitions]
     rows = [labels.describe_row(row, policy) for row in graph.reachable_rows(policy)]
+
+    subject = policy.name if policy else "all policies"
+    introduction = _INTRODUCTION
+    if labels.has_clauses(policy):
+        introduction += "\nCitations refer to `statecharts/policies/adda52.md`."
     blocks = [
-        f"# Statechart reference: {policy.name if policy else 'all policies'}",
-        _INTRODUCTION
-        + ("\nCitations refer to `statecharts/policies/adda52.md`." * labels.has_clauses(policy)),
+        f"# Statechart reference: {subject}",
+        introduction,
         _section("Admission", ("Id", "Description", "Signal"), admissions),
         _section("States", ("State", "Inside", "Description", "Timer"), states),
         _section(
@@ -51,11 +52,13 @@ def to_scxml(policy: Policy | None) -> str:
     Each guard is a Boolean variable, which an interpreter must set before it sends a signal. Timers
     and actions are not exported, except that the decision is assigned to `action` and `rule`.
     """
-    transitions, rows = graph.reachable_transitions(policy), graph.reachable_rows(policy)
+    transitions = graph.reachable_transitions(policy)
+    rows = graph.reachable_rows(policy)
     root = ET.Element(
         "scxml", xmlns=SCXML_NAMESPACE, version="1.0", initial=State.IDLE, datamodel="python"
     )
-    datamodel, variables = ET.SubElement(root, "datamodel"), {"action", "rule"}
+    datamodel = ET.SubElement(root, "datamodel")
+    variables = {"action", "rule"}
 
     def condition(conditions: Iterable[Guard]) -> str:
         names = [GUARD_NAMES[guard] for guard in graph.variable_guards(conditions, policy)]
@@ -67,6 +70,7 @@ def to_scxml(policy: Policy | None) -> str:
         ancestors = PATHS[name][:-1]
         parent = states[ancestors[-1].name] if ancestors else root
         states[name] = ET.SubElement(parent, "state", id=name)
+
     for item in transitions:
         element = ET.SubElement(
             states[item.source.name], "transition", event=item.signal, cond=condition(item.guards)
@@ -76,44 +80,58 @@ def to_scxml(policy: Policy | None) -> str:
             element.set("target", item.target)
             if item.source in PATHS[item.target]:
                 element.set("type", "internal")  # the composite state is not exited
-    table = ET.SubElement(ET.SubElement(states[State.AUTO_ACTION], "onentry"), "if")
+
+    on_entry = ET.SubElement(states[State.AUTO_ACTION], "onentry")
+    table = ET.SubElement(on_entry, "if")
     for row in rows:
-        branch = table if row is rows[0] else ET.SubElement(table, "elseif")
-        branch.set("cond", condition(row.guards))
+        if row is rows[0]:
+            table.set("cond", condition(row.guards))
+        else:
+            ET.SubElement(table, "elseif", cond=condition(row.guards))
         ET.SubElement(table, "assign", location="action", expr=repr(row.action.value))
         ET.SubElement(table, "assign", location="rule", expr=repr(row.rule.value))
+
     for name in sorted(variables):
         ET.SubElement(datamodel, "data", id=name, expr="False")
     ET.indent(root)
     return ET.tostring(root, encoding="unicode") + "\n"
 
 
+def _admission_row(admission: Admission) -> Sequence[str]:
+    effect = "recorded"
+    if admission.signal:
+        effect = admission.signal
+    elif admission.is_ignored:
+        effect = "ignored"
+    return admission.id, admission.description, effect
+
+
 def _state_row(name: str, policy: Policy | None) -> Sequence[str]:
     *ancestors, node = PATHS[name]
-    settings = labels.describe_settings(node, policy) if policy else ()
-    return (
-        name,
-        ancestors[-1].name if ancestors else "",
-        "; ".join((node.description, *settings)),
-        "; ".join(labels.describe_timer(node, policy)),
-    )
+    parent = ancestors[-1].name if ancestors else ""
+    details = [node.description]
+    if policy:
+        details += labels.describe_settings(node, policy)
+    timer = labels.describe_timer(node, policy)
+    return name, parent, "; ".join(details), "; ".join(timer)
 
 
 def _transition_row(item: Transition, policy: Policy | None) -> Sequence[str]:
-    remarks = [
-        branch.clause for branch in item.branches if labels.has_clauses(policy) and branch.clause
-    ]
-    remarks += ["recovery path"] * item.is_recovery
-    return (
-        item.id,
-        item.source.name,
-        item.signal,
-        labels.describe_guards(graph.variable_guards(item.guards, policy), policy),
-        item.target or "same state",
-        item.branches[-1].description + (f" ({', '.join(remarks)})" if remarks else ""),
-    )
+    remarks = []
+    if labels.has_clauses(policy):
+        remarks += [branch.clause for branch in item.branches if branch.clause]
+    if item.is_recovery:
+        remarks.append("recovery path")
+    description = item.branches[-1].description
+    if remarks:
+        description += f" ({', '.join(remarks)})"
+
+    guard = labels.describe_guards(graph.variable_guards(item.guards, policy), policy)
+    target = item.target or "same state"
+    return item.id, item.source.name, item.signal, guard, target, description
 
 
 def _section(heading: str, columns: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    lines = (f"| {' | '.join(row)} |" for row in (columns, ["---"] * len(columns), *rows))
+    separator = ["---"] * len(columns)
+    lines = [f"| {' | '.join(row)} |" for row in (columns, separator, *rows)]
     return "\n".join((f"## {heading}", "", *lines))

@@ -35,7 +35,11 @@ class Detail:
     @property
     def label(self) -> str:
         """The text with its change in words, since a sign before a duration would mislead."""
-        return {Change.ADDED: "new: ", Change.REMOVED: "old: "}.get(self.change, "") + self.text
+        if self.change is Change.ADDED:
+            return f"new: {self.text}"
+        if self.change is Change.REMOVED:
+            return f"old: {self.text}"
+        return self.text
 
 
 @dataclass(frozen=True)
@@ -69,7 +73,9 @@ class Edge:
     @property
     def label(self) -> str:
         """The text with its priority and the sign of its change."""
-        return self.change.value + (f"{self.priority}. " if self.priority else "") + self.text
+        if self.priority:
+            return f"{self.change.value}{self.priority}. {self.text}"
+        return self.change.value + self.text
 
 
 @dataclass(frozen=True)
@@ -121,7 +127,11 @@ def reachable_transitions(policy: Policy | None) -> list[Transition]:
     alternatives = defaultdict(list)
     for transition in TRANSITIONS:
         alternatives[transition.source.name, transition.signal].append(transition)
-    enabled = [item for group in alternatives.values() for item in _enabled(group, policy)]
+    enabled: list[Transition] = []
+    for group in alternatives.values():
+        enabled += _enabled(group, policy)
+
+    # Starting from `idle`, follow the transitions until they lead to no new state.
     reached: list[Transition] = []
     while True:
         states = states_of(reached)
@@ -174,30 +184,41 @@ def build_graph(policy: Policy | None, *, recovery: bool = False) -> Graph:
         if transition.target and (recovery or not transition.is_recovery)
     ]
     vertices = {name: _state(name, policy) for name in states_of(transitions)}
+
     alternatives: dict[tuple[str, str], dict[Branch, list[str]]] = defaultdict(dict)
     for transition in transitions:
-        source, signal = str(transition.source.name), transition.signal.value
+        source = str(transition.source.name)
+        signal = transition.signal.value
         for branch in transition.branches:
             target = _target_name(branch)
             vertices.setdefault(target, Vertex(target, vertices[source].parent, is_choice=True))
             alternatives[source, signal].setdefault(branch, []).append(transition.id)
-            source, signal = target, ""
-    edges = [
-        edge
-        for (source, signal), branches in alternatives.items()
-        for edge in _edges(source, signal, branches, policy)
-    ]
-    for last in [edge for edge in edges if not edge.text]:  # a choice with only one branch
-        del vertices[last.source]
-        edges.remove(last)
-        edges = [replace(e, target=last.target) if e.target == last.source else e for e in edges]
-    rows = [Row(labels.describe_row(item, policy)) for item in reachable_rows(policy)]
-    return Graph(
-        f"Policy {policy.name}" if policy else "All policies",
-        tuple(vertices.values()),
-        tuple(edges),
-        tuple(rows) if policy else _without_sources(rows),
-    )
+            source = target
+            signal = ""
+
+    edges: list[Edge] = []
+    for (source, signal), branches in alternatives.items():
+        edges += _edges(source, signal, branches, policy)
+    _bypass_trivial_choices(vertices, edges)
+
+    rows = tuple(Row(labels.describe_row(item, policy)) for item in reachable_rows(policy))
+    if policy:
+        title = f"Policy {policy.name}"
+    else:
+        title = "All policies"
+        rows = _without_sources(rows)
+    return Graph(title, tuple(vertices.values()), tuple(edges), rows)
+
+
+def _bypass_trivial_choices(vertices: dict[str, Vertex], edges: list[Edge]) -> None:
+    """Remove each choice that has only one branch, and lead its arrows to that branch's target."""
+    only_branches = [edge for edge in edges if not edge.text]
+    for branch in only_branches:
+        del vertices[branch.source]
+        edges.remove(branch)
+        for index, edge in enumerate(edges):
+            if edge.target == branch.source:
+                edges[index] = replace(edge, target=branch.target)
 
 
 def build_diff(
@@ -207,18 +228,25 @@ def build_diff(
 
     Its summary consists of `tables` and the changed keys.
     """
-    old, new = (build_graph(policy, recovery=recovery) for policy in (old_policy, new_policy))
+    old = build_graph(old_policy, recovery=recovery)
+    new = build_graph(new_policy, recovery=recovery)
+
     previous = {vertex.name: vertex for vertex in old.vertices}
-    vertices = tuple(
-        _compare_details(previous[item.name], item) if item.change is Change.NONE else item
-        for item in _compare_sets(old.vertices, new.vertices)
-    )
+    vertices = []
+    for vertex in _compare_sets(old.vertices, new.vertices):
+        if vertex.change is Change.NONE:
+            vertices.append(_compare_details(previous[vertex.name], vertex))
+        else:
+            vertices.append(vertex)
+
     # Clauses and sources are facts about a room's text, not changes of behaviour.
-    old_edges, new_edges = ([replace(edge, clause="") for edge in g.edges] for g in (old, new))
-    old_rows, new_rows = (_without_sources(graph.decision_table) for graph in (old, new))
+    old_edges = [replace(edge, clause="") for edge in old.edges]
+    new_edges = [replace(edge, clause="") for edge in new.edges]
+    old_rows = _without_sources(old.decision_table)
+    new_rows = _without_sources(new.decision_table)
     return Graph(
         f"Changes from {old_policy.name} to {new_policy.name}",
-        vertices,
+        tuple(vertices),
         _compare_sets(old_edges, new_edges),
         tuple(_compare_lists(old_rows, new_rows)),
         (*tables, tabulate_keys(old_policy, new_policy)),
@@ -227,25 +255,26 @@ def build_diff(
 
 def tabulate_keys(old: Policy, new: Policy) -> Table:
     """Return the keys whose values differ. They come from the model, so none can be left out."""
-    before, after = (
-        policy.model_dump(mode="json", exclude_none=True, exclude=set(METADATA_KEYS))
-        for policy in (old, new)
-    )
-    rows = tuple(
-        Row((key, labels.describe_value(before.get(key)), labels.describe_value(after.get(key))))
-        for key in dict.fromkeys([*before, *after])
-        if before.get(key) != after.get(key)
-    )
+    before = old.model_dump(mode="json", exclude_none=True, exclude=set(METADATA_KEYS))
+    after = new.model_dump(mode="json", exclude_none=True, exclude=set(METADATA_KEYS))
+    changed = [key for key in before | after if before.get(key) != after.get(key)]
+    rows = []
+    for key in changed:
+        old_value = labels.describe_value(before.get(key))
+        new_value = labels.describe_value(after.get(key))
+        rows.append(Row((key, old_value, new_value)))
+
     metadata = [key for key in METADATA_KEYS if getattr(old, key) != getattr(new, key)]
     # Writing a key that was omitted also takes it out of `assumed`, which its author did not edit.
-    relabelled = {name.partition(".")[0] for name in {*old.assumed} ^ {*new.assumed}}
-    if relabelled <= {row.cells[0] for row in rows}:
+    relabelled = {name.partition(".")[0] for name in set(old.assumed) ^ set(new.assumed)}
+    if relabelled.issubset(changed):
         metadata = [key for key in metadata if key != "assumed"]
-    notes = (
-        (f"Keys that differ but do not affect play: {', '.join(metadata)}.",) if metadata else ()
-    )
+    notes = []
+    if metadata:
+        notes.append(f"Keys that differ but do not affect play: {', '.join(metadata)}.")
+
     title = "Changed settings" if rows else "No changed settings"
-    return Table(title, ("Key", "Before", "After"), rows, notes)
+    return Table(title, ("Key", "Before", "After"), tuple(rows), tuple(notes))
 
 
 def _edges(
@@ -259,16 +288,26 @@ def _edges(
         branch: labels.describe_guards(variable_guards(branch.when, policy), policy)
         for branch in ids
     }
-    is_ordered = len({_target_name(branch) for branch in ids if guards[branch]}) > 1
-    for position, (branch, guard) in enumerate(guards.items(), 1):
+    guarded_targets = {_target_name(branch) for branch in ids if guards[branch]}
+    for position, branch in enumerate(ids, 1):
+        guard = guards[branch]
+        priority = None
+        if guard and len(guarded_targets) > 1:
+            priority = position
+        if not guard and position > 1:
+            guard = "else"
+        clause = ""
+        if branch.clause and policy and labels.has_clauses(policy):
+            clause = branch.clause
+
         yield Edge(
-            source,
-            _target_name(branch),
-            labels.describe_branch(signal, guard or ("else" if position > 1 else "")),
-            (branch.clause or "") if policy and labels.has_clauses(policy) else "",
-            branch.recovery,
-            tuple(ids[branch]),
-            position if is_ordered and guard else None,
+            source=source,
+            target=_target_name(branch),
+            text=labels.describe_branch(signal, guard),
+            clause=clause,
+            is_recovery=branch.recovery,
+            transition_ids=tuple(ids[branch]),
+            priority=priority,
         )
 
 
@@ -277,17 +316,19 @@ def _without_sources(rows: Iterable[Row]) -> tuple[Row, ...]:
 
 
 def _target_name(branch: Branch) -> str:
-    return branch.target.name if isinstance(branch.target, Choice) else str(branch.target)
+    if isinstance(branch.target, Choice):
+        return branch.target.name
+    return str(branch.target)
 
 
 def _state(name: str, policy: Policy | None) -> Vertex:
     *ancestors, node = PATHS[name]
-    details = (
-        Detail(node.description),
-        *(Detail(text, is_timer=True) for text in labels.describe_timer(node, policy)),
-        *map(Detail, labels.describe_settings(node, policy) if policy else ()),
-    )
-    return Vertex(str(name), ancestors[-1].name if ancestors else None, details=details)
+    details = [Detail(node.description)]
+    details += [Detail(text, is_timer=True) for text in labels.describe_timer(node, policy)]
+    if policy:
+        details += [Detail(text) for text in labels.describe_settings(node, policy)]
+    parent = ancestors[-1].name if ancestors else None
+    return Vertex(str(name), parent, details=tuple(details))
 
 
 _Member = TypeVar("_Member", Vertex, Edge)
@@ -295,7 +336,12 @@ _Line = TypeVar("_Line", Detail, Row)
 
 
 def _compare_sets(old: Sequence[_Member], new: Sequence[_Member]) -> tuple[_Member, ...]:
-    current = [item if item in old else replace(item, change=Change.ADDED) for item in new]
+    current = []
+    for item in new:
+        if item in old:
+            current.append(item)
+        else:
+            current.append(replace(item, change=Change.ADDED))
     removed = [replace(item, change=Change.REMOVED) for item in old if item not in new]
     return tuple(current + removed)
 
@@ -306,11 +352,14 @@ def _compare_lists(old: Sequence[_Line], new: Sequence[_Line]) -> Iterator[_Line
         if tag == "equal":
             yield from new[start:end]
         else:
-            yield from (replace(item, change=Change.REMOVED) for item in old[old_start:old_end])
-            yield from (replace(item, change=Change.ADDED) for item in new[start:end])
+            for item in old[old_start:old_end]:
+                yield replace(item, change=Change.REMOVED)
+            for item in new[start:end]:
+                yield replace(item, change=Change.ADDED)
 
 
 def _compare_details(old: Vertex, new: Vertex) -> Vertex:
     details = tuple(_compare_lists(old.details, new.details))
     is_retimed = any(detail.is_timer and detail.change is not Change.NONE for detail in details)
-    return replace(new, details=details, change=Change.RETIMED if is_retimed else Change.NONE)
+    change = Change.RETIMED if is_retimed else Change.NONE
+    return replace(new, details=details, change=change)

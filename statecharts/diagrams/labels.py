@@ -9,6 +9,7 @@ from statecharts.base.states import State
 from statecharts.base.time import SECOND
 from statecharts.decision_table import DecisionRow
 from statecharts.notation import Guard, Node
+from statecharts.policies.fields import Advice, AllInProtection
 from statecharts.policies.policy import Policy, is_assumed
 from statecharts.policies.rules import ASSUMPTION, CITED_DIGEST, RATIONALES, Rule
 
@@ -24,7 +25,9 @@ def has_clauses(policy: Policy | None) -> bool:
 
 def describe_branch(signal: str, guard: str) -> str:
     """Return a label in UML notation: `signal [guard]`. Either part may be empty."""
-    return " ".join(filter(None, (signal, guard and f"[{guard}]")))
+    if not guard:
+        return signal
+    return f"{signal} [{guard}]".lstrip()
 
 
 def describe_guards(conditions: Iterable[Guard], policy: Policy | None) -> str:
@@ -65,19 +68,36 @@ def describe_settings(node: Node, policy: Policy) -> Iterator[str]:
     if node.name is State.IDLE:
         yield f"covers {' and '.join(policy.covers_formats)} games"
     elif node.name is State.DISCARDING:
-        yield f"in {' or '.join(policy.covers_discards) or 'games without a named variant'}"
+        games = " or ".join(policy.covers_discards) or "games without a named variant"
+        yield f"in {games}"
     elif node.name is State.AUTO_ACTION:
-        if protection := policy.all_in_protection:
-            reasons = ", ".join(protection.not_for_reasons)
-            exceptions = f"; excluded disconnect reasons: {reasons}" if reasons else ""
-            yield f"all-in protection: {pluralize(protection.uses, 'use')}{exceptions}"
+        if policy.all_in_protection:
+            yield _describe_protection(policy.all_in_protection)
         for advice in policy.advice:
-            unit = "missed hand" if advice.after_hands else "missed turn"
-            threshold = pluralize(advice.after_hands or advice.after_decisions or 0, unit)
-            when = ", at the end of the hand" if advice.when == "hand_end" else ""
-            limit = f", for up to {advice.at_most_seconds:g} s" if advice.at_most_seconds else ""
-            who = ", connected or not" if advice.timeouts == "all" else ""
-            yield f"advise {advice.advise} after {threshold}{who}{when}{limit}"
+            yield _describe_advice(advice)
+
+
+def _describe_protection(protection: AllInProtection) -> str:
+    text = f"all-in protection: {pluralize(protection.uses, 'use')}"
+    if protection.not_for_reasons:
+        text += f"; excluded disconnect reasons: {', '.join(protection.not_for_reasons)}"
+    return text
+
+
+def _describe_advice(advice: Advice) -> str:
+    if advice.after_hands:
+        threshold = pluralize(advice.after_hands, "missed hand")
+    else:
+        threshold = pluralize(advice.after_decisions or 0, "missed turn")
+
+    text = f"advise {advice.advise} after {threshold}"
+    if advice.timeouts == "all":
+        text += ", connected or not"
+    if advice.when == "hand_end":
+        text += ", at the end of the hand"
+    if advice.at_most_seconds:
+        text += f", for up to {advice.at_most_seconds:g} s"
+    return text
 
 
 def describe_value(value: object) -> str:
@@ -88,55 +108,75 @@ def describe_value(value: object) -> str:
     """
     match value:
         case dict():
-            return f"{{{', '.join(f'{key}: {describe_value(value[key])}' for key in value)}}}"
+            entries = [f"{key}: {describe_value(item)}" for key, item in value.items()]
+            return "{" + ", ".join(entries) + "}"
         case list():
-            return f"[{', '.join(map(describe_value, value))}]"
+            entries = [describe_value(item) for item in value]
+            return "[" + ", ".join(entries) + "]"
         case float():
             return repr(value).removesuffix(".0")
+        case str():
+            return value
         case _:
-            return value if isinstance(value, str) else json.dumps(value)
+            return json.dumps(value)
 
 
 def _wording(policy: Policy) -> Mapping[Guard, str]:
     """Spell out the guards whose meaning depends on the policy."""
-    is_voluntary = policy.grace_eligibility == "voluntary_chip"
-    money = "voluntary bet in the pot" if is_voluntary else "money in the pot"
-    eligible = _all_of(
-        policy.free_check == "at_turn_end" and "facing a bet",
-        policy.grace_eligibility != "nothing" and money,
-    )
-    bank_condition = {
-        "always": "",
-        "never": "not disconnected",
-        "with_money_in_pot": f"not disconnected or {money}",
-        "if_grace_eligible": eligible and f"not disconnected or ({eligible})",
-    }[policy.time_bank_while_disconnected]
-    buffer_cases = ["grace period follows"] if policy.buffer else []
-    if policy.buffer_if_connected:
-        buffer_cases.append("not disconnected")
-    elif policy.report_wait:
-        buffer_cases.append("a disconnect report would matter")
-    no_money = f"no {money}" if is_voluntary else "nothing in the pot"
+    if policy.grace_eligibility == "voluntary_chip":
+        money = "voluntary bet in the pot"
+        no_money = "no voluntary bet in the pot"
+    else:
+        money = "money in the pot"
+        no_money = "nothing in the pot"
+
+    eligibility = []
+    if policy.free_check == "at_turn_end":
+        eligibility.append("facing a bet")
+    if policy.grace_eligibility != "nothing":
+        eligibility.append(money)
+
+    grace_terms = ["not connected at end of turn", *eligibility]
+    if policy.disconnected_before_turn == "no_grace":
+        grace_terms.append("was connected in this turn")
+    if policy.can_use_up_grace:
+        grace_terms.append("grace time left")
+
     return {
-        guards.has_bank: _all_of(guards.has_bank.label, bank_condition),
-        guards.has_buffer: " or ".join(buffer_cases),
+        guards.has_bank: _describe_bank_guard(policy, money, ", ".join(eligibility)),
+        guards.has_buffer: _describe_buffer_guard(policy),
         guards.nothing_in_pot: f"facing a bet, {no_money}",
         guards.protected: f"not connected, facing a bet, {money}, all-in protection left",
-        guards.grace_owed: _all_of(
-            "not connected at end of turn",
-            eligible,
-            policy.disconnected_before_turn == "no_grace" and "was connected in this turn",
-            policy.can_use_up_grace and "grace time left",
-        ),
+        guards.grace_owed: ", ".join(grace_terms),
     }
 
 
-def _all_of(*terms: str | bool) -> str:
-    return ", ".join(str(term) for term in terms if term)
+def _describe_bank_guard(policy: Policy, money: str, eligibility: str) -> str:
+    label = guards.has_bank.label
+    match policy.time_bank_while_disconnected:
+        case "never":
+            return f"{label}, not disconnected"
+        case "with_money_in_pot":
+            return f"{label}, not disconnected or {money}"
+        case "if_grace_eligible" if eligibility:
+            return f"{label}, not disconnected or ({eligibility})"
+    return label
+
+
+def _describe_buffer_guard(policy: Policy) -> str:
+    cases = []
+    if policy.buffer:
+        cases.append("grace period follows")
+    if policy.buffer_if_connected:
+        cases.append("not disconnected")
+    elif policy.report_wait:
+        cases.append("a disconnect report would matter")
+    return " or ".join(cases)
 
 
 def _describe_return(policy: Policy) -> Iterator[str]:
-    minimum, maximum = policy.min_seconds_after_return, policy.max_seconds_after_return
+    minimum = policy.min_seconds_after_return
+    maximum = policy.max_seconds_after_return
     if minimum == maximum:
         yield f"{minimum:g} s from the first reconnect"
         return
@@ -151,10 +191,10 @@ def _describe_buffer(policy: Policy) -> Iterator[str]:
     if policy.buffer == policy.report_wait:
         yield f"{policy.buffer_seconds:g} s"
         return
-    if policy.buffer:
-        yield f"{policy.buffer_seconds:g} s" + (
-            "" if policy.buffer_if_connected else " if disconnected"
-        )
+    if policy.buffer_if_connected:
+        yield f"{policy.buffer_seconds:g} s"
+    elif policy.buffer:
+        yield f"{policy.buffer_seconds:g} s if disconnected"
     if policy.report_wait:
         condition = " if a disconnect report would matter" if policy.buffer else ""
         yield f"{policy.report_wait / SECOND:g} s{condition}"
@@ -164,16 +204,25 @@ def _describe_tiers(policy: Policy) -> Iterator[str]:
     pot = "pot" if policy.grace_pot_basis == "total" else "main pot"
     lower_bound = ""
     for tier in policy.grace:
-        factor = tier.turn_time_factor
-        duration = f"{tier.seconds:g} s" if factor is None else f"{factor:g} x turn time"
-        upper_bound = next_lower_bound = ""
-        if (limit := tier.pot_below_big_blinds) is not None:
-            upper_bound, next_lower_bound = f"< {limit:g}", f"≥ {limit:g}"
-        elif (limit := tier.pot_at_most_big_blinds) is not None:
-            upper_bound, next_lower_bound = f"≤ {limit:g}", f"> {limit:g}"
-        bounds = " and ".join(filter(None, (lower_bound, upper_bound)))
-        yield f"{duration} if {pot} {bounds} big blinds" if bounds else duration
-        lower_bound = next_lower_bound
+        if tier.turn_time_factor is None:
+            text = f"{tier.seconds:g} s"
+        else:
+            text = f"{tier.turn_time_factor:g} x turn time"
+
+        # A tier's limit is also the lower bound of the next one.
+        bounds = []
+        if lower_bound:
+            bounds.append(lower_bound)
+        if tier.pot_below_big_blinds is not None:
+            bounds.append(f"< {tier.pot_below_big_blinds:g}")
+            lower_bound = f"≥ {tier.pot_below_big_blinds:g}"
+        elif tier.pot_at_most_big_blinds is not None:
+            bounds.append(f"≤ {tier.pot_at_most_big_blinds:g}")
+            lower_bound = f"> {tier.pot_at_most_big_blinds:g}"
+
+        if bounds:
+            text += f" if {pot} {' and '.join(bounds)} big blinds"
+        yield text
 
 
 def _describe_grace_adjustments(policy: Policy) -> Iterator[str]:

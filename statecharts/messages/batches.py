@@ -84,7 +84,7 @@ def split(body: bytes) -> list[bytes]:
     if len(elements) > MAX_EVENTS:
         detail = f"the batch has more than {MAX_EVENTS} events"
         raise EventRefusedError(RefusalCode.TOO_LARGE, detail)
-    return [*map(bytes, elements)]
+    return [bytes(element) for element in elements]
 
 
 def load_all(body: bytes) -> list[Any]:
@@ -94,4 +94,6 @@ def load_all(body: bytes) -> list[Any]:
     True
     """
     content = msgspec.json.decode(body)
-    return content if isinstance(content, list) else [content]
+    if isinstance(content, list):
+        return content
+    return [content]

@@ -93,17 +93,22 @@ def format_errors_with_paths(
     """Return the messages of `format_errors`, each paired with its path."""
     details = error.errors(include_url=False, include_input=False)
     paths = [detail["loc"] for detail in details]
-    return [
-        (path, f"{'.'.join(map(str, path)) or root}: {_format_message(detail)}")
-        for path, detail in zip(paths, details, strict=True)
+    messages = []
+    for path, detail in zip(paths, details, strict=True):
         # pydantic also reports a list of invalid items as too short, which is misleading.
-        if detail["type"] != "too_short"
-        or not any(other != path and other[: len(path)] == path for other in paths)
-    ]
+        if detail["type"] == "too_short" and any(_is_within(other, path) for other in paths):
+            continue
+        location = ".".join(str(part) for part in path) or root
+        messages.append((path, f"{location}: {_format_message(detail)}"))
+    return messages
+
+
+def _is_within(path: tuple[str | int, ...], parent: tuple[str | int, ...]) -> bool:
+    return path != parent and path[: len(parent)] == parent
 
 
 def _format_message(detail: Mapping[str, Any]) -> str:
     """Return the text of one error without pydantic's prefix."""
-    context, message = detail.get("ctx", {}), str(detail["msg"])
-    template = _MESSAGES.get(detail["type"])
-    return template.format(**context) if template else message.removeprefix("Value error, ")
+    if template := _MESSAGES.get(detail["type"]):
+        return template.format(**detail.get("ctx", {}))
+    return str(detail["msg"]).removeprefix("Value error, ")

@@ -87,21 +87,30 @@ class Event(Struct, frozen=True, gc=False):
     @property
     def type(self) -> EventType:
         """The declaration of this event's type. An expiry has that of the expired heartbeat."""
-        is_expiry = self.name in (Trigger.GATEWAY_EXPIRED, Trigger.GATEWAY_FORGOTTEN)
-        return EVENT_TYPES[Trigger.GATEWAY_HEARTBEAT if is_expiry else self.name]
+        if self.name in (Trigger.GATEWAY_EXPIRED, Trigger.GATEWAY_FORGOTTEN):
+            return EVENT_TYPES[Trigger.GATEWAY_HEARTBEAT]
+        return EVENT_TYPES[self.name]
 
     @property
     def gateway(self) -> str:
         """The gateway whose sessions a presence event concerns."""
-        return self.data.gateway if isinstance(self.data, GatewayReset) else self.source
+        if isinstance(self.data, GatewayReset):
+            return self.data.gateway
+        return self.source
 
     @property
     def identity(self) -> EventIdentity:
         """The ids that identify this event in logs and refusals."""
-        names = ("hand_id", "turn_id", "player_id")
-        ids = {name: getattr(self.data, name, None) for name in names}
-        where = self.table_id or None, self.seat
-        return EventIdentity(self.source, self.id, *where, **ids, trace=self.trace)
+        return EventIdentity(
+            source=self.source,
+            id=self.id,
+            table_id=self.table_id or None,
+            seat=self.seat,
+            hand_id=getattr(self.data, "hand_id", None),
+            turn_id=getattr(self.data, "turn_id", None),
+            player_id=getattr(self.data, "player_id", None),
+            trace=self.trace,
+        )
 
 
 def decode(body: bytes) -> Event:
@@ -127,10 +136,12 @@ def decode(body: bytes) -> Event:
         raise EventRefusedError(
             RefusalCode.MALFORMED, "not a JSON object; send a CloudEvent in structured mode"
         )
+
     trace = _pop_trace(raw)
     try:
         if "data_base64" in raw or isinstance(raw.get("data"), str):
-            raw["data"] = _decode_data(raw.get("data"), raw.pop("data_base64", None))
+            encoded = raw.pop("data_base64", None)
+            raw["data"] = _decode_data(raw.get("data"), encoded)
         _check_limits(raw, 1)
         return _parse_event(raw, trace)
     except EventRefusedError as refusal:
@@ -148,15 +159,20 @@ def check_size(body: bytes) -> None:
 
 def _pop_trace(raw: dict[str, Any]) -> TraceContext | None:
     """Remove and parse the trace attributes, which are exempt from the string and depth limits."""
-    traceparent, tracestate = raw.pop("traceparent", None), raw.pop("tracestate", None)
-    return None if traceparent is None else traces.parse_trace_context(traceparent, tracestate)
+    traceparent = raw.pop("traceparent", None)
+    tracestate = raw.pop("tracestate", None)
+    if traceparent is None:
+        return None
+    return traces.parse_trace_context(traceparent, tracestate)
 
 
 def _decode_data(data: object, encoded: object) -> object:
     """Return the payload from `data` or `data_base64`, before the string limit is applied."""
     if encoded in BLANK:
-        if not isinstance(data, str) or not data:
-            return None if data in BLANK else data
+        if data in BLANK:
+            return None
+        if not isinstance(data, str):
+            return data
         detail = "data: must be a JSON object, not a string; do not serialize it twice"
         raise EventRefusedError(RefusalCode.INVALID, detail)
     if data not in BLANK:
@@ -185,9 +201,13 @@ def _parse_event(raw: dict[str, Any], trace: TraceContext | None) -> Event:
     if event_type is None:
         detail = f"type {raw['type']!r}: must be one of {', '.join(_BY_FULL_TYPE)}"
         raise EventRefusedError(RefusalCode.UNKNOWN_TYPE, detail)
+
     table_id, seat = _parse_subject(raw, event_type)
-    timestamp, data = _parse_time(raw, "time"), _parse_payload(raw, event_type.model)
-    arrival = None if raw.get("arrival") in BLANK else _parse_time(raw, "arrival")
+    timestamp = _parse_time(raw, "time")
+    data = _parse_payload(raw, event_type.model)
+    arrival = None
+    if raw.get("arrival") not in BLANK:
+        arrival = _parse_time(raw, "arrival")
     return Event(
         raw["id"], raw["source"], event_type.name, timestamp, table_id, seat, data, arrival, trace
     )
@@ -210,14 +230,23 @@ def _parse_subject(raw: dict[str, Any], event_type: EventType) -> tuple[str, int
 
 def _split_subject(subject: object) -> tuple[str | None, int | None]:
     """Return a subject's table and seat. Both are None if it is invalid."""
-    match = _SUBJECT.fullmatch(subject) if isinstance(subject, str) else None
-    return (match[1], int(match[2]) if match[2] else None) if match else (None, None)
+    if not isinstance(subject, str):
+        return None, None
+    match = _SUBJECT.fullmatch(subject)
+    if match is None:
+        return None, None
+    table_id, seat = match.groups()
+    if seat is None:
+        return table_id, None
+    return table_id, int(seat)
 
 
 def _parse_time(raw: dict[str, Any], attribute: str) -> int:
     text = raw.get(attribute)
+    if not isinstance(text, str):
+        text = ""  # This gets the same error as a malformed timestamp.
     try:
-        return from_rfc3339(text if isinstance(text, str) else "")
+        return from_rfc3339(text)
     except ValueError as error:
         raise EventRefusedError(RefusalCode.INVALID, f"{attribute}: {error}") from None
 
@@ -229,23 +258,35 @@ def _parse_payload(raw: dict[str, Any], model: type[Payload]) -> Payload:
     if not isinstance(data, dict):
         raise EventRefusedError(RefusalCode.INVALID, "data: must be a JSON object")
     if model is TurnStarted:
-        kind = "betting" if data.get("kind") in BLANK else data["kind"]
-        if not isinstance(kind, str) or kind not in TURN_MODELS:
-            detail = f"data.kind: must be one of {', '.join(TURN_MODELS)}"
-            raise EventRefusedError(RefusalCode.INVALID, detail)
-        model = TURN_MODELS[kind]
+        model = _find_turn_model(data.get("kind"))
+
     required = _required_fields(model)
     data = {name: value for name, value in data.items() if name in required or value not in BLANK}
     try:
         return model.model_validate(data)
     except ValidationError as error:
-        problems = format_errors(error, "amounts")
-        detail = "; ".join(f"data.{problem}" for problem in problems[:MAX_REPORTED_ERRORS])
-        if omitted := problems[MAX_REPORTED_ERRORS:]:
-            detail += f"; and {len(omitted)} more"
-        if (required - data.keys()).intersection(map(to_snake, data)):
+        detail = _describe_problems(error)
+        missing = required - data.keys()
+        if any(to_snake(name) in missing for name in data):
             detail += "; field names must be in snake_case"
         raise EventRefusedError(RefusalCode.INVALID, detail) from None
+
+
+def _find_turn_model(kind: object) -> type[TurnStarted]:
+    if kind in BLANK:
+        return TURN_MODELS["betting"]
+    if not isinstance(kind, str) or kind not in TURN_MODELS:
+        detail = f"data.kind: must be one of {', '.join(TURN_MODELS)}"
+        raise EventRefusedError(RefusalCode.INVALID, detail)
+    return TURN_MODELS[kind]
+
+
+def _describe_problems(error: ValidationError) -> str:
+    problems = format_errors(error, "amounts")
+    detail = "; ".join(f"data.{problem}" for problem in problems[:MAX_REPORTED_ERRORS])
+    if omitted := problems[MAX_REPORTED_ERRORS:]:
+        detail += f"; and {len(omitted)} more"
+    return detail
 
 
 @cache
@@ -271,7 +312,9 @@ def _extract_identity(raw: Mapping[str, Any], trace: TraceContext | None) -> Eve
 
 
 def _valid_id(value: object) -> str | None:
-    return value if isinstance(value, str) and 0 < len(value) <= MAX_STRING_LENGTH else None
+    if isinstance(value, str) and 0 < len(value) <= MAX_STRING_LENGTH:
+        return value
+    return None
 
 
 def _check_limits(value: dict[str, Any] | list[Any], depth: int) -> None:
@@ -280,17 +323,25 @@ def _check_limits(value: dict[str, Any] | list[Any], depth: int) -> None:
         raise _depth_error()
     items: Iterable[object] = value
     if isinstance(value, dict):
-        has_short_keys = len("".join(value)) <= MAX_STRING_LENGTH
-        items = value.values() if has_short_keys else (*value, *value.values())
+        items = value.values()
+        # Measuring all keys together is faster, and usually shows that none is too long.
+        if len("".join(value)) > MAX_STRING_LENGTH:
+            items = (*value, *items)
+
     for item in items:
         if type(item) is str:
             if len(item) > MAX_STRING_LENGTH:
-                detail = f"a string has {len(item)} characters; the limit is {MAX_STRING_LENGTH}"
-                if isinstance(value, dict) and item not in value:
-                    detail = f"{next(key for key in value if value[key] is item)!r}: {detail}"
-                raise EventRefusedError(RefusalCode.TOO_LARGE, detail)
+                raise _length_error(item, value)
         elif type(item) is dict or type(item) is list:
             _check_limits(item, depth + 1)
+
+
+def _length_error(text: str, parent: dict[str, Any] | list[Any]) -> EventRefusedError:
+    detail = f"a string has {len(text)} characters; the limit is {MAX_STRING_LENGTH}"
+    if isinstance(parent, dict) and text not in parent:
+        name = next(key for key, value in parent.items() if value is text)
+        detail = f"{name!r}: {detail}"
+    return EventRefusedError(RefusalCode.TOO_LARGE, detail)
 
 
 def _json_error(error: ValueError) -> EventRefusedError:

@@ -61,16 +61,18 @@ def to_cloudevent(
     type_: str, id_: str, at: int, subject: str | None, data: dict[str, Any]
 ) -> dict[str, Any]:
     """Return a CloudEvent from the service, as JSON types. `at` is in Unix microseconds."""
-    return {
+    event: dict[str, Any] = {
         "specversion": "1.0",
         "id": id_,
         "source": SOURCE,
         "type": type_,
         "time": to_rfc3339(at),
-        **({"subject": subject} if subject else {}),
-        "datacontenttype": "application/json",
-        "data": data,
     }
+    if subject:
+        event["subject"] = subject
+    event["datacontenttype"] = "application/json"
+    event["data"] = data
+    return event
 
 
 class _Model(BaseModel):
@@ -123,7 +125,9 @@ class Output(_Model):
 
     def with_trace(self, trace: TraceContext | None) -> Self:
         """Return this message with a trace context, or unchanged if that is None."""
-        return self if trace is None else self.model_copy(update={"trace": trace})
+        if trace is None:
+            return self
+        return self.model_copy(update={"trace": trace})
 
     def id(self) -> str:
         """Return the CloudEvents id, which is the same each time this message is published."""
@@ -136,7 +140,9 @@ class Output(_Model):
     def cloudevent(self) -> dict[str, Any]:
         """Return the complete CloudEvent as JSON types."""
         event = to_cloudevent(full_type(self.name), self.id(), self.at, self.subject, self.data())
-        return event | self.trace.attributes() if self.trace else event
+        if self.trace:
+            event.update(self.trace.attributes())
+        return event
 
     def encode(self) -> bytes:
         """Return the message body: one line of JSON in UTF-8."""
@@ -219,11 +225,9 @@ class DecisionMade(TurnOutput):
     @property
     def routing_key(self) -> str:
         """A batch can cover many tables, so its routing key names none."""
-        return (
-            f"{self.name}.%.%.{routing_token(self.recipient)}"
-            if self.is_batched
-            else super().routing_key
-        )
+        if self.is_batched:
+            return f"{self.name}.%.%.{routing_token(self.recipient)}"
+        return super().routing_key
 
     def data(self) -> dict[str, Any]:
         return {**super().data(), "deadline": to_rfc3339(self.at)}

@@ -250,10 +250,10 @@ class BettingTurn(TimeBankTurn):
 
     @model_validator(mode="after")
     def _validate_amounts(self) -> Self:
-        optional = (self.stack or 0, self.contributed_voluntarily or 0)
-        _, contributed, _, _, _, *pots = money.to_integers(
-            (self.big_blind, self.contributed, self.to_call, *optional, *self.pots)
-        )
+        # The other amounts are converted only to check that all have the same unit.
+        others = (self.big_blind, self.to_call, self.stack or 0, self.contributed_voluntarily or 0)
+        amounts = money.to_integers((*others, self.contributed, *self.pots))
+        contributed, *pots = amounts[len(others) :]
         if contributed > sum(pots):
             raise ValueError("contributed is above the sum of pots; include every bet in pots")
         return self
@@ -261,7 +261,8 @@ class BettingTurn(TimeBankTurn):
 
 def _require_kind(schema: dict[str, Any]) -> None:
     """Make `kind` required in a schema, because a message without it is a betting turn."""
-    properties, required = schema["properties"], schema["required"]
+    properties = schema["properties"]
+    required = schema["required"]
     del properties["kind"]["default"]
     schema["required"] = [name for name in properties if name == "kind" or name in required]
 

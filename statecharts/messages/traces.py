@@ -19,7 +19,8 @@ _PARENT = re.compile(
 _KEY = r"[a-z0-9][a-z0-9_\-*/]{0,255}|[a-z0-9][a-z0-9_\-*/]{0,240}@[a-z][a-z0-9_\-*/]{0,13}"
 _VALUE = r"[\x20-\x2b\x2d-\x3c\x3e-\x7e]{0,255}[\x21-\x2b\x2d-\x3c\x3e-\x7e]"
 _MEMBER = re.compile(rf"({_KEY})=({_VALUE})", re.ASCII)
-_SAMPLED, _RANDOM = 1, 2
+_SAMPLED = 1
+_RANDOM = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,8 +34,10 @@ class TraceContext:
 
     def attributes(self) -> dict[str, str]:
         """Return this context as CloudEvents attributes."""
-        parent = {"traceparent": self.parent}
-        return {**parent, "tracestate": self.state} if self.state else parent
+        attributes = {"traceparent": self.parent}
+        if self.state:
+            attributes["tracestate"] = self.state
+        return attributes
 
 
 def parse_trace_context(traceparent: object, tracestate: object = None) -> TraceContext | None:
@@ -47,7 +50,9 @@ def parse_trace_context(traceparent: object, tracestate: object = None) -> Trace
     Returns:
         The context, or None if `traceparent` is invalid.
     """
-    match = _PARENT.fullmatch(traceparent) if isinstance(traceparent, str) else None
+    if not isinstance(traceparent, str):
+        return None
+    match = _PARENT.fullmatch(traceparent)
     if match is None:
         return None
     version, trace, span, flags, extra = match.groups()
@@ -60,8 +65,11 @@ def parse_trace_context(traceparent: object, tracestate: object = None) -> Trace
 def _parse_state(text: object) -> str:
     if not isinstance(text, str) or len(text) > MAX_STATE_LENGTH:
         return ""
-    members = [member for part in text.split(",") if (member := part.strip(" \t"))]
+    parts = [part.strip(" \t") for part in text.split(",")]
+    members = [part for part in parts if part]
     matches = [_MEMBER.fullmatch(member) for member in members]
     keys = {match[1] for match in matches if match}
     # A duplicate key or an invalid member invalidates the whole list.
-    return ",".join(members) if len(keys) == len(members) <= MAX_MEMBERS else ""
+    if len(keys) != len(members) or len(members) > MAX_MEMBERS:
+        return ""
+    return ",".join(members)

@@ -29,10 +29,12 @@ def union(intervals: Iterable[Interval]) -> tuple[Interval, ...]:
     """
     merged: list[Interval] = []
     for start, end in sorted(intervals):
-        if merged and start <= merged[-1][1]:
-            merged[-1] = merged[-1][0], max(end, merged[-1][1])
-        else:
-            merged.append((start, end))
+        if merged:
+            last_start, last_end = merged[-1]
+            if start <= last_end:
+                merged[-1] = (last_start, max(end, last_end))
+                continue
+        merged.append((start, end))
     return tuple(merged)
 
 
@@ -70,16 +72,17 @@ class TurnClock(Stored, frozen=True):
         stops = union([*self.stops, *intervals])
         while len(stops) > MAX_STOPS:  # Join the oldest two, keeping their total length.
             (first_start, first_end), (start, end), *later = stops
-            stops = ((start - (first_end - first_start), end), *later)
+            first_length = first_end - first_start
+            stops = ((start - first_length, end), *later)
         return replace(self, stops=stops)
 
     def shift(self, offset: int) -> TurnClock:
         """Return the same clock for a shard whose time has been moved by `offset`."""
-        return TurnClock(
-            self.started + offset,
-            tuple((start + offset, end + offset) for start, end in self.stops),
-            None if self.paused_at is None else self.paused_at + offset,
-        )
+        stops = tuple((start + offset, end + offset) for start, end in self.stops)
+        paused_at = self.paused_at
+        if paused_at is not None:
+            paused_at += offset
+        return TurnClock(self.started + offset, stops, paused_at)
 
     def _running_time(self, instant: int) -> int:
         """Return an instant less all stopped time before it."""

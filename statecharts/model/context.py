@@ -39,4 +39,6 @@ class ShardContext(Struct, frozen=True):
 
     def shard_time(self, arrival: Instant) -> Instant:
         """Return an event's arrival time, less any wait in a backlog: it precedes the next tick."""
-        return min(arrival, Instant(self.last_tick) + TICK_INTERVAL) if self.last_tick else arrival
+        if self.last_tick:
+            return min(arrival, Instant(self.last_tick) + TICK_INTERVAL)
+        return arrival

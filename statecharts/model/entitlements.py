@@ -5,7 +5,7 @@ clauses and assumptions are listed in `policies/adda52.md`.
 """
 
 from statecharts.base.digests import digest64
-from statecharts.base.time import Instant, Reading, from_seconds
+from statecharts.base.time import MILLISECOND, Instant, Reading, from_seconds
 from statecharts.model.clock import START, TurnClock
 from statecharts.model.presence import PING_INTERVAL, Presence, last_ended_session
 from statecharts.model.step import Step
@@ -38,7 +38,8 @@ def is_disconnected(step: Step) -> bool:
 
 def disconnect_reason(step: Step) -> str | None:
     """Return the reason for the disconnect that the player's time ran out on, if it is known."""
-    seat, turn = step.seat, step.turn
+    seat = step.seat
+    turn = step.turn
     until = step.at if turn.grace else turn_end_date(turn)
     own = [item for item in seat.sessions if item.player == seat.player]
     earlier = [item for item in own if (item.connected_at or 0) <= until]
@@ -46,7 +47,9 @@ def disconnect_reason(step: Step) -> str | None:
     if session is None or session.end is None or any(item.is_live for item in earlier):
         return None  # only the engine or a reconnect revealed the disconnect
     # A reason that arose afterwards does not count against the player.
-    return session.end.reason if session.since <= until else None
+    if session.since <= until:
+        return session.end.reason
+    return None
 
 
 # -- Time bank and buffer
@@ -54,12 +57,15 @@ def disconnect_reason(step: Step) -> str | None:
 
 def has_bank_if_disconnected(turn: Turn) -> bool:
     """Return whether the policy starts the time bank of a disconnected player (clause T4)."""
-    rule = turn.policy.time_bank_while_disconnected
-    return (
-        rule == "always"
-        or (rule == "with_money_in_pot" and turn.stakes.contributed > 0)
-        or (rule == "if_grace_eligible" and qualifies_for_grace(turn))
-    )
+    match turn.policy.time_bank_while_disconnected:
+        case "always":
+            return True
+        case "with_money_in_pot":
+            return turn.stakes.contributed > 0
+        case "if_grace_eligible":
+            return qualifies_for_grace(turn)
+        case "never":
+            return False
 
 
 def has_bank(step: Step) -> bool:
@@ -76,9 +82,13 @@ def buffer_length(step: Step) -> int:
     policy = step.turn.policy
     if is_disconnected(step):
         return policy.buffer if is_owed_grace(step) else 0
-    would_benefit = grace_length(step) or has_protection(step)
-    wait = policy.report_wait if would_benefit else policy.buffer_if_connected
-    return max(wait, policy.buffer) if step.turn.impairment else wait
+
+    wait = policy.buffer_if_connected
+    if grace_length(step) or has_protection(step):  # A late disconnect would help the player.
+        wait = policy.report_wait
+    if step.turn.impairment:
+        wait = max(wait, policy.buffer)
+    return wait
 
 
 # -- Grace period
@@ -86,7 +96,8 @@ def buffer_length(step: Step) -> int:
 
 def qualifies_for_grace(turn: Turn) -> bool:
     """Return whether the bet and pot entitle a disconnected player to grace (clause I.ii.B)."""
-    policy, stakes = turn.policy, turn.stakes
+    policy = turn.policy
+    stakes = turn.stakes
     return (
         turn.kind == "betting"
         and bool(policy.grace)
@@ -125,7 +136,8 @@ def is_owed_grace(step: Step) -> bool:
     if presence_at_end(step) is Presence.CONNECTED or forfeits_grace(step):
         return False
     if turn.policy.grace_starts_at == "disconnect":
-        return grace_period(step)[1] > turn.end
+        _, grace_end = grace_period(step)
+        return grace_end > turn.end
     return _grace_limit(step) != 0
 
 
@@ -133,7 +145,8 @@ def grace_length(step: Step) -> int:
     """Return the length of a full grace period within the player's limits, or 0 if none applies."""
     if not qualifies_for_grace(step.turn):
         return 0
-    period, limit = _tier_length(step.turn), _grace_limit(step)
+    period = _tier_length(step.turn)
+    limit = _grace_limit(step)
     return period if limit is None else min(period, limit)
 
 
@@ -143,10 +156,13 @@ def grace_period(step: Step) -> tuple[Reading, Reading]:
     if turn.policy.grace_starts_at == "turn_end" or turn.impairment:
         start = turn.end + turn.policy.buffer
         return start, start + grace_length(step)
+
     disconnect = _disconnect_reading(step)
     # What an earlier turn was charged for the same disconnect is not charged again.
-    start = max(disconnect, min(_full_clock(step).reading(step.account.charged_until), START))
-    return start, min(disconnect + _tier_length(turn), start + grace_length(step))
+    charged_until = _full_clock(step).reading(step.account.charged_until)
+    start = max(disconnect, min(charged_until, START))
+    end = min(disconnect + _tier_length(turn), start + grace_length(step))
+    return start, end
 
 
 def is_owed_minimum(step: Step) -> bool:
@@ -157,7 +173,17 @@ def is_owed_minimum(step: Step) -> bool:
 def budget_left(step: Step, turn: Turn) -> int | None:
     """Return the player's remaining grace budget, or None if the policy has no budget."""
     budget = turn.policy.budget
-    return None if budget is None else step.account.remaining(budget, digest64(turn.hand_id))
+    if budget is None:
+        return None
+    return step.account.remaining(budget, digest64(turn.hand_id))
+
+
+def budget_left_ms(step: Step, turn: Turn) -> int | None:
+    """Return `budget_left` in whole milliseconds, as messages give it."""
+    left = budget_left(step, turn)
+    if left is None:
+        return None
+    return left // MILLISECOND
 
 
 def _tier_length(turn: Turn) -> int:
@@ -166,16 +192,23 @@ def _tier_length(turn: Turn) -> int:
 
 def _grace_limit(step: Step) -> int | None:
     """Return the most grace time that the player's earlier turns leave, or None for no limit."""
-    turn, policy = step.turn, step.turn.policy
+    turn = step.turn
+    policy = step.turn.policy
     if turn.impairment:  # Its grace period is free, so it does not draw on what is left.
         return None
     per_hand = policy.grace_uses_per_hand
     if per_hand and step.account.for_hand(digest64(turn.hand_id)).hand_uses >= per_hand:
         return 0
-    limits = [budget_left(step, turn)]
-    if series := policy.consecutive_grace_seconds:
-        limits.append(from_seconds(series[min(step.account.disconnected_turns, len(series) - 1)]))
-    return min((limit for limit in limits if limit is not None), default=None)
+
+    budget = budget_left(step, turn)
+    series = policy.consecutive_grace_seconds
+    if not series:
+        return budget
+    position = min(step.account.disconnected_turns, len(series) - 1)
+    limit = from_seconds(series[position])
+    if budget is None:
+        return limit
+    return min(budget, limit)
 
 
 def _disconnect_reading(step: Step) -> Reading:
@@ -192,12 +225,12 @@ def _disconnect_reading(step: Step) -> Reading:
 
 def _full_clock(step: Step) -> TurnClock:
     """Return the turn's clock, extended with the pauses and outages before the turn."""
-    clock, stops = step.turn.clock, [*step.table.pauses, *step.context.outages]
+    clock = step.turn.clock
+    stops = [*step.table.pauses, *step.context.outages]
     if clock.paused_at is not None:
         stops.append((clock.paused_at, clock.started))
-    return clock.stop(
-        (start, min(end, clock.started)) for start, end in stops if start < clock.started
-    )
+    earlier = [(start, min(end, clock.started)) for start, end in stops if start < clock.started]
+    return clock.stop(earlier)
 
 
 # -- All-in protection
@@ -208,7 +241,8 @@ def protection_left(step: Step) -> int | None:
 
     A count that the engine sent in `turn.started` takes precedence over the player's account.
     """
-    protection, reported = step.turn.policy.all_in_protection, step.turn.stakes.protection_left
+    protection = step.turn.policy.all_in_protection
+    reported = step.turn.stakes.protection_left
     if protection is None:
         return None
     if reported is not None:

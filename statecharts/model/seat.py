@@ -97,7 +97,8 @@ class Seat(Struct, array_like=True, gc=False):
     def closed_fingerprint(self, turn_id: str) -> int | None:
         """Return the fingerprint of a recently closed or decided turn, or None for another id."""
         turn = digest64(turn_id)
-        lowest, highest = turn & ~FINGERPRINT_MASK, turn | FINGERPRINT_MASK
+        lowest = turn & ~FINGERPRINT_MASK
+        highest = turn | FINGERPRINT_MASK
         for entry in self.closed_turns:
             if lowest <= entry <= highest:
                 return entry & FINGERPRINT_MASK
@@ -118,12 +119,14 @@ class SnapshotError(Exception):
 
 def dump(seat: Seat) -> list[Any]:
     """Return a JSON-serializable snapshot: the seat's fields, with a policy as its digest."""
-    return [*to_builtins(seat, enc_hook=dump_model)]
+    return list(to_builtins(seat, enc_hook=dump_model))
 
 
 def dump_model(model: Policy | DecisionMade) -> object:
     """Convert a turn's policy or decision. With this `enc_hook`, msgspec can encode a seat."""
-    return model.digest if isinstance(model, Policy) else vars(model)
+    if isinstance(model, Policy):
+        return model.digest
+    return vars(model)
 
 
 def load(values: Sequence[Any], policies: Mapping[str, Policy]) -> Seat:
@@ -140,8 +143,10 @@ def load(values: Sequence[Any], policies: Mapping[str, Policy]) -> Seat:
     def load_model(model: type, value: object) -> Policy | DecisionMade:
         if model is DecisionMade:
             return DecisionMade.model_validate(value)
-        if (policy := policies.get(str(value))) is None:
-            turn_id = values[Seat.__struct_fields__.index("turn")][0]
+        policy = policies.get(str(value))
+        if policy is None:
+            turn_values = values[Seat.__struct_fields__.index("turn")]
+            turn_id = turn_values[0]
             raise SnapshotError(f"turn {turn_id!r} began under policy {value}, which is not loaded")
         return policy
 

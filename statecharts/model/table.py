@@ -88,11 +88,11 @@ class Table(Stored, frozen=True):
 
     def shift(self, offset: int) -> "Table":
         """Return the same table for a shard whose time has been moved by `offset`."""
-        return replace(
-            self,
-            pauses=tuple((start + offset, end + offset) for start, end in self.pauses),
-            paused_at=self.paused_at and self.paused_at + offset,
-        )
+        pauses = tuple((start + offset, end + offset) for start, end in self.pauses)
+        paused_at = self.paused_at
+        if paused_at:
+            paused_at += offset
+        return replace(self, pauses=pauses, paused_at=paused_at)
 
     def has_seen(self, event: Event) -> bool:
         """Return whether an event repeats one that `remember` has stored."""
@@ -125,78 +125,109 @@ def apply_table_event(table: Table, event: Event, arrival: int, latest_date: int
     Returns:
         The new state, or `table` itself if the event is a duplicate, outdated or of another type.
     """
-    source, updated = event.source, table
     date = date_event(event.timestamp, arrival, latest_date)
     match event.name:
         case Trigger.HAND_ENDED:
-            return _end_hand(table, event, source, date)
+            return _end_hand(table, event, date)
         case Trigger.TABLE_PAUSED | Trigger.TABLE_RESUMED:
             updated = _pause_or_resume(table, event, arrival, date)
+            return table if updated == table else updated
         case Trigger.TABLE_CLOSED:
-            closings = add_if_newer(table.closings, PlayerEvent(0, source, date))
-            if closings is not table.closings:
-                updated = replace(_resume(table, arrival), closings=closings, accounts=())
+            return _close(table, event, arrival, date)
         case Trigger.PROTECTION_RESET:
-            player_id = event.payload(ProtectionReset).player_id
-            player = 0 if player_id is None else digest64(player_id)
-            resets = add_if_newer(table.protection_resets, PlayerEvent(player, source, date))
-            if resets is not table.protection_resets:
-                cleared = accounts.reset_protection(table.accounts, player or None, date)
-                updated = replace(table, protection_resets=resets, accounts=cleared)
-    return table if updated == table else updated
+            return _reset_protection(table, event, date)
+    return table
+
+
+def _close(table: Table, event: Event, arrival: int, date: int) -> Table:
+    closings = add_if_newer(table.closings, PlayerEvent(EVERYONE, event.source, date))
+    if closings is table.closings:
+        return table
+    resumed = _resume(table, arrival)
+    return replace(resumed, closings=closings, accounts=())
+
+
+def _reset_protection(table: Table, event: Event, date: int) -> Table:
+    player_id = event.payload(ProtectionReset).player_id
+    player = None if player_id is None else digest64(player_id)
+    reset = PlayerEvent(player or EVERYONE, event.source, date)
+    resets = add_if_newer(table.protection_resets, reset)
+    if resets is table.protection_resets:
+        return table
+    cleared = accounts.reset_protection(table.accounts, player, date)
+    return replace(table, protection_resets=resets, accounts=cleared)
 
 
 def _checksum(event: Event) -> int:
     return checksum32(event.source, event.name, event.seat, event.data)
 
 
-def _end_hand(table: Table, event: Event, source: str, date: int) -> Table:
+def _end_hand(table: Table, event: Event, date: int) -> Table:
     payload = event.payload(HandEnded)
-    hand, players = digest64(payload.hand_id), payload.players
+    hand = digest64(payload.hand_id)
     watermarks = {item.source: item for item in table.hand_watermarks}
-    current = watermarks.pop(source, HandWatermarks(source, date - 1))
+    current = watermarks.pop(event.source, HandWatermarks(event.source, date - 1))
     is_duplicate = hand in table.ended_hands
     if is_duplicate and (current.latest >= date or event.timestamp > date):
         return table
-    earns_refill = not is_duplicate and (current.evicted is None or date > current.evicted)
+
     current = replace(current, latest=max(current.latest, date))
     table = replace(table, hand_watermarks=(*watermarks.values(), current)[-MAX_SOURCES:])
-    if not is_duplicate:
-        table = _add_ended_hand(table, hand)
-    if not earns_refill:
+    if is_duplicate:
         return table
-    dealt_in = None if players is None else frozenset(digest64(player) for player in players)
+
+    table = _add_ended_hand(table, hand)
+    if current.evicted is not None and date <= current.evicted:
+        return table  # It may repeat a hand whose id has been evicted, so it earns no refill.
+
+    dealt_in = None
+    if payload.players is not None:
+        dealt_in = {digest64(player) for player in payload.players}
     return replace(table, accounts=accounts.count_hand(table.accounts, dealt_in, date))
 
 
 def _add_ended_hand(table: Table, hand: int) -> Table:
     """Store an ended hand, advancing the watermarks and evicting old hands when due."""
-    hands, watermarks, half = (*table.ended_hands, hand), table.hand_watermarks, MAX_HANDS // 2
+    hands = (*table.ended_hands, hand)
+    watermarks = table.hand_watermarks
+    half = MAX_HANDS // 2
     if len(hands) == half or len(hands) >= MAX_HANDS:
         watermarks = tuple(
             replace(item, halfway=item.latest, evicted=item.halfway) for item in watermarks
         )
-    hands = hands[-half:] if len(hands) >= MAX_HANDS else hands
+    if len(hands) >= MAX_HANDS:
+        hands = hands[-half:]
     return replace(table, ended_hands=hands, hand_watermarks=watermarks)
 
 
 def _pause_or_resume(table: Table, event: Event, arrival: int, date: int) -> Table:
     """Apply a pause or resume. The latest from a source counts, and a resume wins a tie."""
-    source, resumed = event.source, event.name is Trigger.TABLE_RESUMED
-    is_future, start = event.timestamp > date, min(date, arrival)
+    source = event.source
+    resumed = event.name is Trigger.TABLE_RESUMED
+    is_future = event.timestamp > date
+    start = min(date, arrival)
+
     known = {item.source: item for item in table.pause_events}
     last = known.pop(source, PauseEvent(source, -1, resumed=True))
     if not is_future and (last.date, last.resumed) >= (date, resumed):
-        return table if resumed else _insert_pause(table, start)
+        if resumed:
+            return table
+        return _insert_pause(table, start)
+
     # A future timestamp proves nothing, so it must not make the next resume look outdated.
-    latest = PauseEvent(source, last.date + 1 if is_future else date, resumed)
+    if is_future:
+        date = last.date + 1
+    latest = PauseEvent(source, date, resumed)
     table = replace(table, pause_events=(*known.values(), latest)[-MAX_SOURCES:])
-    return _resume(table, arrival) if resumed else _pause(table, start)
+    if resumed:
+        return _resume(table, arrival)
+    return _pause(table, start)
 
 
 def _pause(table: Table, date: int) -> Table:
-    paused_at = date if table.paused_at is None else min(table.paused_at, date)
-    return replace(table, paused_at=paused_at)
+    if table.paused_at is not None:
+        date = min(table.paused_at, date)
+    return replace(table, paused_at=date)
 
 
 def _insert_pause(table: Table, date: int) -> Table:
@@ -204,14 +235,18 @@ def _insert_pause(table: Table, date: int) -> Table:
 
     It lasted until the next resume. It may be a duplicate, so it does not stop the table again.
     """
-    end = next((end for _, end in table.pauses if end >= date), None)
-    if end is None:
-        return table if table.paused_at is None else _pause(table, date)
-    return replace(table, pauses=union([*table.pauses, (date, end)]))
+    for _, end in table.pauses:
+        if end >= date:
+            return replace(table, pauses=union([*table.pauses, (date, end)]))
+    if table.paused_at is None:
+        return table
+    return _pause(table, date)
 
 
 def _resume(table: Table, arrival: int) -> Table:
     """End the pause when the event arrives, whatever its date."""
-    start = arrival if table.paused_at is None else min(table.paused_at, arrival)
+    start = arrival
+    if table.paused_at is not None:
+        start = min(table.paused_at, arrival)
     pauses = union([*table.pauses, (start, arrival)])[-MAX_PAUSES:]
     return replace(table, pauses=pauses, paused_at=None)

@@ -154,7 +154,9 @@ class Turn(Struct, array_like=True, gc=False):
     @property
     def end(self) -> Reading:
         """The reading at the *end of the turn*: of the turn timer, or the time bank if it runs."""
-        return self.timer_end + (self.bank if self.in_bank else 0)
+        if self.in_bank:
+            return self.timer_end + self.bank
+        return self.timer_end
 
     @property
     def buffer_end(self) -> Reading:

@@ -56,7 +56,10 @@ class NestedProblem(NamedTuple):
     """In a conflict between keys, the second key, if that is not `grace`."""
 
     def __str__(self) -> str:
-        return ": ".join(filter(None, (".".join(map(str, self.path)), self.reason)))
+        location = ".".join(str(part) for part in self.path)
+        if location:
+            return f"{location}: {self.reason}"
+        return self.reason
 
 
 class NestedValueError(ValueError):
@@ -73,7 +76,9 @@ def checked_by(find_problems: Callable[[Any], Iterable[NestedProblem]]) -> After
 
 
 def _check(value: T, problems: Iterable[NestedProblem], info: ValidationInfo) -> T:
-    if info.context != JOURNAL_CONTEXT and (found := tuple(problems)):
+    if info.context == JOURNAL_CONTEXT:
+        return value
+    if found := tuple(problems):
         raise NestedValueError(found)
     return value
 
@@ -230,11 +235,13 @@ def find_tier_problems(tiers: Sequence[GraceTier | None]) -> Iterator[NestedProb
             yield NestedProblem((index,), reason)
         elif index < last and tier.bound is None:
             yield NestedProblem((index,), f"every tier except the last needs {_POT_LIMITS}")
+
     bounds = [(index, tier.bound) for index, tier in valid if tier.bound is not None]
     for (_, previous_bound), (index, (limit, is_inclusive)) in pairwise(bounds):
         if previous_bound >= (limit, is_inclusive):
             key = "pot_at_most_big_blinds" if is_inclusive else "pot_below_big_blinds"
             yield NestedProblem((index, key), "must be greater than the previous tier's limit")
+
     for (previous_index, previous), (index, tier) in pairwise(valid):
         if index == previous_index + 1 and previous.time == tier.time:
             yield NestedProblem((index,), "has the same duration as the previous tier; merge them")
@@ -274,8 +281,11 @@ class Budget(Section):
         unspent = max(0, self.capacity - spent)
         if self.refill_every_hands is None:
             return unspent
-        refill = self.capacity if self.refill_seconds is None else from_seconds(self.refill_seconds)
-        return min(self.capacity, unspent + hands // self.refill_every_hands * refill)
+        refill = self.capacity
+        if self.refill_seconds is not None:
+            refill = from_seconds(self.refill_seconds)
+        refills = hands // self.refill_every_hands
+        return min(self.capacity, unspent + refills * refill)
 
     def hands_since_refill(self, spent: int, hands: int) -> int:
         """Return the hands that count towards the next refill, or 0 if the budget is full."""
@@ -339,12 +349,12 @@ class Advice(Section):
             return False
         if self.timeouts == "disconnected" and other.timeouts == "all":
             return False
-        decisions, hands = self.after_decisions, self.after_hands
-        if decisions is None:  # Any number of decisions can occur within the first hand.
-            return hands is not None and (
-                hands == 1 if other.after_hands is None else hands <= other.after_hands
-            )
-        return decisions <= (other.after_decisions or other.after_hands or 0)
+        if self.after_decisions is not None:
+            other_threshold = other.after_decisions or other.after_hands or 0
+            return self.after_decisions <= other_threshold
+        if other.after_hands is None:  # Any number of decisions can occur within the first hand.
+            return self.after_hands == 1
+        return self.after_hands is not None and self.after_hands <= other.after_hands
 
     def is_reached(self, decisions: int, hands: int) -> bool:
         """Return whether the counts have reached this advice's threshold."""

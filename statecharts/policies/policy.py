@@ -65,7 +65,7 @@ def _check_assumable(name: str) -> Iterator[NestedProblem]:
 
 Variants = Annotated[
     tuple[Annotated[str, Field(min_length=1, max_length=256), checked_by(_check_one_line)], ...],
-    checked_by(lambda names: find_duplicates([*map(normalize_variant, names)])),
+    checked_by(lambda names: find_duplicates([normalize_variant(name) for name in names])),
     UNIQUE_ITEMS,
 ]
 DEFAULT_VARIANTS = ("Crazy Pineapple", "Crazy Pineapple Hi/Lo")
@@ -211,10 +211,13 @@ class Policy(Section):
     @cached_property
     def digest(self) -> str:
         """A fingerprint of the policy's name and rules."""
+        # The spelling of a variant is not a rule.
+        variants = self.discard_variants
+        if variants == tuple(normalize_variant(name) for name in DEFAULT_VARIANTS):
+            variants = DEFAULT_VARIANTS
+        rules = self.model_copy(update={"covers_discards": variants})
+
         # Defaults are excluded so that adding a key does not change existing digests.
-        is_default = self.discard_variants == tuple(map(normalize_variant, DEFAULT_VARIANTS))
-        variants = DEFAULT_VARIANTS if is_default else self.discard_variants
-        rules = self.model_copy(update={"covers_discards": variants})  # spelling is not a rule
         content = rules.model_dump_json(exclude={"source", "assumed"}, exclude_defaults=True)
         return digest128(content)[:16]
 
@@ -236,7 +239,9 @@ class Policy(Section):
     @cached_property
     def buffer_if_connected(self) -> int:
         """The buffer of a player who is not known to be disconnected, in microseconds."""
-        return self.buffer if self.buffer_for == "everyone" else 0
+        if self.buffer_for == "everyone":
+            return self.buffer
+        return 0
 
     @cached_property
     def report_wait(self) -> int:
@@ -278,10 +283,12 @@ class Policy(Section):
         Returns:
             The length in microseconds, or 0 if the policy has no grace period.
         """
+        if not self.grace:
+            return 0
         for tier in self.grace[:-1]:
             if big_blind and tier.applies_to(pot, big_blind):
                 return tier.duration(turn_time)
-        return self.grace[-1].duration(turn_time) if self.grace else 0
+        return self.grace[-1].duration(turn_time)
 
     def allowance(self, turn_time: int) -> int:
         """Return the most that the policy can add to a turn and its time bank.
@@ -295,9 +302,9 @@ class Policy(Section):
         """Return why a turn is not covered (`format`, `kind` or `variant`), or None if it is."""
         if format_ not in self.covers_formats:
             return "format"
-        if (kind == "bring_in" and not self.covers_bring_ins) or (
-            kind == "draw" and not self.covers_draws
-        ):
+        if kind == "bring_in" and not self.covers_bring_ins:
+            return "kind"
+        if kind == "draw" and not self.covers_draws:
             return "kind"
         if (
             kind == "discard"
@@ -328,7 +335,9 @@ class Policies:
 
     def get(self, name: str | None) -> Policy | None:
         """Return the named policy, or None if it is unknown. Without a name, return the default."""
-        return self.default if name is None else self.by_name.get(name)
+        if name is None:
+            return self.default
+        return self.by_name.get(name)
 
 
 def find_conflicts(policy: Policy, *, has_valid_tiers: bool = True) -> Iterator[NestedProblem]:
@@ -389,7 +398,8 @@ def _check_tiers(policy: Policy) -> Iterator[NestedProblem]:
 
 
 def _check_consecutive_grace(policy: Policy) -> Iterator[NestedProblem]:
-    key, limits = "consecutive_grace_seconds", policy.consecutive_grace_seconds
+    key = "consecutive_grace_seconds"
+    limits = policy.consecutive_grace_seconds
     if not limits:
         return
     if limits[0] == limits[-1] or list(limits) != sorted(limits, reverse=True):
@@ -471,7 +481,9 @@ def assumed_keys(policy: Policy, keys: Mapping[Any, Any]) -> tuple[str, ...]:
             continue
         if key in policy.assumed or key not in keys:
             assumed.append(key)
-        elif key in SECTIONS and (section := getattr(policy, key)) is not None:
+            continue
+        section = getattr(policy, key)
+        if key in SECTIONS and section is not None:
             names = (f"{key}.{nested_key}" for nested_key in type(section).model_fields)
             assumed += [name for name in names if name in policy.assumed or not is_set(name, keys)]
     return tuple(assumed)
@@ -479,5 +491,10 @@ def assumed_keys(policy: Policy, keys: Mapping[Any, Any]) -> tuple[str, ...]:
 
 def is_assumed(policy: Policy, names: Collection[str]) -> bool:
     """Return whether a rule is an assumption: no key states it, or one of its keys is assumed."""
-    sections = (name.partition(".")[0] for name in names)
-    return not names or any(name in policy.assumed for name in (*names, *sections))
+    if not names:
+        return True
+    for name in names:
+        section, _, _ = name.partition(".")
+        if name in policy.assumed or section in policy.assumed:
+            return True
+    return False
