@@ -16,12 +16,11 @@ def describe_allowances(policies: Policies) -> tuple[Allowance, ...]:
     values for the shortest and the longest turn. It includes the stop for a player who is cut off,
     because the same failure can keep the later deadline from reaching the engine.
     """
-    longest = MAX_TURN_SECONDS * SECOND
-    return tuple(
-        Allowance(
-            policy=name,
-            seconds=(policy.allowance(0) + policies.cut_off_stop) / SECOND,
-            turn_time_factor=(policy.allowance(longest) - policy.allowance(0)) / longest,
-        )
-        for name, policy in policies.by_name.items()
-    )
+    longest_turn = MAX_TURN_SECONDS * SECOND
+    allowances = []
+    for name, policy in policies.by_name.items():
+        fixed_part = policy.allowance(0)
+        seconds = (fixed_part + policies.cut_off_stop) / SECOND
+        factor = (policy.allowance(longest_turn) - fixed_part) / longest_turn
+        allowances.append(Allowance(policy=name, seconds=seconds, turn_time_factor=factor))
+    return tuple(allowances)

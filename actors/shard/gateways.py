@@ -96,7 +96,23 @@ def _backdate(date: int, seen_at: int, outages: tuple[Interval, ...]) -> int:
     No heartbeats are read in an outage. If one starts at 10 s and the gateway stops at 60 s, the
     last that was read would show its players as cut off for 50 s in which they were connected.
     """
-    return min(date, max([seen_at, *(end for start, end in outages if start < date)]))
+    outage_ends = [end for start, end in outages if start < date]
+    last_alive = max([seen_at, *outage_ends])
+    return min(date, last_alive)
+
+
+def _start_of_ttl(event: Event, sent_at: int, ttl: int, last_tick: int) -> int:
+    """Return when a heartbeat's TTL starts.
+
+    That is no earlier than the last tick, or a gateway whose clock is behind would be silent all
+    the time. But a heartbeat stored at 10 s may be read after the tick for 14 s. Starting then
+    would keep a dead gateway's players connected, and deny them grace.
+    """
+    earliest = last_tick
+    if isinstance(event, PublishedEvent) and event.stored_after:
+        stored_after = max(event.stored_after, last_tick - ttl)
+        earliest = min(last_tick, stored_after)
+    return max(sent_at, earliest)
 
 
 class GatewayMonitor:
@@ -133,30 +149,43 @@ class GatewayMonitor:
         Raises:
             EventRefusedError: If `MAX_GATEWAYS` other gateways are live.
         """
-        timestamp, last = date, self._gateways.get(event.source)
+        last = self._gateways.get(event.source)
         if last is None:
             self._make_room(event)
-        elif timestamp <= last.timestamp or event.timestamp == last.published:
+        elif date <= last.timestamp or event.timestamp == last.published:
             # A replayed heartbeat would revive a dead gateway. But ignoring old timestamps would
             # keep a live one silent for an hour after its clock was set back by an hour.
-            delay = arrival - timestamp
-            if last.outdated is None or abs(delay - last.outdated[1]) > SECOND:
-                self._store(replace(last, outdated=(timestamp, delay)))
+            series_start = self._record_outdated(last, date, delay=arrival - date)
+            if date < series_start + CLOCK_STEP_EVIDENCE:
                 return False
-            if timestamp < last.outdated[0] + CLOCK_STEP_EVIDENCE:
-                return False
+
         ttl = from_seconds(event.payload(GatewayHeartbeat).ttl_seconds)
-        # The TTL starts no earlier than the last tick, or a gateway whose clock is behind would be
-        # silent all the time. But a heartbeat stored at 10 s may be read after the tick for 14 s.
-        # Starting then would keep a dead gateway's players connected, and deny them grace.
-        stored_after = event.stored_after if isinstance(event, PublishedEvent) else None
-        earliest = min(last_tick, max(stored_after or last_tick, last_tick - ttl))
-        start = max(min(timestamp, arrival), earliest)
-        seen_at, expires_at = max(timestamp, start - ttl), _add_running_time(start, ttl, outages)
-        previous = last.seen_at if last and last.status is GatewayStatus.LIVE else None
-        gateway = Gateway(event.source, event.id, timestamp, seen_at, ttl, expires_at, previous)
-        self._store(replace(gateway, published=event.timestamp))
+        start = _start_of_ttl(event, min(date, arrival), ttl, last_tick)
+        previous_seen_at = None
+        if last and last.status is GatewayStatus.LIVE:
+            previous_seen_at = last.seen_at
+
+        gateway = Gateway(
+            source=event.source,
+            event_id=event.id,
+            timestamp=date,
+            seen_at=max(date, start - ttl),
+            ttl=ttl,
+            expires_at=_add_running_time(start, ttl, outages),
+            previous_seen_at=previous_seen_at,
+            published=event.timestamp,
+        )
+        self._store(gateway)
         return True
+
+    def _record_outdated(self, gateway: Gateway, date: int, delay: int) -> int:
+        """Continue or start a series of equally delayed heartbeats, and return its first date."""
+        if gateway.outdated is not None:
+            first_date, first_delay = gateway.outdated
+            if abs(delay - first_delay) <= SECOND:
+                return first_date
+        self._store(replace(gateway, outdated=(date, delay)))
+        return date
 
     def record_connect(self, source: str, arrival: int, outages: tuple[Interval, ...]) -> None:
         """Give a gateway that was reset or silent one TTL, because it has opened a session.
@@ -172,16 +201,20 @@ class GatewayMonitor:
         self, event: Event, arrival: int, date: int, outages: tuple[Interval, ...]
     ) -> bool:
         """Remember a `gateway.reset`. Return False if it is a duplicate."""
-        source, known = event.gateway, self.resets.get(event.gateway, ())
+        source = event.gateway
+        known = self.resets.get(source, ())
         if any(reset.timestamp == event.timestamp for reset in known):
             return False
-        reset = SessionReset.of(event, arrival, date, self._restart(source, arrival, date, outages))
-        self.resets.pop(source, None)
-        self.resets[source] = tuple(
-            sorted([*known, reset], key=lambda item: item.date)[-MAX_RESETS:]
-        )
+
+        lost_at = self._restart(source, arrival, date, outages)
+        reset = SessionReset.of(event, arrival, date, lost_at)
+        resets = sorted([*known, reset], key=lambda item: item.date)
+
+        self.resets.pop(source, None)  # Inserting it again makes it the last to be evicted.
+        self.resets[source] = tuple(resets[-MAX_RESETS:])
         if len(self.resets) > MAX_GATEWAYS:
-            self.resets.pop(next(iter(self.resets)))
+            oldest = next(iter(self.resets))
+            del self.resets[oldest]
         return True
 
     def _restart(self, source: str, arrival: int, date: int, outages: tuple[Interval, ...]) -> int:
@@ -202,8 +235,9 @@ class GatewayMonitor:
         self._store(
             replace(gateway, timestamp=outdated_until, status=status, expires_at=expires_at)
         )
-        was_live = gateway.status is GatewayStatus.LIVE
-        return _backdate(date, gateway.seen_at, outages) if was_live else date
+        if gateway.status is GatewayStatus.LIVE:
+            return _backdate(date, gateway.seen_at, outages)
+        return date
 
     def postpone_forgetting(self, now: int) -> None:
         """Restart `FORGET_AFTER` for the expired gateways, whose heartbeats may only be unread.
@@ -227,7 +261,9 @@ class GatewayMonitor:
         expiries = ((gateway.expires_at, source) for source, gateway in self._gateways.items())
         earliest = min(expiries, default=None)
         self._no_expiry_before = math.inf if earliest is None else earliest[0]
-        return earliest if self._no_expiry_before < before else None
+        if self._no_expiry_before < before:
+            return earliest
+        return None
 
     def expire(self, source: str, outages: tuple[Interval, ...]) -> Expiry:
         """Mark a gateway as silent or stopped or, if it already is, forget it."""
@@ -248,10 +284,10 @@ class GatewayMonitor:
     def _store(self, gateway: Gateway) -> None:
         self._gateways[gateway.source] = gateway
         self._no_expiry_before = min(self._no_expiry_before, gateway.expires_at)
-        if (gateway.status is GatewayStatus.SILENT) != (gateway.source in self.silent):
-            self.silent ^= {gateway.source}
-        if (gateway.status is GatewayStatus.STOPPED) != (gateway.source in self.stopped):
-            self.stopped ^= {gateway.source}
+        is_silent = gateway.status is GatewayStatus.SILENT
+        is_stopped = gateway.status is GatewayStatus.STOPPED
+        self.silent = _update_sources(self.silent, gateway.source, is_member=is_silent)
+        self.stopped = _update_sources(self.stopped, gateway.source, is_member=is_stopped)
 
     def _forget(self, source: str) -> None:
         del self._gateways[source]
@@ -263,10 +299,21 @@ class GatewayMonitor:
         """Forget the gateway that expired first, if there are too many."""
         if len(self._gateways) < MAX_GATEWAYS:
             return
-        if not (expired := self.silent | self.stopped):
+        expired = self.silent | self.stopped
+        if not expired:
             detail = f"source: {MAX_GATEWAYS} gateways are already live; use one source per gateway"
             raise EventRefusedError(RefusalCode.INVALID, detail, event.identity)
-        self._forget(min((self._gateways[source].seen_at, source) for source in expired)[1])
+        oldest = min(expired, key=lambda source: (self._gateways[source].seen_at, source))
+        self._forget(oldest)
+
+
+def _update_sources(sources: frozenset[str], source: str, *, is_member: bool) -> frozenset[str]:
+    """Add or remove a source. Most heartbeats do neither, and the set is then not copied."""
+    if is_member and source not in sources:
+        return sources | {source}
+    if not is_member and source in sources:
+        return sources - {source}
+    return sources
 
 
 def find_without_heartbeats(
@@ -288,28 +335,28 @@ def find_without_heartbeats(
         outages: Its outages, in which it has missed the heartbeats but not the sessions.
         now: The shard's time. In a backlog, a heartbeat may still be waiting in its queue.
     """
-    covered_until = {
-        each.source: math.inf
-        if each.status is GatewayStatus.LIVE
-        else _add_running_time(each.seen_at, each.ttl, outages)
-        for each in gateways
-    }
+    covered_until: dict[str, float] = {}
+    for gateway in gateways:
+        if gateway.status is GatewayStatus.LIVE:
+            covered_until[gateway.source] = math.inf
+        else:
+            covered_until[gateway.source] = _add_running_time(gateway.seen_at, gateway.ttl, outages)
 
     def may_have_missed_heartbeats(session: Session) -> bool:
         # A gateway's last heartbeats are discarded if its reset overtakes them on a busy worker.
         has_stopped = any(session.latest <= reset.date for reset in resets.get(session.source, ()))
         return has_stopped or any(start <= session.latest <= end for start, end in outages)
 
-    return Counter(
-        session.source
-        for session in sessions
-        if covered_until.get(session.source, -math.inf) < session.latest
-        and _add_running_time(session.latest, HEARTBEAT_DUE, outages) <= now
-        and (
-            session.is_open
-            or (_has_just_ended(session, now) and not may_have_missed_heartbeats(session))
-        )
-    )
+    def lacks_heartbeats(session: Session) -> bool:
+        if session.latest <= covered_until.get(session.source, -math.inf):
+            return False
+        if _add_running_time(session.latest, HEARTBEAT_DUE, outages) > now:
+            return False
+        if session.is_open:
+            return True
+        return _has_just_ended(session, now) and not may_have_missed_heartbeats(session)
+
+    return Counter(session.source for session in sessions if lacks_heartbeats(session))
 
 
 def _has_just_ended(session: Session, now: int) -> bool:

@@ -28,4 +28,6 @@ class PublishedEvent(Event, frozen=True, gc=False):
 
 def user_of(event: Event) -> str | None:
     """Return the broker user that published an event, if it is known."""
-    return event.user if isinstance(event, PublishedEvent) else None
+    if isinstance(event, PublishedEvent):
+        return event.user
+    return None

@@ -47,8 +47,11 @@ class Refusal(Struct, frozen=True):
     @property
     def key(self) -> SeatKey | None:
         """The seat that the refusal concerns, if any."""
-        table_id, number = self.error.identity.table_id, self.error.identity.seat
-        return self.failed_seat if table_id is None or number is None else (table_id, number)
+        table_id = self.error.identity.table_id
+        number = self.error.identity.seat
+        if table_id is None or number is None:
+            return self.failed_seat
+        return (table_id, number)
 
 
 class Abandonment(Struct, frozen=True):

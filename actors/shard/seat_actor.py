@@ -79,11 +79,15 @@ class SeatActor(Struct, gc=False):
 
     def describe(self, context: ShardContext, *, with_decision: bool) -> SeatState:
         """Return the seat's state, its deadlines and, if requested, its unapplied decision."""
-        seat, turn = self.seat, self.seat.turn
+        seat = self.seat
+        turn = self.seat.turn
         if turn is None:
             return SeatState(seat=seat.number, state=seat.state, seq=seat.seq)
+
         act_by = machine.forecast_deadline(seat, context)
-        decision = turn.decision if with_decision else None
+        decision = None
+        if with_decision and turn.decision:
+            decision = turn.decision.with_trace(turn.trace).cloudevent()
         return SeatState(
             seat=seat.number,
             state=seat.state,
@@ -93,7 +97,13 @@ class SeatActor(Struct, gc=False):
             player_id=turn.player_id,
             engine=turn.engine,
             connected=seat.presence() is Presence.CONNECTED,
-            until=None if seat.deadline is None else to_rfc3339(seat.deadline),
-            act_by=None if act_by is None else to_rfc3339(act_by),
-            decision=decision.with_trace(turn.trace).cloudevent() if decision else None,
+            until=_format_deadline(seat.deadline),
+            act_by=_format_deadline(act_by),
+            decision=decision,
         )
+
+
+def _format_deadline(deadline: int | None) -> str | None:
+    if deadline is None:
+        return None
+    return to_rfc3339(deadline)

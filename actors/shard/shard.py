@@ -8,12 +8,13 @@ of it is in time. Every input returns one `Result`. Times are in microseconds.
 import math
 from collections import Counter
 from collections.abc import Iterable
+from itertools import chain
+from typing import Literal
 
 from actors.shard.allowances import describe_allowances
 from actors.shard.gateways import GatewayMonitor, find_without_heartbeats
 from actors.shard.published import user_of
 from actors.shard.result import (
-    Abandonment,
     Disposition,
     Eviction,
     GatewayExpiry,
@@ -22,7 +23,7 @@ from actors.shard.result import (
     TableEvent,
 )
 from actors.shard.seat_actor import SeatActor
-from actors.shard.snapshots import Key, ShardSnapshot
+from actors.shard.snapshots import Key, SeatKey, ShardSnapshot
 from actors.shard.store import SWEEP_INTERVAL, DeadlineQueue, SeatStore
 from statecharts.admission import Admission
 from statecharts.base.states import OPEN_STATES, State, Trigger
@@ -95,7 +96,8 @@ class Shard:
     def without_heartbeats(self, now: int) -> Counter[str]:
         """Return the result of `find_without_heartbeats` for this shard."""
         sessions = (session for actor in self._store.actors() for session in actor.seat.sessions)
-        gateways, resets = self.gateways.snapshot(), self.gateways.resets
+        gateways = self.gateways.snapshot()
+        resets = self.gateways.resets
         return find_without_heartbeats(sessions, gateways, resets, self.outages, now)
 
     def gateways_at(self, table_id: str) -> tuple[str, ...]:
@@ -121,20 +123,24 @@ class Shard:
         """
         if event.name is Trigger.TABLE_QUERY:
             return Result(outputs=[self.query(event, arrival)])
+
         result = Result()
         self.watermark = max(self.watermark, arrival)
         if abs(arrival - self._store.last_sweep) >= SWEEP_INTERVAL:
             self._sweep(arrival, result)
+
         try:
             admission = self._apply(event, arrival, result)
         except EventRefusedError as refusal:
             result.steps.append(Refusal(refusal, arrival, user_of(event), event))
             result.outputs.append(build_refusal_notice(refusal, arrival))
-            result.disposition, result.reason = Disposition.REFUSED, refusal.detail
+            result.disposition = Disposition.REFUSED
+            result.reason = refusal.detail
             result.refusal = refusal
         else:
             if admission is not None and admission.is_ignored:
-                result.disposition, result.reason = Disposition.IGNORED, admission.description
+                result.disposition = Disposition.IGNORED
+                result.reason = admission.description
         self._latest_date = max(self._latest_date, self._date(event, arrival))
         return result
 
@@ -174,20 +180,16 @@ class Shard:
         while limit > 0:
             limit -= 1
             expiry = self.gateways.next_expiry(before)
-            if earliest := self.deadlines.next(expiry[0] if expiry else before):
-                due, (table_id, number) = earliest
-                # A simulated timer is on time, unless the event that set it came after it was due.
-                timer = TimerFired(
-                    max(due, self.watermark) if processed_at is None else processed_at
-                )
-                self._step(self._store.tables[table_id].seats[number], timer, due, result)
+            until = before
+            if expiry:
+                until, _ = expiry
+
+            if deadline := self.deadlines.next(until):
+                due, key = deadline
+                self._fire_deadline(key, due, processed_at, result)
             elif expiry:
                 due, source = expiry
-                event, is_unexpected = self.gateways.expire(source, self.outages)
-                if is_unexpected:
-                    result.steps.append(GatewayExpiry(source))
-                for actor in self._store.affected_actors(event):
-                    self._step(actor, event, due, result)
+                self._expire_gateway(source, due, result)
             else:
                 break
         return result
@@ -207,35 +209,63 @@ class Shard:
         Returns:
             What happened. The outputs announce the new deadlines.
         """
-        result, old = Result(), TurnClock(Instant(0), self.outages)
-        if (offset := outage.end - outage.start) < 0:
-            new = old.shift(offset)
-            self.watermark, self._last_tick = self.watermark + offset, self._last_tick + offset
-            for table_id, table in self._store.tables.items():
-                if (shifted := table.state.shift(offset)) != table.state:
-                    table.state = shifted
-                    result.changed.append(table_id)
+        result = Result()
+        old_clock = TurnClock(Instant(0), self.outages)
+        offset = outage.end - outage.start
+        if offset < 0:
+            new_clock = old_clock.shift(offset)
+            self._shift_time(offset, result)
         else:
-            new = old.stop([(outage.start, outage.end)])
-        self.outages = new.stops[-MAX_OUTAGES:]
-        self.gateways.change_clock(old, new)
+            new_clock = old_clock.stop([(outage.start, outage.end)])
+        self.outages = new_clock.stops[-MAX_OUTAGES:]
+        self.gateways.change_clock(old_clock, new_clock)
+
         playing = (actor for actor in self._store.actors() if actor.seat.state in OPEN_STATES)
         for actor in sorted(playing, key=lambda actor: actor.key):
             self._step(actor, outage, at, result)
         return result
 
+    # -- Time
+
+    def _fire_deadline(
+        self, key: SeatKey, due: int, processed_at: int | None, result: Result
+    ) -> None:
+        if processed_at is None:
+            # A simulated timer is on time, unless the event that set it came after it was due.
+            processed_at = max(due, self.watermark)
+        table_id, number = key
+        actor = self._store.tables[table_id].seats[number]
+        self._step(actor, TimerFired(processed_at), due, result)
+
+    def _expire_gateway(self, source: str, due: int, result: Result) -> None:
+        event, is_unexpected = self.gateways.expire(source, self.outages)
+        if is_unexpected:
+            result.steps.append(GatewayExpiry(source))
+        for actor in self._store.affected_actors(event):
+            self._step(actor, event, due, result)
+
+    def _shift_time(self, offset: int, result: Result) -> None:
+        self.watermark += offset
+        self._last_tick += offset
+        for table_id, table in self._store.tables.items():
+            shifted = table.state.shift(offset)
+            if shifted != table.state:
+                table.state = shifted
+                result.changed.append(table_id)
+
     # -- Event handling
 
     def _apply(self, event: Event, arrival: int, result: Result) -> Admission | None:
         """Apply an event. Return how it was admitted, unless it is a new table or gateway event."""
-        date = self._date(event, arrival)
         if event.name is Trigger.GATEWAY_HEARTBEAT:
             was_down = self.gateways.is_down(event.source)
-            if not self.gateways.record_heartbeat(
+            date = self._date(event, arrival)
+            is_new = self.gateways.record_heartbeat(
                 event, arrival, date, self._last_tick, self.outages
-            ):
+            )
+            if not is_new:
                 return Admission.DUPLICATE
-            if not was_down:
+            if not was_down:  # No seat has a suspended session to resume.
                 return None
         return self._dispatch(event, arrival, result)
 
@@ -246,15 +276,19 @@ class Shard:
             result.changed.append(event.table_id)
         if event.seat is not None:
             result.changed.append((event.table_id, event.seat))
+
         policy = self._resolve_policy(event)
-        if not self._update_shared_state(event, arrival):
+        is_new = self._update_shared_state(event, arrival)
+        if not is_new:
             result.steps += (self._ignore(actor.seat, event, arrival) for actor in actors)
             return Admission.DUPLICATE
         if isinstance(event.data, TurnStarted):
             self._check_unique_turn_id(actors[0].seat, event, event.data.turn_id)
+
         admissions = [self._step(actor, event, arrival, result, policy) for actor in actors]
         if None in admissions:
             raise internal_failure(event.identity)
+
         if event.table_id:
             table = self._store.tables[event.table_id]
             table.state = table.state.remember(event, arrival)
@@ -266,7 +300,8 @@ class Shard:
 
     def _ignore(self, seat: Seat, event: Event, arrival: int) -> Outcome:
         """Return the step of a seat that a duplicate did not need to reach."""
-        context, date = self._context(seat.table_id), self._date(event, arrival)
+        context = self._context(seat.table_id)
+        date = self._date(event, arrival)
         return Outcome(seat, seat, context, event, Instant(arrival), date, Admission.DUPLICATE)
 
     def _date(self, event: Event, arrival: int) -> Instant:
@@ -275,9 +310,8 @@ class Shard:
     def _update_shared_state(self, event: Event, arrival: int) -> bool:
         """Apply an event to table or gateway state. Return False if it is known to be redundant."""
         if event.name is Trigger.GATEWAY_RESET:
-            return self.gateways.record_reset(
-                event, arrival, self._date(event, arrival), self.outages
-            )
+            date = self._date(event, arrival)
+            return self.gateways.record_reset(event, arrival, date, self.outages)
         if not event.table_id:
             return True
         table = self._store.tables[event.table_id].state
@@ -315,8 +349,9 @@ class Shard:
         """Evict idle seats and tables. A turn that is still paused is handed back to its engine."""
         idle = sorted(self._store.find_idle(now), key=lambda actor: actor.key)
         for actor in idle:
-            self._follow_abandonment(actor, actor.abandon(now, "expired"), result)
-        if evicted := self._store.evict(idle, now):
+            self._abandon(actor, now, "expired", result)
+        evicted = self._store.evict(idle, now)
+        if evicted:
             result.steps.append(Eviction(evicted))
             result.changed += evicted
 
@@ -327,7 +362,8 @@ class Shard:
     ) -> Admission | None:
         """Send an input to an actor. After an internal error, abandon its turn and return None."""
         table_id = actor.seat.table_id
-        context, policy = self._context(table_id), policy or self.policies.default
+        context = self._context(table_id)
+        policy = policy or self.policies.default
         try:
             outcome, outputs = actor.receive(
                 cause, at, policy, context, with_routine=self._all_changes
@@ -339,8 +375,9 @@ class Shard:
             if isinstance(cause, Event):  # It must precede the end of the turn's timeline.
                 failure = internal_failure(cause.identity)
                 result.steps.append(Refusal(failure, at, user_of(cause), cause, actor.key))
-            self._follow_abandonment(actor, actor.abandon(at, "failed"), result)
+            self._abandon(actor, at, "failed", result)
             return None
+
         result.steps.append(outcome)
         result.outputs += outputs
         if outcome.context is not context:
@@ -350,9 +387,10 @@ class Shard:
             self._follow_seat(actor, outcome.before, result)
         return outcome.admission
 
-    def _follow_abandonment(
-        self, actor: SeatActor, abandonment: Abandonment | None, result: Result
+    def _abandon(
+        self, actor: SeatActor, at: int, reason: Literal["failed", "expired"], result: Result
     ) -> None:
+        abandonment = actor.abandon(at, reason)
         if abandonment:
             result.steps.append(abandonment)
             result.outputs.append(abandonment.notice)
@@ -384,14 +422,13 @@ class Shard:
     def snapshot(self, keys: Iterable[Key] | None = None) -> ShardSnapshot:
         """Return a snapshot of some seats and tables, such as those that changed, or of all."""
         if keys is None:
-            keys = [*(actor.key for actor in self._store.actors()), *self._store.tables]
+            seat_keys = [actor.key for actor in self._store.actors()]
+            keys = [*seat_keys, *self._store.tables]
         seats, tables = self._store.select(keys)
         return ShardSnapshot(
             seats,
             tables,
-            resets=tuple(
-                reset for by_gateway in self.gateways.resets.values() for reset in by_gateway
-            ),
+            resets=tuple(chain.from_iterable(self.gateways.resets.values())),
             outages=self.outages,
             seq_floor=self._store.seq_floor,
             last_sweep=self._store.last_sweep,
@@ -409,7 +446,8 @@ class Shard:
             self.deadlines.move(actor.key, actor.seat.deadline)
         self.gateways = GatewayMonitor(snapshot.gateways, snapshot.resets_by_gateway())
         self.outages = snapshot.outages
-        self.watermark, self._last_tick = snapshot.watermark, snapshot.last_tick
+        self.watermark = snapshot.watermark
+        self._last_tick = snapshot.last_tick
         self._latest_date = snapshot.latest_date
 
 
@@ -421,9 +459,10 @@ def internal_failure(identity: EventIdentity | None = None) -> EventRefusedError
 
 def decided_at(seat: Seat) -> int | None:
     """Return when the decision that a seat's engine has yet to apply was made, if there is one."""
-    if seat.turn and not seat.turn.is_shadow and (decision := seat.turn.decision):
-        return decision.at + decision.late_ms * MILLISECOND
-    return None
+    turn = seat.turn
+    if turn is None or turn.is_shadow or turn.decision is None:
+        return None
+    return turn.decision.at + turn.decision.late_ms * MILLISECOND
 
 
 def build_refusal_notice(

@@ -103,17 +103,24 @@ def dump_metadata(snapshot: ShardSnapshot, previous: ShardSnapshot | None) -> di
     """
     changes = {}
     for name in _METADATA:
-        value, old = getattr(snapshot, name), getattr(previous, name, None)
+        value = getattr(snapshot, name)
+        old = getattr(previous, name, None)
         if value == old:
             continue
         if isinstance(old, tuple):
-            positions = {item: index for index, item in enumerate(old)}
-            value = [
-                item if (position := positions.get(item)) is None else position - index
-                for index, item in enumerate(value)
-            ]
+            value = _dump_items(value, old)
         changes[name] = value
     return changes
+
+
+def _dump_items(items: Sequence[object], previous: Sequence[object]) -> list[object]:
+    positions = {item: index for index, item in enumerate(previous)}
+    dumped = list(items)
+    for index, item in enumerate(items):
+        position = positions.get(item)
+        if position is not None:
+            dumped[index] = position - index
+    return dumped
 
 
 def merge_metadata(metadata: dict[str, Any], changes: Mapping[str, Any]) -> None:
@@ -122,10 +129,11 @@ def merge_metadata(metadata: dict[str, Any], changes: Mapping[str, Any]) -> None
         if name not in _METADATA:
             continue  # It was added by a later release.
         if isinstance(value, list):
-            metadata[name] = [
-                metadata[name][index + item] if isinstance(item, int) else item
-                for index, item in enumerate(value)
-            ]
+            items = list(value)
+            for index, item in enumerate(value):
+                if isinstance(item, int):  # the distance that a known item has moved
+                    items[index] = metadata[name][index + item]
+            metadata[name] = items
         else:
             metadata[name] = value
 

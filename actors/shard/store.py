@@ -57,12 +57,16 @@ class SeatStore:
 
     def actor(self, key: SeatKey) -> SeatActor | None:
         """Return the actor of a seat, if there is one."""
-        entry = self.tables.get(key[0])
-        return entry.seats.get(key[1]) if entry else None
+        table_id, number = key
+        table = self.tables.get(table_id)
+        if table is None:
+            return None
+        return table.seats.get(number)
 
     def actors(self) -> Iterator[SeatActor]:
         """Yield all actors."""
-        return (actor for table in self.tables.values() for actor in table.seats.values())
+        for table in self.tables.values():
+            yield from table.seats.values()
 
     def table_state(self, table_id: str) -> Table:
         """Return a table's state, which is that of a new table if it is unknown."""
@@ -89,19 +93,26 @@ class SeatStore:
         """
         if not event.table_id:
             return self.affected_actors(event)
-        if (entry := self.tables.get(event.table_id)) is None:
-            entry = self.tables[event.table_id] = StoredTable(_NEW_TABLE, {}, arrival)
-        entry.last_arrival = arrival
-        if event.seat is not None and event.seat not in entry.seats:
+
+        table = self.tables.get(event.table_id)
+        if table is None:
+            table = StoredTable(_NEW_TABLE, {}, arrival)
+            self.tables[event.table_id] = table
+        table.last_arrival = arrival
+        if event.seat is None:
+            return self.affected_actors(event)
+
+        actor = table.seats.get(event.seat)
+        if actor is None:
             seat = Seat(event.table_id, event.seat, seq=self.seq_floor)
-            entry.seats[event.seat] = SeatActor(seat, arrival)
+            actor = SeatActor(seat, arrival)
+            table.seats[event.seat] = actor
             self.state_counts[seat.state] += 1
-        actors = self.affected_actors(event)
-        if event.seat is not None:
-            # The seat must outlive a future date, before which a duplicate turn is not stale.
-            dated = min(event.timestamp, arrival + EVICT_AFTER)
-            actors[0].last_arrival = max(actors[0].last_arrival, arrival, dated)
-        return actors
+        # The duplicate of a start that is dated in the future is not stale until after that date.
+        # If the seat were evicted before then, the duplicate would open the turn again.
+        dated = min(event.timestamp, arrival + EVICT_AFTER)
+        actor.last_arrival = max(actor.last_arrival, arrival, dated)
+        return [actor]
 
     def index(self, key: SeatKey, before: Seat, after: Seat) -> None:
         """Update the state counts and the index of sessions after a seat has changed."""
@@ -142,6 +153,7 @@ class SeatStore:
             self.state_counts[seat.state] -= 1
             self._index_sessions(actor.key, seat.sessions, ())
             evicted.append(actor.key)
+
         for table_id, entry in list(self.tables.items()):
             is_empty = entry.state.paused_at is None and not entry.state.accounts
             limit = EVICT_EMPTY_AFTER if is_empty else EVICT_AFTER
@@ -172,7 +184,8 @@ class SeatStore:
         }
         self.state_counts = dict.fromkeys(State, 0)
         self._by_gateway.clear()
-        self.seq_floor, self.last_sweep = snapshot.seq_floor, snapshot.last_sweep
+        self.seq_floor = snapshot.seq_floor
+        self.last_sweep = snapshot.last_sweep
         for (table_id, number), seat in snapshot.seats.items():
             if seat is not None:
                 self.state_counts[seat.value.state] += 1
@@ -197,20 +210,24 @@ class DeadlineQueue:
         """Set a seat's deadline. None means no deadline."""
         if deadline is None:
             self._live.pop(seat, None)
-        elif self._live.get(seat) != (entry := (deadline, seat)):
-            self._live[seat] = entry
-            heapq.heappush(self._heap, entry)
-            if len(self._heap) > 2 * len(self._live) + _SLACK:
-                self._heap = sorted(self._live.values())
+            return
+        entry = (deadline, seat)
+        if self._live.get(seat) == entry:
+            return
+
+        self._live[seat] = entry
+        heapq.heappush(self._heap, entry)
+        if len(self._heap) > 2 * len(self._live) + _SLACK:
+            self._heap = sorted(self._live.values())
 
     def next(self, before: float = math.inf) -> tuple[int, SeatKey] | None:
         """Return the earliest deadline strictly before a time, with its seat, or None."""
-        while self._heap and self._heap[0][0] < before:
+        while self._heap:
             entry = self._heap[0]
-            if self._is_current(entry):
+            deadline, seat = entry
+            if deadline >= before:
+                break
+            if self._live.get(seat) is entry:
                 return entry
-            heapq.heappop(self._heap)
+            heapq.heappop(self._heap)  # It has been superseded.
         return None
-
-    def _is_current(self, entry: tuple[int, SeatKey]) -> bool:
-        return self._live.get(entry[1]) is entry
