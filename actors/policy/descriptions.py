@@ -52,7 +52,8 @@ def describe_policy(policy: Policy, *, assumed: bool) -> Iterator[tuple[str, str
 def describe_changes(old: Policy, new: Policy) -> Iterator[tuple[str, str, str]]:
     """Yield each heading that differs, with the sentences of only `old` and of only `new`."""
     for heading, describe in HEADINGS.items():
-        before, after = ([sentence.text for sentence in describe(item)] for item in (old, new))
+        before = [sentence.text for sentence in describe(old)]
+        after = [sentence.text for sentence in describe(new)]
         removed = " ".join(text for text in before if text not in after)
         added = " ".join(text for text in after if text not in before)
         if removed or added:
@@ -72,10 +73,14 @@ def _describe_grace(policy: Policy) -> Sentences:
         yield Sentence("None.", ("grace",))
         yield Sentence("A disconnected player still gets the full turn time.")
         return
+
     has_tiers = len(policy.grace) > 1
-    *bounded, last = map(_format_tier, policy.grace)
-    text = f"{', '.join(bounded)}, otherwise {last}." if has_tiers else f"{last}."
-    yield Sentence(text, ("grace",))
+    *bounded, last = [_format_tier(tier) for tier in policy.grace]
+    if has_tiers:
+        yield Sentence(f"{', '.join(bounded)}, otherwise {last}.", ("grace",))
+    else:
+        yield Sentence(f"{last}.", ("grace",))
+
     text = {
         "turn_end": "The grace period is in addition to the turn time.",
         "disconnect": "The grace period is measured from the disconnect.",
@@ -112,6 +117,7 @@ def _describe_budget(policy: Policy) -> Sentences:
     yield Sentence(f"The budget is per table and resets {reset}.", ("budget.per",))
     yield Sentence("It is charged until the player acts or the grace period expires.")
     yield Sentence("A player who reconnects before the turn ends is not charged.")
+
     if budget.refill_every_hands is None:
         yield Sentence("Playing hands does not earn refills.", ("budget.refill_every_hands",))
         return
@@ -126,7 +132,8 @@ def _describe_grace_limits(policy: Policy) -> Sentences:
     if limit := policy.grace_uses_per_hand:
         text = f"A player gets at most {pluralize(limit, 'grace period')} per hand."
         yield Sentence(text, ("grace_uses_per_hand",))
-    if limits := ", then ".join(map(_format_seconds, policy.consecutive_grace_seconds)):
+    if series := policy.consecutive_grace_seconds:
+        limits = ", then ".join(_format_seconds(seconds) for seconds in series)
         text = f"In consecutive disconnected turns, the grace period is at most {limits}."
         yield Sentence(text, ("consecutive_grace_seconds",))
         yield Sentence("A reconnect restarts that sequence.", ("consecutive_grace_seconds",))
@@ -181,11 +188,13 @@ def _describe_time_bank(policy: Policy) -> Sentences:
 
 
 def _describe_reconnect(policy: Policy) -> Sentences:
-    min_key, max_key = "min_seconds_after_return", "max_seconds_after_return"
+    min_key = "min_seconds_after_return"
+    max_key = "max_seconds_after_return"
     if not policy.grace:
         yield Sentence("A player who reconnects before the turn ends may act.", (min_key,))
         return
-    minimum, maximum = policy.min_seconds_after_return, policy.max_seconds_after_return
+    minimum = policy.min_seconds_after_return
+    maximum = policy.max_seconds_after_return
     subject = "A reconnected player has"
     if maximum == minimum:
         yield Sentence(f"{subject} {_format_seconds(minimum)} to act.", (min_key,))
@@ -236,7 +245,9 @@ def _describe_all_in_protection(policy: Policy) -> Sentences:
     text = f"Each player has {pluralize(protection.uses, 'use')} per table."
     yield Sentence(text, ("all_in_protection.uses",))
     yield Sentence("The game engine can override the number of uses left.")
-    if reasons := [_DISCONNECT_REASONS[reason] for reason in protection.not_for_reasons]:
+
+    if protection.not_for_reasons:
+        reasons = [_DISCONNECT_REASONS[reason] for reason in protection.not_for_reasons]
         text = f"Any disconnect qualifies unless {join_alternatives(reasons)}."
         yield Sentence(text, ("all_in_protection.not_for_reasons",))
     undetected = [reason for reason in protection.not_for_reasons if reason != "ping-timeout"]
@@ -272,7 +283,8 @@ def _describe_discards(policy: Policy) -> Sentences:
     variants = dict(zip(policy.discard_variants, policy.covers_discards, strict=True))
     # Extending a game's rule to its Hi/Lo form is an interpretation.
     hi_lo = [f"{variant}hilo" for variant in variants if f"{variant}hilo" in variants]
-    if names := [name for variant, name in variants.items() if variant not in hi_lo]:
+    names = [name for variant, name in variants.items() if variant not in hi_lo]
+    if names:
         text = f"In {join_alternatives(names)}, a disconnected player who times out {action}."
         yield Sentence(text, ("covers_discards",))
         others = [variants[variant] for variant in hi_lo]

@@ -43,7 +43,8 @@ def render_svg(dot: str) -> str:
         lambda match: f'<g data-{match[1]}="{html.unescape(match[2])}"',
         svg,
     )
-    return _with_checksum(re.sub(r'<g id="\w+"', "<g", svg), dot)
+    svg = re.sub(r'<g id="\w+"', "<g", svg)
+    return _with_checksum(svg, dot)
 
 
 def render_png(dot: str) -> bytes:
@@ -60,7 +61,8 @@ def is_rendering_of(file: Path, dot: str) -> bool:
     if not file.is_file():
         return False
     svg = file.read_text("utf-8", errors="replace")
-    return svg == _with_checksum(svg.partition("<!--")[0], dot)
+    content, _, _ = svg.partition("<!--")
+    return svg == _with_checksum(content, dot)
 
 
 def _with_checksum(svg: str, dot: str) -> str:

@@ -73,18 +73,21 @@ class Document(NamedTuple):
 
     def line_of(self, path: KeyPath) -> int:
         """Return the line of a key or, if it is missing, of its nearest ancestor."""
-        return self._locate(path)[1]
+        _, line = self._locate(path)
+        return line
 
     def non_decimal_numbers(self, within: KeyPath = ()) -> Iterator[Scalar]:
         """Yield numbers that are not plain decimals: YAML reads 1:30 as 90 and 010 as 8."""
-        for path, node in _walk(self._locate(within)[0]):
+        root, _ = self._locate(within)
+        for path, node in _walk(root):
             is_number = isinstance(node, yaml.ScalarNode) and node.tag in _NUMBER_TAGS
             if is_number and not _DECIMAL.fullmatch(node.value):
                 yield Scalar(path, _line(node), node.value, _construct(node))
 
     def non_string_keys(self, within: KeyPath = ()) -> Iterator[Scalar]:
         """Yield keys that YAML does not read as strings, such as `5` or `on`."""
-        for path, node in _walk(self._locate(within)[0]):
+        root, _ = self._locate(within)
+        for path, node in _walk(root):
             if isinstance(node, yaml.MappingNode):
                 for key, _ in node.value:
                     if key.tag != _STRING_TAG:
@@ -96,7 +99,7 @@ class Document(NamedTuple):
         line = 1 if node is None else _line(node)
         for part in path:
             if isinstance(node, yaml.MappingNode):
-                pairs = [pair for pair in node.value if pair[0].value == str(part)]
+                pairs = [(key, value) for key, value in node.value if key.value == str(part)]
                 if not pairs:
                     break
                 key, node = pairs[-1]  # A mapping's own keys follow and override merged ones.
@@ -104,7 +107,9 @@ class Document(NamedTuple):
             elif isinstance(node, yaml.SequenceNode) and isinstance(part, int):
                 if part >= len(node.value):
                     break
-                node, line = node.value[part], _line(node.value[part])
+                item = node.value[part]
+                line = _line(item)
+                node = item
         return node, line
 
 
@@ -153,14 +158,17 @@ def load(text: str, file: str, max_size: int) -> Document:
     try:
         _check_limits(yaml.parse(text, _LOADER), file, max_size)
         root = yaml.compose(text, _LOADER)
+        if root is None:
+            return Document(file, value=None, root=None, duplicate_keys=())
         # Construction inlines merged keys, after which an override looks like a duplicate.
         duplicates = tuple(_find_duplicate_keys(root, file))
-        return Document(file, None if root is None else _construct(root), root, duplicates)
+        return Document(file, _construct(root), root, duplicates)
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
         details = (getattr(error, "context", None), getattr(error, "problem", None))
         detail = ", ".join(filter(None, details)) or str(error).partition("\n")[0]
-        raise _error(file, mark.line + 1 if mark else 1, f"invalid YAML: {detail}") from None
+        line = mark.line + 1 if mark else 1
+        raise _error(file, line, f"invalid YAML: {detail}") from None
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         # PyYAML raises these for invalid scalars, such as the date 2026-02-31.
         raise _error(file, 1, f"invalid YAML value: {error}") from None
@@ -189,9 +197,11 @@ def _check_limits(events: Iterable[yaml.Event], file: str, max_size: int) -> Non
     for event in events:
         line = event.start_mark.line + 1 if event.start_mark else 1
         if isinstance(event, yaml.ScalarEvent):
-            node = anchors[event.anchor] = _Extent(size=1 + len(event.value))
+            node = _Extent(size=1 + len(event.value))
+            anchors[event.anchor] = node
         elif isinstance(event, yaml.CollectionStartEvent):
-            node = anchors[event.anchor] = _Extent(depth=1, is_open=True)
+            node = _Extent(depth=1, is_open=True)
+            anchors[event.anchor] = node
         elif isinstance(event, yaml.CollectionEndEvent):
             node = parents.pop()
             node.is_open = False
@@ -201,6 +211,7 @@ def _check_limits(events: Iterable[yaml.Event], file: str, max_size: int) -> Non
             node = anchors[event.anchor]
         else:
             continue
+
         parent = parents[-1]
         if len(parents) - 1 + node.depth > MAX_DEPTH:
             raise _error(file, line, f"nested too deeply (more than {MAX_DEPTH} levels)")
@@ -222,7 +233,8 @@ def _find_duplicate_keys(root: yaml.Node | None, file: str) -> Iterator[Problem]
         if isinstance(node, yaml.MappingNode):
             lines: dict[str, int] = {}
             for key, _ in node.value:
-                name, line = _key_text(key), _line(key)
+                name = _key_text(key)
+                line = _line(key)
                 if name in lines:
                     reason = f"duplicate key, first set on line {lines[name]}"
                     yield Problem(file, line, name, reason)
@@ -231,7 +243,9 @@ def _find_duplicate_keys(root: yaml.Node | None, file: str) -> Iterator[Problem]
 
 def _walk(root: yaml.Node | None) -> Iterator[tuple[KeyPath, yaml.Node]]:
     """Yield a node and its descendants with their paths, visiting aliased nodes only once."""
-    pending: list[tuple[KeyPath, yaml.Node]] = [] if root is None else [((), root)]
+    if root is None:
+        return
+    pending: list[tuple[KeyPath, yaml.Node]] = [((), root)]
     visited = set()
     while pending:
         path, node = pending.pop()
@@ -239,10 +253,16 @@ def _walk(root: yaml.Node | None) -> Iterator[tuple[KeyPath, yaml.Node]]:
             continue
         visited.add(node)
         yield path, node
-        if isinstance(node, yaml.MappingNode):
-            pending += reversed([((*path, _key_text(key)), value) for key, value in node.value])
-        elif isinstance(node, yaml.SequenceNode):
-            pending += reversed([((*path, index), item) for index, item in enumerate(node.value)])
+        for key, child in reversed(_children(node)):
+            pending.append(((*path, key), child))
+
+
+def _children(node: yaml.Node) -> list[tuple[str | int, yaml.Node]]:
+    if isinstance(node, yaml.MappingNode):
+        return [(_key_text(key), value) for key, value in node.value]
+    if isinstance(node, yaml.SequenceNode):
+        return list(enumerate(node.value))
+    return []
 
 
 def _construct(node: yaml.Node) -> object:
@@ -250,7 +270,9 @@ def _construct(node: yaml.Node) -> object:
 
 
 def _key_text(node: yaml.Node) -> str:
-    return node.value if isinstance(node, yaml.ScalarNode) else "?"
+    if isinstance(node, yaml.ScalarNode):
+        return str(node.value)
+    return "?"
 
 
 def _line(node: yaml.Node) -> int:

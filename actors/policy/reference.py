@@ -48,10 +48,10 @@ def describe_values(schema: Schema, quote: str = "") -> str:
             return _describe_range(schema)
         case "array":
             kind = "a non-empty list" if schema.get("minItems") else "a list"
-            return f"{kind} (each item: {describe_values(_resolve(schema['items']), quote)})"
+            items = describe_values(_resolve(schema["items"]), quote)
+            return f"{kind} (each item: {items})"
         case "string":
-            limit = f" of up to {schema['maxLength']} characters" if "maxLength" in schema else ""
-            return _NAME_FORMAT if "pattern" in schema else f"text{limit}"
+            return _describe_text(schema)
         case "boolean":
             return describe_values({"enum": ["true", "false"]}, quote)
         case _:
@@ -61,24 +61,37 @@ def describe_values(schema: Schema, quote: str = "") -> str:
 def join_alternatives(items: Sequence[str]) -> str:
     """Join one or more items as in "a, b or c"."""
     *others, last = items
-    return f"{', '.join(others)} or {last}" if others else last
+    if others:
+        return f"{', '.join(others)} or {last}"
+    return last
+
+
+def _describe_text(schema: Schema) -> str:
+    if "pattern" in schema:
+        return _NAME_FORMAT
+    if "maxLength" in schema:
+        return f"text of up to {schema['maxLength']} characters"
+    return "text"
 
 
 def _describe_range(schema: Schema) -> str:
     kind = "a number" if schema["type"] == "number" else "a whole number"
     if "not" in schema:
         return f"0, or {kind} from {schema['not']['exclusiveMaximum']:g} to {schema['maximum']:g}"
-    above, below = schema.get("exclusiveMinimum"), schema.get("exclusiveMaximum")
+    above = schema.get("exclusiveMinimum")
+    below = schema.get("exclusiveMaximum")
     if above is None:
         return f"{kind} from {schema['minimum']:g} to {schema['maximum']:.16g}"
-    upper_limit = f"at most {schema['maximum']:.16g}" if below is None else f"below {below:g}"
-    return f"{kind} above {above:g} and {upper_limit}"
+    if below is None:
+        return f"{kind} above {above:g} and at most {schema['maximum']:.16g}"
+    return f"{kind} above {above:g} and below {below:g}"
 
 
 def _resolve(schema: Schema) -> Schema:
     """Follow references and unwrap nullable types."""
     if "$ref" in schema:
-        return _resolve(_SCHEMA["$defs"][schema["$ref"].rpartition("/")[2]])
+        name = schema["$ref"].removeprefix("#/$defs/")
+        return _resolve(_SCHEMA["$defs"][name])
     for option in schema.get("anyOf", ()):
         if option.get("type") != "null":
             return _resolve(option)
@@ -91,13 +104,15 @@ def _render_section(section: Schema, prefix: str) -> Iterator[str]:
     yield "\n| Key | Values | Default | Description |\n| --- | --- | --- | --- |"
     subsections = []
     for name, field in section["properties"].items():
-        key, schema = prefix + name, _resolve(field)
+        key = prefix + name
+        schema = _resolve(field)
         values = describe_values(schema, quote="`")
         nested = _resolve(schema.get("items", schema))
         if "properties" in nested:
             values = f"[{values}](#{key})"
             subsections += ["", f"## {key}", ""]
-            subsections += _render_section(nested, f"{key}[]." if "items" in schema else f"{key}.")
+            separator = "[]." if "items" in schema else "."
+            subsections += _render_section(nested, key + separator)
         yield f"| `{key}` | {values} | {_format_default(field)} | {_description(field)} |"
     yield from subsections
 
@@ -112,4 +127,6 @@ def _format_default(field: Schema) -> str:
     default = field["default"]
     if isinstance(default, dict):
         return "see below"
-    return f"`{default if isinstance(default, str) and default else json.dumps(default)}`"
+    if isinstance(default, str) and default:
+        return f"`{default}`"
+    return f"`{json.dumps(default)}`"

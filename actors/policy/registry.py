@@ -50,7 +50,9 @@ def load_custom(folder: Path | None) -> Mapping[str, PolicyFile]:
     Raises:
         PolicyError: If the folder or any policy in it is invalid.
     """
-    files, problems = ([], []) if folder is None else read_folder(folder)
+    if folder is None:
+        return {}
+    files, problems = read_folder(folder)
     if problems:
         raise PolicyError(*problems)
     return {file.policy.name: file for file in files}
@@ -69,7 +71,8 @@ def find(
     Raises:
         PolicyError: If the policy does not exist or any file is invalid.
     """
-    return _resolve(name_or_path, load_custom(folder), relative_to)[0]
+    policies, _ = _resolve(name_or_path, load_custom(folder), relative_to)
+    return policies
 
 
 def load_for_service(name_or_path: str, folder: Path | None = None) -> Policies:
@@ -113,16 +116,18 @@ def read_folder(folder: Path) -> tuple[list[PolicyFile], list[Problem]]:
     try:
         paths = sorted(path for path in folder.iterdir() if _is_policy_file(path))
     except (OSError, ValueError) as error:
-        return [], [*documents.unreadable(folder, error).problems]
+        return [], list(documents.unreadable(folder, error).problems)
     for path in paths:
         try:
             file = read_file(path)
         except PolicyError as error:
             problems += error.problems
             continue
-        if (other := files.setdefault(file.policy.name, file)) is not file:
+        if other := files.get(file.policy.name):
             problems.append(file.duplicate_name_problem(other))
-    return [*files.values()], problems
+        else:
+            files[file.policy.name] = file
+    return list(files.values()), problems
 
 
 def _resolve(
@@ -148,7 +153,8 @@ def _add_default(policy: Policy, available: Mapping[str, Policy]) -> Policies:
 
 
 def _available(custom: Mapping[str, PolicyFile]) -> Mapping[str, Policy]:
-    return {**load_bundled().by_name, **{name: file.policy for name, file in custom.items()}}
+    overrides = {name: file.policy for name, file in custom.items()}
+    return load_bundled().by_name | overrides
 
 
 def _is_policy_file(path: Path) -> bool:

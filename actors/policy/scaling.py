@@ -17,8 +17,9 @@ def scale_policies(policies: Policies, factor: float) -> Policies:
         return value
 
     def scale_policy(policy: Policy) -> Policy:
+        keys = {key: scale(key, value) for key, value in policy.model_dump().items()}
         # Rounding can make two grace tiers equal, which would be an error in a policy file.
-        return Policy.from_journal({k: scale(k, v) for k, v in policy.model_dump().items()})
+        return Policy.from_journal(keys)
 
     if factor == 1:
         return policies

@@ -88,12 +88,14 @@ class Scenario(BaseModel):
     def _add_missing_data(cls, events: object) -> object:
         if not isinstance(events, list):
             return events
-        return [
-            [*event[:2], {}]
-            if isinstance(event, list) and event[1:] and event[2:] in ([], [None])
-            else event
-            for event in events
-        ]
+        completed = []
+        for event in events:
+            match event:
+                case list([seconds, name] | [seconds, name, None]):
+                    completed.append([seconds, name, {}])
+                case _:
+                    completed.append(event)
+        return completed
 
     @field_validator("events")
     @classmethod
@@ -194,15 +196,18 @@ def read(
             for path, reason in format_errors_with_paths(error, "file")[:_MAX_REPORTED_ERRORS]
         ]
         raise PolicyError(*problems) from None
-    policy = file.policy if isinstance(file.policy, str) else validate(document, ("policy",))
+
+    policy = file.policy
+    if not isinstance(policy, str):
+        policy = validate(document, ("policy",))
     return select_policy(policy), file.scenarios
 
 
 def run_scenario(scenario: Scenario, policies: Policies) -> list[Mismatch]:
     """Run a scenario and return its mismatches. An empty list means that it passed."""
-    outputs = [
-        output for result in run_events(scenario, Shard(policies)) for output in result.outputs
-    ]
+    outputs = []
+    for result in run_events(scenario, Shard(policies)):
+        outputs += result.outputs
     return find_mismatches(scenario, outputs)
 
 
@@ -230,9 +235,10 @@ def to_expectations(outputs: list[Output]) -> dict[str, list[Any]]:
     actual = _collect(outputs)
     if not any(used for _, used, _ in actual["time_bank_used"]):
         del actual["time_bank_used"]
-    compact = {
-        kind: [_compact(entry) for entry in entries] for kind, entries in actual.items() if entries
-    }
+    compact = {}
+    for kind, entries in actual.items():
+        if entries:
+            compact[kind] = [_compact(entry) for entry in entries]
     return compact or {"decisions": []}
 
 
@@ -245,9 +251,9 @@ def run_events(scenario: Scenario, shard: Shard) -> Iterator[Result]:
     arrivals = []
     for index, (seconds, name, data) in enumerate(scenario.events):
         arrival = START + from_seconds(data.get("arrives", seconds))
-        arrivals.append(
-            (arrival, encode_event(str(index), START + from_seconds(seconds), name, data))
-        )
+        message = encode_event(str(index), START + from_seconds(seconds), name, data)
+        arrivals.append((arrival, message))
+
     for arrival, message in sorted(arrivals, key=lambda pair: pair[0]):
         yield shard.fire(arrival)
         try:
@@ -262,17 +268,21 @@ def run_events(scenario: Scenario, shard: Shard) -> Iterator[Result]:
 def encode_event(id_: str, timestamp: int, name: str, overrides: Mapping[str, Any]) -> bytes:
     """Encode a scenario event as a CloudEvent, filling in defaults for omitted fields."""
     data = {key: value for key, value in overrides.items() if key not in ("arrives", "source")}
-    table, seat = data.pop("table", "t1"), data.pop("seat", 1)
+    table = data.pop("table", "t1")
+    seat = data.pop("seat", 1)
     is_table_event = name in EVENT_TYPES and EVENT_TYPES[name].scope is Scope.TABLE
     subject = f"{table}" if is_table_event else f"{table}/{seat}"
     payload = _default_payload(name, data, seat) | data
     event = to_cloudevent(full_type(name), id_, timestamp, subject, payload)
-    return json.dumps(event | {"source": overrides.get("source", "/scenario")}).encode()
+    event["source"] = overrides.get("source", "/scenario")
+    return json.dumps(event).encode()
 
 
 def _default_payload(name: str, data: Mapping[str, Any], seat: object) -> dict[str, Any]:
     """Return defaults for the payload fields that a scenario may omit."""
-    fields = EVENT_TYPES[name].model.model_fields if name in EVENT_TYPES else {}
+    if name not in EVENT_TYPES:
+        return {}
+    fields = EVENT_TYPES[name].model.model_fields
     hand_id = data.get("hand_id", "h1")
     defaults = {
         "hand_id": hand_id,
@@ -292,29 +302,32 @@ def _default_payload(name: str, data: Mapping[str, Any], seat: object) -> dict[s
 def _matches(expected: tuple[Any, ...], actual: Entry) -> bool:
     """Return whether an entry has all the values and attributes that are expected."""
     *actual_values, actual_attributes = actual
-    *values, last = expected
-    attributes = last
-    if not isinstance(last, dict):
-        values, attributes = list(expected), {}
+    values = list(expected)
+    attributes = {}
+    if isinstance(values[-1], dict):
+        attributes = values.pop()
     if actual_attributes.keys() == _DEFAULT_SEAT.keys():  # `states` entries default to seat 1.
         attributes = {**_DEFAULT_SEAT, **attributes}
-    return (
-        actual_values[: len(values)] == values and attributes.items() <= actual_attributes.items()
-    )
+
+    has_values = actual_values[: len(values)] == values
+    return has_values and attributes.items() <= actual_attributes.items()
 
 
 def _compact(actual: Entry) -> Entry:
     """Drop default attributes from an entry and write whole numbers as integers."""
-    *values, attributes = actual
+    *entry, attributes = actual
+    for index, value in enumerate(entry):
+        if isinstance(value, float) and value.is_integer():
+            entry[index] = int(value)
+
     if _DEFAULT_SEAT.items() <= attributes.items():
-        defaults = _DEFAULT_SEAT.keys() | (
-            {"turn_id"} if attributes.get("turn_id") == "h1-1" else set()
-        )
+        defaults = set(_DEFAULT_SEAT)
+        if attributes.get("turn_id") == "h1-1":
+            defaults.add("turn_id")
         attributes = {name: value for name, value in attributes.items() if name not in defaults}
-    values = [
-        int(item) if isinstance(item, float) and item.is_integer() else item for item in values
-    ]
-    return [*values, attributes] if attributes else values
+    if attributes:
+        entry.append(attributes)
+    return entry
 
 
 def _elapsed(timestamp: int) -> float:
@@ -326,14 +339,18 @@ def _collect(outputs: list[Output]) -> dict[str, list[Entry]]:
     entries: dict[str, list[Entry]] = {kind: [] for kind in _KINDS}
     states: dict[tuple[str | None, int | None], Entry] = {}
     for output in outputs:
-        at, seat = _elapsed(output.at), {"seat": output.seat, "table": output.table_id}
+        at = _elapsed(output.at)
+        seat = {"seat": output.seat, "table": output.table_id}
         if isinstance(output, DecisionMade):
-            card = {"card": output.card} if output.card else {}
-            attributes = {"rule": output.rule.value, **card, "turn_id": output.turn_id, **seat}
-            entries["decisions"].append([at, output.action.value, attributes])
+            attributes = {"rule": output.rule.value}
+            if output.card:
+                attributes["card"] = output.card
+            attributes["turn_id"] = output.turn_id
+            entries["decisions"].append([at, output.action.value, attributes | seat])
         elif isinstance(output, SeatChanged):
             until = None if output.until is None else _elapsed(output.until)
-            key, state = (output.table_id, output.seat), [output.to.value, until]
+            key = (output.table_id, output.seat)
+            state = [output.to.value, until]
             if states.get(key) != state:  # Otherwise only `act_by` has changed.
                 entries["states"].append([at, *state, seat])
             states[key] = state

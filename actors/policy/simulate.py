@@ -33,7 +33,8 @@ def run_outputs(
         shard: The shard that processes the events.
         counts: Updated as the lines are read.
     """
-    now, counts = 0, counts or InputCounts()
+    now = 0
+    counts = counts or InputCounts()
     for line in lines:
         if not line.strip():
             continue
@@ -41,10 +42,13 @@ def run_outputs(
         try:
             event = decode(line.strip())
         except EventRefusedError as error:
-            counts.malformed += error.code is RefusalCode.MALFORMED
+            if error.code is RefusalCode.MALFORMED:
+                counts.malformed += 1
             yield build_refusal_notice(error, now, digest128(line.hex()))
             continue
-        now = max(now, event.timestamp if event.arrival is None else event.arrival)
+
+        arrival = event.timestamp if event.arrival is None else event.arrival
+        now = max(now, arrival)
         yield from shard.fire(now).outputs
         yield from shard.apply(event, now).outputs
     yield from shard.fire(END_OF_TIME).outputs

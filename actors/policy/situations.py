@@ -42,14 +42,19 @@ class PotRange(NamedTuple):
     def __str__(self) -> str:
         if self.lower and self.upper and self.lower[0] == self.upper[0]:
             return f"exactly {pluralize(self.lower[0], 'big blind')}"
-        limits = [
-            (words[bound[1]], bound[0])
-            for bound, words in zip(self, (("at least", "over"), ("under", "at most")), strict=True)
-            if bound
-        ]
-        *first, (comparison, limit) = limits
-        start = "".join(f"{word} {number:.12g} but " for word, number in first)
-        return f"{start}{comparison} {pluralize(limit, 'big blind')}"
+
+        text = ""
+        if self.lower:
+            limit, is_at_most = self.lower
+            comparison = "over" if is_at_most else "at least"
+            if not self.upper:
+                return f"{comparison} {pluralize(limit, 'big blind')}"
+            text = f"{comparison} {limit:.12g} but "
+        if self.upper:
+            limit, is_at_most = self.upper
+            comparison = "at most" if is_at_most else "under"
+            text += f"{comparison} {pluralize(limit, 'big blind')}"
+        return text
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,15 +132,14 @@ class Outcome(NamedTuple):
 
 def basic_situations(policies: Sequence[Policy]) -> Iterator[Situation]:
     """Yield each combination of format, connection, kind of turn, stake and range of pots."""
-    variants = {
-        normalized: name
-        for policy in policies
-        for normalized, name in zip(policy.discard_variants, policy.covers_discards, strict=True)
-    }
+    variants: dict[str, str] = {}
+    for policy in policies:
+        variants.update(zip(policy.discard_variants, policy.covers_discards, strict=True))
+    stakes = ("nothing", "forced", "voluntary")
+    pots = _pot_ranges(policies)
+
     for format_, is_connected in product(("cash", "tournament"), (False, True)):
-        for turn, stake, pot in product(
-            ("bet", "check"), ("nothing", "forced", "voluntary"), _pot_ranges(policies)
-        ):
+        for turn, stake, pot in product(("bet", "check"), stakes, pots):
             if (turn, stake) != ("check", "nothing"):  # To check, a player has matched the blind.
                 yield Situation(format_, is_connected, turn, stake=stake, pot=pot)
         for variant in (*variants.values(), ""):
@@ -145,8 +149,10 @@ def basic_situations(policies: Sequence[Policy]) -> Iterator[Situation]:
 
 
 def _pot_ranges(policies: Sequence[Policy]) -> list[PotRange]:
-    limits = sorted({tier.bound for policy in policies for tier in policy.grace if tier.bound})
-    return [PotRange(*pair) for pair in pairwise([None, *limits, None])]
+    limits: set[tuple[float, bool]] = set()
+    for policy in policies:
+        limits.update(tier.bound for tier in policy.grace if tier.bound)
+    return [PotRange(lower, upper) for lower, upper in pairwise([None, *sorted(limits), None])]
 
 
 def variations(
@@ -174,10 +180,15 @@ def variations(
             yield Variation("side pots", f"main pot {pot}", {"main_pot": pot})
     yield from _disconnects(policies, longest)
     for after in sorted({0, 1, min(waits)}):
-        when = f"{after:g} s after" if after else "just before"
-        text = f"reconnects {when} the turn timer ends"
-        topic = "late return" if after else "early return"
-        yield Variation(topic, text, {"returns_after": after}, seems_connected=not after)
+        yield _reconnect(after)
+
+
+def _reconnect(after: float) -> Variation:
+    fields = {"returns_after": after}
+    if after:
+        return Variation("late return", f"reconnects {after:g} s after the turn timer ends", fields)
+    text = "reconnects just before the turn timer ends"
+    return Variation("early return", text, fields, seems_connected=True)
 
 
 def _turn_lengths(policies: Sequence[Policy]) -> list[int]:
@@ -186,10 +197,11 @@ def _turn_lengths(policies: Sequence[Policy]) -> list[int]:
     factors = [tier.turn_time_factor for tier in tiers if tier.turn_time_factor]
     if not factors and all(policy.grace_starts_at == "turn_end" for policy in policies):
         return []
-    longest = max((tier.seconds or 0 for tier in tiers), default=0) + max(
-        policy.buffer_seconds for policy in policies
-    )
-    longest = min(MAX_TURN_SECONDS, 2 * math.ceil(longest / min(factors, default=1)))
+
+    longest_grace = max((tier.seconds or 0 for tier in tiers), default=0)
+    longest_buffer = max(policy.buffer_seconds for policy in policies)
+    last_crossing = (longest_grace + longest_buffer) / min(factors, default=1)
+    longest = min(MAX_TURN_SECONDS, 2 * math.ceil(last_crossing))
     return [10, 30, 5, *sorted({60, max(60, longest)})]
 
 
@@ -199,14 +211,21 @@ def _disconnects(policies: Sequence[Policy], longest: int) -> Iterator[Variation
         yield Variation("earlier", text, {"disconnects_at": -before, "reported_after": None})
     last_moment = {"disconnects_at": TURN_SECONDS, "turn_seconds": TURN_SECONDS}
     yield Variation("later", "disconnects just as the turn timer ends", last_moment)
-    waits = {wait for item in policies for wait in (item.buffer_if_connected, item.report_wait)}
+
+    waits = {policy.buffer_if_connected for policy in policies}
+    waits |= {policy.report_wait for policy in policies}
     for delay in sorted(wait / SECOND for wait in waits if wait):
         text = f"the disconnect is reported {delay:g} s after the turn timer ends"
         fields = {"reported_after": delay, "returns_after": None}
         yield Variation("report", text, fields, seems_connected=True)
-    protections = [policy.all_in_protection for policy in policies if policy.all_in_protection]
-    for reason in sorted({reason for item in protections for reason in item.not_for_reasons}):
+
+    reasons: set[str] = set()
+    for policy in policies:
+        if policy.all_in_protection:
+            reasons.update(policy.all_in_protection.not_for_reasons)
+    for reason in sorted(reasons):
         yield Variation(reason, f"the disconnect's reason is '{reason}'", {"reason": reason})
+
     failure = {"is_cut_off": True, "reason": None, "reported_after": None, "timeouts": 1}
     yield Variation("failure", "cut off by a failure of the room's servers", failure)
 
@@ -224,13 +243,16 @@ def _histories(
         runs["timeout in a row without reconnecting"] = away
     for (text, fields), count in product(runs.items(), range(2, last + 1)):
         yield Variation(text, f"{_ordinal(count)} {text}", {**fields, "timeouts": count})
+
     budgets = [policy.budget for policy in policies if policy.budget]
     if not budgets or basic.is_connected or not any(waits):
         return
     call = max(policy.buffer_seconds for policy in policies) + 1
     fields = {"first_call_after": call, "in_one_hand": True, "timeouts": 2}
     yield Variation("brief", "after a brief disconnect in the same hand", fields)
-    for hands in sorted({0, *(budget.refill_every_hands or 0 for budget in budgets)}):
+
+    refill_intervals = {budget.refill_every_hands or 0 for budget in budgets}
+    for hands in sorted({0, *refill_intervals}):
         activity = f"playing {pluralize(hands, 'hand')}" if hands else "leaving and rejoining"
         text = f"timeout after {last} timeouts and then {activity}"
         for count in range(1, last + 1):
@@ -240,24 +262,22 @@ def _histories(
 
 def _longest_run(situation: Situation, policies: Sequence[Policy], waits: Sequence[float]) -> int:
     """Return how many timeouts it takes to exceed every limit of the policies."""
-    limits: list[float] = [1, *map(_longest_count, policies)]
-    if not situation.is_connected:
-        limits += [
-            policy.budget.seconds / grace
-            for policy, wait in zip(policies, waits, strict=True)
-            if policy.budget and (grace := wait - policy.buffer_seconds - situation.time_bank) > 0
-        ]
+    limits: list[float] = [1]
+    for policy, wait in zip(policies, waits, strict=True):
+        limits.append(_longest_count(policy))
+        grace = wait - policy.buffer_seconds - situation.time_bank
+        if policy.budget and grace > 0 and not situation.is_connected:
+            limits.append(policy.budget.seconds / grace)
     return min(MAX_TIMEOUTS, math.ceil(max(limits)) + 1)
 
 
 def _longest_count(policy: Policy) -> int:
     """Return the largest number of a player's timeouts that the policy counts."""
-    return max(
-        policy.grace_uses_per_hand or 0,
-        len(policy.consecutive_grace_seconds),
-        policy.all_in_protection.uses if policy.all_in_protection else 0,
-        *(advice.after_decisions or advice.after_hands or 0 for advice in policy.advice),
-    )
+    counts = [policy.grace_uses_per_hand or 0, len(policy.consecutive_grace_seconds)]
+    if policy.all_in_protection:
+        counts.append(policy.all_in_protection.uses)
+    counts += [advice.after_decisions or advice.after_hands or 0 for advice in policy.advice]
+    return max(counts)
 
 
 def _longest_wait(policies: Sequence[Policy], turn_seconds: float) -> int:
@@ -267,8 +287,11 @@ def _longest_wait(policies: Sequence[Policy], turn_seconds: float) -> int:
 
 
 def _ordinal(number: int) -> str:
-    suffixes = {} if number // 10 == 1 else {1: "st", 2: "nd", 3: "rd"}
-    return f"{number}{suffixes.get(number % 10, 'th')}"
+    tens, units = divmod(number, 10)
+    if tens == 1:
+        return f"{number}th"
+    suffix = {1: "st", 2: "nd", 3: "rd"}.get(units, "th")
+    return f"{number}{suffix}"
 
 
 # -- Playing situations
@@ -296,12 +319,17 @@ class Comparison:
         events: list[EventEntry] = []
         end = 0.0
         for index in range(situation.timeouts):
-            turn = situation if index + 1 == situation.timeouts else situation.earlier or situation
+            turn = situation
+            is_last = index + 1 == situation.timeouts
+            if situation.earlier and not is_last:
+                turn = situation.earlier
+
             connected_at = end + 2
             start = connected_at + 1 - min(0, turn.disconnects_at or 0)
             # The margin covers the time for which a failure stops the turn's clock.
             wait = _longest_wait(self.policies, turn.turn_seconds) + 60
             end = start + turn.turn_seconds + turn.time_bank + wait
+
             if index and index == turn.break_after:
                 events += _break_events(turn, connected_at)
             if not index or not turn.stays_away:
@@ -315,13 +343,20 @@ class Comparison:
         A policy that grants grace in more spots also drains the budget in more spots, which costs
         the player in a later turn whose own rules have not changed.
         """
-        last = _longest_run(gain, self.policies, [item.seconds for item in self.outcomes(gain)])
+        waits = [outcome.seconds for outcome in self.outcomes(gain)]
+        last = _longest_run(gain, self.policies, waits)
         for in_one_hand in (False, True):
             run = replace(gain, in_one_hand=in_one_hand)
             # The longest run goes first, because it settles the others.
-            endings = [self.outcomes(replace(run, timeouts=n))[-1][:2] for n in range(last, 0, -1)]
+            endings = []
+            for timeouts in range(last, 0, -1):
+                new = self.outcomes(replace(run, timeouts=timeouts))[-1]
+                endings.append((new.action, new.seconds))
             unchanged = endings.count(endings[-1])
-            for count in (unchanged, unchanged + 1) if unchanged < last else ():
+            if unchanged == last:  # Every turn ends like the first, so no limit is used up.
+                continue
+
+            for count in (unchanged, unchanged + 1):
                 where = " in the same hand" if in_one_hand else ""
                 fields = {"earlier": run, "in_one_hand": in_one_hand, "timeouts": count + 1}
                 words = f"after {pluralize(count, 'earlier timeout')}{where} ({text})"
@@ -331,16 +366,22 @@ class Comparison:
 def _connection_events(
     situation: Situation, index: int, connected_at: float, start: float
 ) -> Iterator[EventEntry]:
-    session, timer_end = {"session_id": f"s{index}"}, start + situation.turn_seconds
+    session = {"session_id": f"s{index}"}
+    timer_end = start + situation.turn_seconds
     yield connected_at, "player.connected", {**session, "sole": True}
     if situation.is_connected:
         return
+
     offset = situation.disconnects_at
-    at = start + (situation.turn_seconds / 2 if offset is None else offset)
+    if offset is None:
+        offset = situation.turn_seconds / 2
+    at = start + offset
     if situation.is_cut_off:
         yield at, "gateway.reset", {"gateway": "/scenario"}
     else:
-        arrives = at if situation.reported_after is None else timer_end + situation.reported_after
+        arrives = at
+        if situation.reported_after is not None:
+            arrives = timer_end + situation.reported_after
         yield at, "player.disconnected", {**session, "reason": situation.reason, "arrives": arrives}
     if situation.returns_after is not None:
         yield timer_end + situation.returns_after, "player.connected", {"session_id": f"r{index}"}
@@ -355,7 +396,8 @@ def _turn_events(
     # A player who faces a bet has another turn in the hand only after a call of their own.
     by = "player" if situation.in_one_hand and situation.turn == "bet" else "decision"
     if situation.first_call_after is not None and not index:
-        by, end = "player", start + situation.turn_seconds + situation.first_call_after
+        by = "player"
+        end = start + situation.turn_seconds + situation.first_call_after
     yield end, "turn.acted", {**turn, "by": by}
     if not situation.in_one_hand:
         yield end, "hand.ended", hand
@@ -369,7 +411,8 @@ def _turn_fields(situation: Situation) -> dict[str, Any]:
     fields["time_bank_seconds"] = situation.time_bank
     if situation.pot is None:
         return {**fields, "kind": situation.turn}
-    total, main = situation.pot.example, (situation.main_pot or situation.pot).example
+    total = situation.pot.example
+    main = (situation.main_pot or situation.pot).example
     contributed = 0 if situation.stake == "nothing" else min(BIG_BLIND, total)
     return fields | {
         "big_blind": BIG_BLIND,
@@ -395,9 +438,11 @@ def _play(events: Sequence[EventEntry], policy: Policy) -> list[Outcome]:
         for at, name, data in events
         if name == "turn.started"
     }
+
     endings: dict[str, DecisionMade | TurnUncovered] = {}
     advice: list[SeatAdvice] = []
-    for result in run_events(Scenario.model_construct(name="", events=tuple(events)), shard):
+    scenario = Scenario.model_construct(name="", events=tuple(events))
+    for result in run_events(scenario, shard):
         if result.refusal:
             raise result.refusal
         for output in result.outputs:
@@ -405,6 +450,7 @@ def _play(events: Sequence[EventEntry], policy: Policy) -> list[Outcome]:
                 endings[output.turn_id] = output
             elif isinstance(output, SeatAdvice):
                 advice.append(output)
+
     outcomes = []
     for turn_id, timer_end in timer_ends.items():
         ending = endings.get(turn_id)

@@ -117,7 +117,9 @@ class _Validator:
     def _check_assumed(self) -> Iterator[Problem]:
         """Yield entries of `assumed` that name a key that the file does not set."""
         names = self._keys.get("assumed")
-        for index, name in enumerate(names if isinstance(names, list) else []):
+        if not isinstance(names, list):
+            return
+        for index, name in enumerate(names):
             path = ("assumed", index)
             if isinstance(name, str) and path not in self._invalid and not is_set(name, self._keys):
                 reason = f"{name} is not set, and omitted keys are always assumed; remove the entry"
@@ -146,10 +148,11 @@ def _describe_error(error: Mapping[str, Any], path: KeyPath) -> str:
     allowed = describe_values(find_schema(path))
     match error["type"]:
         case "extra_forbidden":
-            keys = [*find_schema(path[:-1]).get("properties", {})]
+            keys = list(find_schema(path[:-1]).get("properties", {}))
             similar = get_close_matches(str(path[-1]), keys, 1)
-            hint = f"did you mean {similar[0]}?" if similar else f"valid keys: {', '.join(keys)}"
-            return f"unknown key; {hint}"
+            if similar:
+                return f"unknown key; did you mean {similar[0]}?"
+            return f"unknown key; valid keys: {', '.join(keys)}"
         case "missing":
             hint = "; use [] for no grace period" if path == ("grace",) else ""
             return f"is required and must be {allowed}{hint}"
@@ -170,5 +173,10 @@ def _milliseconds_hint(value: object, path: KeyPath) -> str:
 
 def _format_path(path: KeyPath) -> str:
     """Format a path as in `grace[0].seconds`."""
-    parts = (f"[{part}]" if isinstance(part, int) else f".{part}" for part in path)
-    return "".join(parts).removeprefix(".") or "policy"
+    text = ""
+    for part in path:
+        if isinstance(part, int):
+            text += f"[{part}]"
+        else:
+            text += f".{part}"
+    return text.removeprefix(".") or "policy"
