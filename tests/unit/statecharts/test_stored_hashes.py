@@ -75,10 +75,11 @@ def test_new_field_does_not_hide_the_duplicate_of_a_future_event(name: str) -> N
 def test_new_key_does_not_change_a_policys_digest() -> None:
     policy = load_bundled().default
     tier = type(add_field(policy.grace[0]))
-    later: Any = create_model(
+    later = create_model(
         "Policy",
         __base__=type(policy),
         grace=(tuple[tier, ...], ...),  # type: ignore[valid-type]
         added_later=(int, 3),
     )
-    assert later.model_validate(policy.model_dump()).digest == policy.digest
+    upgraded: Any = later.model_validate(policy.model_dump())
+    assert upgraded.digest == policy.digest
