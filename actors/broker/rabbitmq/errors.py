@@ -21,6 +21,8 @@ from actors.broker.transport import (
 
 CONNECTION_ERRORS = (amqp.AMQPError, OSError, RuntimeError)
 
+# RabbitMQ 3.10 leaves out "running".
+_NO_REPLICA = re.compile(r"does not have a (running )?replica")
 _REFUSED = "connection refused; check the host and port, and that the broker is running"
 _CLOSED = "the server closed the connection; check that this is an AMQP port"
 # The TLS alert is lost if the broker resets the connection before the client reads it.
@@ -133,7 +135,7 @@ def translate_connect_error(error: BaseException, url: str) -> ConnectError:
 
 def translate_subscribe_error(error: amqp.ChannelPreconditionFailed, queue: str) -> Exception:
     """Return a `NoReplicaError` if that is the cause. Any other error ends the connection."""
-    if "does not have a running replica" in describe(error):
+    if _NO_REPLICA.search(describe(error)):
         return NoReplicaError(queue)
     return error
 

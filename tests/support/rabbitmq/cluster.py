@@ -32,6 +32,11 @@ class Cluster:
 
     nodes: Sequence[Node]
 
+    @property
+    def survives_partial_partitions(self) -> bool:
+        """Before Khepri, `pause_minority` stops both ends of a broken link until it is back."""
+        return self.nodes[0].installation.version >= (4, 2)
+
     def leader(self, queue: str) -> Node:
         """Return the leader of a quorum queue in the default virtual host."""
         name = self.nodes[0].eval(
@@ -47,9 +52,10 @@ class Cluster:
         names = ", ".join(f"'{other.name}'" for other in majority)
         # With mismatched cookies, neither side can reconnect. Real links do not fail at the same
         # instant, and in the gap the stream coordinator forgets a healthy node's channels.
+        gap = "timer:sleep(150)" if self.survives_partial_partitions else "no_gap"
         node.eval(
             f"[erlang:set_cookie(Other, isolated) || Other <- [{names}]],"
-            f" [{{erlang:disconnect_node(Other), timer:sleep(150)}} || Other <- [{names}]]"
+            f" [{{erlang:disconnect_node(Other), {gap}}} || Other <- [{names}]]"
         )
         _wait_for_members(majority)
 

@@ -97,7 +97,8 @@ async def test_forgotten_channel_is_replaced(broker: Broker, name: str) -> None:
         await asyncio.to_thread(stream.forget_channels)
         await asyncio.to_thread(stream.restart)
         await expect_service(broker.url)
-        assert len(reconnects(worker)) == 1
+        if broker.node.installation.version >= (4, 0):  # On 3.10, the channel recovers by itself.
+            assert len(reconnects(worker)) == 1
 
 
 async def test_elections_alarms_and_silent_leaders_cause_no_reconnect(broker: Broker) -> None:
@@ -116,6 +117,8 @@ async def test_elections_alarms_and_silent_leaders_cause_no_reconnect(broker: Br
 
 
 async def test_brief_disconnect_and_later_a_clean_stop(cluster: Cluster) -> None:
+    if not cluster.survives_partial_partitions:
+        pytest.skip("the disconnect restarts both nodes, so no channel outlives it")
     leader, other, _ = cluster.nodes
     async with running_worker([leader.url]) as first:  # Its node leads what it declares.
         await first.stop()
