@@ -13,10 +13,12 @@ from actors.admin import topology
 from actors.admin.dead_letters import get_remedy
 from actors.admin.findings import CheckContext, Finding, Level
 from actors.audit.ending import find_ending
+from actors.audit.entries import find_last_presence
 from actors.audit.facts import Event, has_no_session
 from actors.broker.streams import StreamMissingError
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Connection
+from actors.contract.audit import TurnData
 from actors.shard.gateways import GatewayStatus, find_without_heartbeats
 from actors.shard.shard import ENGINE_TIMEOUT
 from actors.timeline import late_reports, timeline
@@ -170,7 +172,7 @@ class Traffic:
         if turn := seat.turn:
             self.policies[turn.policy.digest] = turn.policy
 
-    def _add_turn(self, seat: str, data: Event) -> None:
+    def _add_turn(self, seat: str, data: TurnData) -> None:
         entries, policy = data["entries"], data["policy"]
         events = [entry for entry in entries if entry["kind"] == "event"]
         start = next((event for event in events if event["type"] == Trigger.TURN_STARTED), None)
@@ -181,7 +183,7 @@ class Traffic:
         if ending.by is None or ending.uncovered:
             return  # The turn is written again when it closes, or the service did not time it.
         for event in events:
-            if event["type"]:  # An undecodable message has no type or time.
+            if event["type"] and event["time"]:  # An undecodable message has no type or time.
                 sent, arrival = from_rfc3339(event["time"]), from_rfc3339(event["arrival"])
                 self._add_event(event["type"], event["source"], sent, arrival)
         if has_no_session(data):
@@ -189,7 +191,7 @@ class Traffic:
         arrivals = [from_rfc3339(event["arrival"]) for event in events]
         if arrivals and self.is_disrupted(min(arrivals), max(arrivals)):
             return
-        presence = [entry["presence"] for entry in entries if "presence" in entry][-1]
+        presence = find_last_presence(entries)
         if ending.by == "player" and presence == Presence.DISCONNECTED:
             self.acted_while_disconnected.append(seat)
         # An engine holds a decision that missed these events, and the player may act meanwhile.

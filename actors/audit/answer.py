@@ -1,41 +1,128 @@
 """Explain in plain English how a turn ended.
 
-Queue order decides whether an event was in time. An event's arrival is when the worker took it from
-the queue. Where the event's timestamp differs, both are given, because most complaints concern
-that gap. Totals come from a record's `facts`, because a long timeline omits entries.
+An answer is a list of sentences, and depends only on the turn's audit record. `explain_sentences`
+puts them in order. Each section of this module answers one question:
+
+1. What happened at the table?
+2. Whose timer applied?
+3. Was the player connected?
+4. What was reported too late?
+5. How much time did the player get?
+6. Did the engine apply the decision?
+
+A `_describe_*` function yields no sentence if its subject did not arise. Every sentence must be
+true at the table, which `tests/property/test_explanations.py` checks. So keep to these rules:
+
+- The service only decides, and the engine acts. The service's deadlines and rule explain a turn
+  only if the table waited for them (`Ending.awaited_decision`).
+- Queue order decides whether an event was in time. An event's arrival is when the worker took it
+  from the queue. Where its timestamp differs, give both: most complaints concern that gap.
+- Take totals from the record's `facts`, because a long timeline omits entries.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Any
 
 from actors.audit.connection import UNOBSERVED, find_late_change, find_late_disconnect, find_periods
-from actors.audit.ending import NOTABLE_DELAY, Ending, Entry, How, find_ending
+from actors.audit.ending import NOTABLE_DELAY, Ending, How, find_ending
+from actors.audit.entries import list_deadlines, publisher_time, select_events, select_transitions
 from actors.audit.facts import (
     count_extra_ms,
+    elapsed,
     find_earlier_disconnect,
     find_start,
+    get_facts,
     has_no_session,
     is_outdated,
     was_paused,
 )
-from actors.timeline.late_reports import DISCONNECT, TOO_LATE
+from actors.contract.audit import (
+    CutOffEntry,
+    DecisionEntry,
+    Entry,
+    EventEntry,
+    LateDisconnectEntry,
+    LateReconnectEntry,
+    OutageEntry,
+    Session,
+    TransitionEntry,
+    TurnData,
+)
+from actors.timeline.late_reports import TOO_LATE
 from actors.timeline.shadow import ComparisonResult
 from actors.timeline.timeline import LOST, REFUSED, session_digest
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day
 from statecharts.base.states import GRACE_STATES, Impairment, State, Trigger
-from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
+from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.model.presence import Presence
 from statecharts.policies.rules import Action, Rule, is_name_of
 
-TurnData = Mapping[str, Any]
-"""The `data` of a turn's audit record."""
 
-_NOTABLE_EVENT_DELAY = 10 * MILLISECOND
-_SKEW_TOLERANCE = 100 * MILLISECOND
+def explain_outcome(data: TurnData) -> str:
+    """Return the result of `explain_sentences` as one paragraph."""
+    return " ".join(explain_sentences(data))
+
+
+def explain_sentences(data: TurnData) -> list[str]:
+    """Explain the outcome of a turn.
+
+    Args:
+        data: The `data` of the turn's audit record.
+
+    Returns:
+        Sentences that are safe to print. The first states what happened at the table, which is
+        not the service's decision if the engine closed the turn in another way.
+    """
+    ending = find_ending(data["entries"])
+    decision = ending.awaited_decision
+
+    headline, *ending_details = _describe_ending(data, ending)
+    sentences = [headline]
+    sentences += _describe_reused_ids(data)
+    sentences += ending_details
+
+    if ending.is_engine_timed:
+        sentences += _explain_engine_timed(data, ending)
+    else:
+        sentences += _explain_service_timed(data, ending)
+
+    sentences += _describe_outages(data, ending)
+    sentences += _describe_totals(data, ending)
+    if decision:
+        sentences += _describe_delivery(data, decision, ending)
+    if ending.decision or ending.how in {How.ENGINE, How.FALLBACK}:
+        sentences += _describe_unobserved(data)
+    return [escape_unprintable(sentence) for sentence in sentences]
+
+
+def _explain_engine_timed(data: TurnData, ending: Ending) -> Iterator[str]:
+    """Explain a turn that the engine timed, without the deadlines that it did not use."""
+    yield from _describe_engine_timer(ending)
+    yield from _describe_presence_at_closing(data, ending)
+    yield from _describe_unreported_card(ending)
+    yield from _describe_comparison(data)
+
+
+def _explain_service_timed(data: TurnData, ending: Ending) -> Iterator[str]:
+    """Explain a turn in which the policy's deadlines applied."""
+    late_disconnect = list(_describe_late_disconnects(data))
+    if decision := ending.awaited_decision:
+        if late_disconnect:  # It corrects the presence on which the decision was based.
+            yield from late_disconnect
+        else:
+            yield from _describe_presence_at_deadline(data, decision)
+        yield from _describe_late_change(data, decision, has_late_disconnect=bool(late_disconnect))
+        yield from _describe_wait(data, decision)
+    elif ending.decision is None:
+        yield from _describe_backlog(data, ending)
+        yield from late_disconnect
+    yield from _describe_postponements(data, ending)
+
+
+# -- 1. What happened at the table?
 
 _HEADLINES: Mapping[str, str] = {
     Action.FOLD: "Folded",
@@ -75,96 +162,21 @@ _ORIGINS = {
 }
 _FATES = {How.OTHER_ACTION: "", How.NO_ACTION: ", and no engine confirmed it"}
 _GRACE_RULES = (Rule.GRACE_EXPIRED, Rule.CHECK_AFTER_GRACE)
-_MINIMUM_TIME = ":minimum-time"
-"""The end of the ids of the transitions that grant the minimum time after a reconnect."""
-_LATE_CHANGES: Mapping[str, str] = {
-    Trigger.PLAYER_CONNECTED: "A reconnect",
-    Trigger.GATEWAY_HEARTBEAT: "The gateway's recovery",
-}
-_MISSED_EVENTS: Mapping[str, str] = {
-    Trigger.TURN_EXTENDED: "an extension",
-    Trigger.TABLE_PAUSED: "a pause",
-}
-_IMPAIRMENTS: Mapping[str, str] = {
-    Impairment.GATEWAY_SILENT: "a gateway of the player's stopped sending heartbeats",
-    Impairment.GATEWAY_RESET: "a gateway of the player's was reset or stopped",
-    Impairment.OUTAGE: "the service or its broker was unavailable",
-    Impairment.HANDOVER: "another worker took over the table",
-    Impairment.CLOCK_STEP: "the worker's clock jumped",
-    Impairment.LATE_START: "the turn's start reached the service late",
-    Impairment.BACKLOG: "a pause or resume waited in the service's queue",
-}
-UNCOVERED_REASONS: Mapping[str, str] = {
-    "format": "the policy does not cover this game format",
-    "kind": "the policy does not cover this kind of turn",
-    "variant": "the policy does not cover this poker variant",
-    "failed": "the service had an internal error",
-    "expired": "the table stayed paused for more than a day without events",
-    REFUSED: "the service refused the event that started it",
-    LOST: "the service had lost it, or had never received a valid start",
-}
-NOT_COVERED = ("format", "kind", "variant")
-"""The reasons for leaving a turn to the engine that are no fault."""
 
 
-def explain_outcome(data: TurnData) -> str:
-    """Return the result of `explain_sentences` as one paragraph."""
-    return " ".join(explain_sentences(data))
-
-
-def explain_sentences(data: TurnData) -> list[str]:
-    """Explain the outcome of a turn.
-
-    Args:
-        data: The `data` of the turn's audit record.
-
-    Returns:
-        Sentences that are safe to print. The first states what happened at the table, which is
-        not the service's decision if the engine closed the turn in another way.
-    """
-    entries = data["entries"]
-    ending = find_ending(entries)
-    decision, late = ending.awaited_decision, [*_describe_late_disconnect(entries)]
-    sentences = [*_describe_ending(entries, ending)]
-    if ending.is_engine_timed:
-        sentences += [*_describe_engine_timer(data, ending), *_describe_comparison(data)]
-    else:
-        if decision:
-            sentences += late or _describe_connection(data, decision)
-            sentences += _describe_late_change(data, decision, has_late_disconnect=bool(late))
-            sentences += _describe_wait(data, decision)
-        elif ending.decision is None:
-            sentences += [*_describe_backlog(entries, ending), *late]
-        sentences += _describe_postponements(data, ending)
-    sentences += [*_describe_outages(entries, ending), *_describe_totals(data, ending)]
-    if decision:
-        sentences += _describe_delivery(entries, decision, ending)
-    if ending.decision or ending.how in {How.ENGINE, How.FALLBACK}:
-        sentences += _describe_unobserved(data)
-    others = data.get("same_ids", ())
-    sentences[1:1] = (f"Another turn with the same ids started at {start}." for start in others)
-    return [escape_unprintable(sentence) for sentence in sentences]
-
-
-def _describe_ending(entries: list[Entry], ending: Ending) -> Iterator[str]:
+def _describe_ending(data: TurnData, ending: Ending) -> Iterator[str]:
     """State what happened at the table, and then any decision that it differs from."""
     decision = ending.decision
     if decision is None or (ending.is_shadow and ending.is_before_decision):
         yield _describe_closing(ending)
         return
-    action, rule = decision["action"], decision["rule"]
-    card = f" {decision['card']}" if "card" in decision else ""
+
+    action = decision["action"]
+    card = _format_card(decision)
     deadline = format_time_of_day(decision["deadline"])
-    reason = _REASONS.get(rule, f"rule {rule} applied")
-    if rule in _GRACE_RULES and not _had_grace_period(entries):
-        reason = "the extra time ran out"
+    reason = _format_reason(data, decision)
     if ending.how is How.APPLIED:
-        time = format_time_of_day(ending.at) if ending.is_held else deadline
-        if ending.has_other_card:
-            yield f"{_HEADLINES.get(action, action)} {ending.card} at {time}: time ran out."
-            yield f"The engine chose this card. The decision had named{card or ' none'}."
-        else:
-            yield f"{_HEADLINES.get(action, action)}{card} at {time}: {reason}."
+        yield from _describe_applied(ending, decision, reason)
     elif ending.is_shadow:
         yield _describe_closing(ending)
         yield f"The policy would have decided ({action}{card}) at {deadline} because {reason}."
@@ -180,9 +192,21 @@ def _describe_ending(entries: list[Entry], ending: Ending) -> Iterator[str]:
         yield f"The decision ({action}{card}) was made at {deadline} because {reason}{fate}."
 
 
+def _describe_applied(ending: Ending, decision: DecisionEntry, reason: str) -> Iterator[str]:
+    headline = _HEADLINES.get(decision["action"], decision["action"])
+    card = _format_card(decision)
+    time = format_time_of_day(ending.at if ending.is_held else decision["deadline"])
+    if ending.has_other_card:
+        yield f"{headline} {ending.card} at {time}: time ran out."
+        yield f"The engine chose this card. The decision had named{card or ' none'}."
+    else:
+        yield f"{headline}{card} at {time}: {reason}."
+
+
 def _describe_closing(ending: Ending) -> str:
     """State how a turn ended, unless that was by the decision."""
-    time, action = format_time_of_day(ending.at), format_applied(ending)
+    time = format_time_of_day(ending.at)
+    action = format_applied(ending)
     match ending.how:
         case How.UNCOVERED:
             return _describe_uncovered(ending)
@@ -195,18 +219,62 @@ def _describe_closing(ending: Ending) -> str:
             return f"The player acted in time{action} at {time}, so no decision was needed."
         case How.OTHER_ACTION if ending.decision is None:
             return f"The engine reported applying a decision{action} at {time}, but none was made."
-    is_routine = ending.how is How.FALLBACK and ending.uncovered in NOT_COVERED
-    origin = "its own timeout" if is_routine else _ORIGINS[ending.how]
+
+    origin = _ORIGINS[ending.how]
+    if ending.how is How.FALLBACK and ending.uncovered in NOT_COVERED:
+        origin = "its own timeout"  # Clients report it as a fallback, but nothing has failed.
     return f"The engine applied {origin}{action} at {time}."
 
 
-def _describe_uncovered(ending: Ending) -> str:
-    reason = UNCOVERED_REASONS.get(ending.uncovered or "", ending.uncovered)
-    return f"The turn was left to the engine: {reason}."
+def _describe_unreported_card(ending: Ending) -> Iterator[str]:
+    is_discard = ending.is_action and is_name_of(ending.action or "", Action.DISCARD)
+    if is_discard and ending.card is None:
+        yield "The engine did not report which card it discarded."
 
 
-def _describe_engine_timer(data: TurnData, ending: Ending) -> Iterator[str]:
-    """Describe a turn that the engine timed, without the deadlines that it did not use."""
+def _describe_reused_ids(data: TurnData) -> Iterator[str]:
+    for start in data.get("same_ids", ()):
+        yield f"Another turn with the same ids started at {start}."
+
+
+def _format_reason(data: TurnData, decision: DecisionEntry) -> str:
+    rule = decision["rule"]
+    if rule in _GRACE_RULES and not _had_grace_period(data):
+        return "the extra time ran out"
+    return _REASONS.get(rule, f"rule {rule} applied")
+
+
+def _format_card(decision: DecisionEntry) -> str:
+    if "card" not in decision:
+        return ""
+    return f" {decision['card']}"
+
+
+def format_applied(ending: Ending) -> str:
+    """Format the action and the card that the engine reported, as a suffix in parentheses."""
+    words = [word for word in (ending.action, ending.card) if word]
+    if not words:
+        return ""
+    return f" ({' '.join(words)})"
+
+
+# -- 2. Whose timer applied?
+
+UNCOVERED_REASONS: Mapping[str, str] = {
+    "format": "the policy does not cover this game format",
+    "kind": "the policy does not cover this kind of turn",
+    "variant": "the policy does not cover this poker variant",
+    "failed": "the service had an internal error",
+    "expired": "the table stayed paused for more than a day without events",
+    REFUSED: "the service refused the event that started it",
+    LOST: "the service had lost it, or had never received a valid start",
+}
+NOT_COVERED = ("format", "kind", "variant")
+"""The reasons for leaving a turn to the engine that are no fault."""
+
+
+def _describe_engine_timer(ending: Ending) -> Iterator[str]:
+    """State why the engine's timer applied, and not the policy's."""
     if ending.how is How.UNCOVERED:
         yield "The engine has not reported how it ended."
     elif ending.uncovered:
@@ -215,18 +283,11 @@ def _describe_engine_timer(data: TurnData, ending: Ending) -> Iterator[str]:
         yield "This was a shadow turn: the engine's own timer applied, and not the policy's."
     elif ending.how is How.FALLBACK:
         yield "No decision had reached the engine, so its own timer applied, and not the policy's."
-    if find_earlier_disconnect(data, ending):
-        is_known = data["facts"]["presence"] == Presence.DISCONNECTED
-        yield _describe_disconnect(data, data["entries"]) if is_known else _describe_silence(data)
-    elif late := find_late_disconnect(data, ending):
-        yield f"The player {describe_late_disconnect({**late, 'missed': 'nothing'})}."
-    if find_earlier_disconnect(data, ending) or find_late_disconnect(data, ending):
-        change = find_late_change(data)
-        if change and change.is_return and not ending.precedes(change.time):
-            yield f"The player was connected again from {format_time_of_day(change.time)}."
-    is_discard = ending.is_action and is_name_of(ending.action or "", Action.DISCARD)
-    if is_discard and ending.card is None:
-        yield "The engine did not report which card it discarded."
+
+
+def _describe_uncovered(ending: Ending) -> str:
+    reason = UNCOVERED_REASONS.get(ending.uncovered or "", ending.uncovered)
+    return f"The turn was left to the engine: {reason}."
 
 
 def _describe_comparison(data: TurnData) -> Iterator[str]:
@@ -235,15 +296,150 @@ def _describe_comparison(data: TurnData) -> Iterator[str]:
     if not comparison or comparison["result"] != ComparisonResult.CUT_OFF:
         return
     yield "The engine's timer cut the player off: the policy would have given them more time."
-    lost, back, deadline = (
-        comparison[name] and format_time_of_day(comparison[name])
-        for name in ("disconnected_at", "returned_at", "deadline")
-    )
-    if back:
-        lead = f"They had disconnected at {lost}, and" if lost else "They"
-        yield f"{lead} came back at {back}, within that time."
+
+    lost = format_time_of_day(comparison["disconnected_at"] or "")
+    back = format_time_of_day(comparison["returned_at"] or "")
+    deadline = format_time_of_day(comparison["deadline"] or "")
+    if lost and back:
+        yield f"They had disconnected at {lost}, and came back at {back}, within that time."
+    elif back:
+        yield f"They came back at {back}, within that time."
     elif lost and deadline:
         yield f"They had disconnected at {lost}, and were not back when it ended at {deadline}."
+
+
+# -- 3. Was the player connected?
+
+_NOTABLE_EVENT_DELAY = 10 * MILLISECOND
+_SKEW_TOLERANCE = 100 * MILLISECOND
+
+
+def _describe_presence_at_deadline(data: TurnData, decision: DecisionEntry) -> Iterator[str]:
+    """Describe the presence on which the service based its decision."""
+    facts = get_facts(data)
+    entries = data["entries"]
+    until_decision = entries[: entries.index(decision) + 1]
+    if facts["presence"] == Presence.CONNECTED:
+        yield from _describe_connected(data, until_decision)
+    else:
+        yield _describe_absence(data, until_decision)
+        if data.get("connected_timeout"):
+            yield "They still counted as connected when the turn ended, so they got no extra time."
+    if facts["disconnects"] > 1:
+        yield f"The service lost contact with the player {facts['disconnects']} times in this turn."
+
+
+def _describe_presence_at_closing(data: TurnData, ending: Ending) -> Iterator[str]:
+    """Describe a disconnect in a turn that the engine timed, and any return before it closed."""
+    if find_earlier_disconnect(data, ending):
+        yield _describe_absence(data, data["entries"])
+    elif late := find_late_disconnect(data, ending):
+        # The engine's timer gives no grace period or protection, so the delay cost nothing.
+        harmless: LateDisconnectEntry = {**late, "missed": "nothing"}
+        yield f"The player {describe_late_disconnect(harmless)}."
+    else:
+        return
+
+    change = find_late_change(data)
+    if change and change.is_return and not ending.precedes(change.time):
+        yield f"The player was connected again from {format_time_of_day(change.time)}."
+
+
+def _describe_connected(data: TurnData, entries: list[Entry]) -> Iterator[str]:
+    """Describe a player who was connected at the decision, given the entries up to it."""
+    last = _find_last_return(entries)
+    if last is None or data["omitted_entries"]:  # The latest return may have been omitted.
+        yield "The player counted as connected at the deadline."
+        if timeout := data.get("connected_timeout"):
+            yield from _describe_other_sessions(data, timeout["sessions"])
+    elif last["type"] == Trigger.GATEWAY_HEARTBEAT:
+        yield f"Gateway {last['source']} resumed its heartbeats at {_format_arrival(last)}."
+    else:
+        yield f"The player reconnected at {_format_arrival(last)}."
+
+
+def _find_last_return(entries: list[Entry]) -> EventEntry | None:
+    """Return the event with which the player last came back, if they had been away."""
+    changes = list(_presence_changes(entries))
+    if changes and changes[-1]["connected"]:
+        return changes[-1]
+
+    # A connect can count as a reconnect although no disconnect was reported. Its effect shows that.
+    connect = None
+    for entry in entries:
+        if entry["kind"] == "event" and entry["transition_id"] == Admission.RECONNECTED.id:
+            connect = entry
+        if entry["kind"] == "transition" and entry["to"] == State.RETURNED:
+            return connect
+        if entry["kind"] == "decision" and entry["rule"] == Rule.ALL_IN_PROTECTED:
+            return connect
+    return None
+
+
+def _presence_changes(entries: list[Entry]) -> Iterator[EventEntry]:
+    """Yield the events that change the player's presence."""
+    presence = None
+    for entry in entries:
+        if entry["kind"] == "transition" and presence is None:
+            presence = entry["presence"]
+        elif entry["kind"] == "event" and entry.get("presence", presence) != presence:
+            presence = entry["presence"]
+            yield entry
+
+
+def _format_arrival(event: EventEntry) -> str:
+    """Format an arrival time, adding the gateway's timestamp if it differs noticeably."""
+    arrival = format_time_of_day(event["arrival"])
+    sent = publisher_time(event)
+    if abs(elapsed(sent, event["arrival"])) < _NOTABLE_EVENT_DELAY:
+        return arrival
+    return f"{arrival} (gateway time {format_time_of_day(sent)})"
+
+
+def _describe_absence(data: TurnData, entries: list[Entry]) -> str:
+    """State since when a player was not connected. `entries` may hold the gateway's report."""
+    facts = get_facts(data)
+    last_contact = facts["disconnected_at"]
+    if last_contact is None:
+        return "The engine reported the player as disconnected when the turn started."
+
+    time = format_time_of_day(last_contact)
+    is_before_turn = elapsed(last_contact, find_start(data)) > 0
+    note = ", before the turn" if is_before_turn else ""
+    if facts["presence"] != Presence.DISCONNECTED:
+        return (
+            f"From the player's gateway, the service read no heartbeats after {time}{note}, so it"
+            " is not known whether they were connected."
+        )
+    if facts["lost_to_gateway"]:
+        return f"The player's gateway failed or stopped at about {time}{note}."
+
+    if report := _find_disconnect_report(entries, last_contact):
+        note = _format_report_delay(report)
+    return f"The player disconnected at {time}{note}."
+
+
+def _find_disconnect_report(entries: list[Entry], last_contact: str) -> EventEntry | None:
+    for event in select_events(entries):
+        is_disconnected = event.get("presence") == Presence.DISCONNECTED
+        if (
+            is_disconnected
+            and event["verdict"] == "applied"
+            and event["effective_time"] == last_contact
+        ):
+            return event
+    return None
+
+
+def _format_report_delay(report: EventEntry) -> str:
+    """Format any notable gap between a report's date and its arrival, as a suffix."""
+    dated = publisher_time(report)
+    if elapsed(report["arrival"], dated) > _SKEW_TOLERANCE:
+        return f" (the gateway's clock was ahead, and showed {format_time_of_day(dated)})"
+    delay = elapsed(report["effective_time"], report["arrival"])
+    if delay >= _NOTABLE_EVENT_DELAY:
+        return f" (reported {format_duration(delay)} later)"
+    return ""
 
 
 def _describe_unobserved(data: TurnData) -> Iterator[str]:
@@ -251,91 +447,65 @@ def _describe_unobserved(data: TurnData) -> Iterator[str]:
     if has_no_session(data):
         yield "No gateway had reported a connection for this player at this seat."
         return
-    for presence, *times in find_periods(data):
-        if presence == UNOBSERVED and elapsed(*times) >= NOTABLE_DELAY:
-            since, until = map(format_time_of_day, times)
-            yield f"It is not known whether the player was connected from {since} to {until}."
+    for period in find_periods(data):
+        if period.presence == UNOBSERVED and elapsed(period.since, period.until) >= NOTABLE_DELAY:
+            interval = format_interval(period.since, period.until)
+            yield f"It is not known whether the player was connected {interval}."
 
 
-def _describe_outages(entries: list[Entry], ending: Ending) -> Iterator[str]:
-    """Describe the outages in a turn, and their new deadlines if those applied at the table."""
-    for entry in (entry for entry in entries if entry["kind"] == "outage"):
-        if ending.is_engine_timed or ending.precedes(entry["at"]):
-            if entry["start"] < min(entry["end"], ending.at or entry["end"]):
-                start, end = (format_time_of_day(entry[name]) for name in ("start", "end"))
-                yield f"A service outage or handover lasted from {start} to {end}."
-        elif entry["until"]:
-            until = format_time_of_day(entry["until"])
-            yield f"The deadline moved to {until}, because {describe_outage(entry)}."
+def _describe_other_sessions(data: TurnData, sessions: list[Session]) -> Iterator[str]:
+    """Name the sessions that kept the player connected after another one closed."""
+    # A repeated connect moves `since`, so prefer the session as it was when the turn started.
+    initial = {item["session"]: item for item in data["sessions"] if item["status"] == "live"}
+    live = [initial.get(item["session"], item) for item in sessions if item["status"] == "live"]
+    closed = [session for session in sessions if session["status"] == "dead"]
+    latest = max(closed, key=lambda session: session["since"], default=None)
+    if latest is None or all(session["since"] > latest["since"] for session in live):
+        return  # No session closed, or the player reconnected afterwards.
+
+    name = session_name(data, latest)
+    time = format_time_of_day(latest["since"])
+    yield f"Session {name} disconnected at {time}, but the player had another session open."
+    for session in live:
+        name = session_name(data, session)
+        time = format_time_of_day(session["since"])
+        yield f"Session {name}, open since {time}, had not been reported closed."
 
 
-def _describe_backlog(entries: list[Entry], ending: Ending) -> Iterator[str]:
-    """Explain why an action counted although the worker took it from the queue late."""
-    timers = [entry["until"] for entry in entries if "until" in entry]
-    deadline = timers[-2] if len(timers) > 1 else None  # the last is that of the closing
-    if ending.how is How.PLAYER and deadline and elapsed(deadline, ending.reported_at) > 0:
-        yield (
-            f"The timer was due at {format_time_of_day(deadline)}, and the action arrived at"
-            f" {format_time_of_day(ending.reported_at)}, ahead of the timeout in the service's"
-            " queue."
-        )
+def session_ids(data: TurnData) -> dict[str, str]:
+    """Map digests to session ids. An id is known only if an event in the turn contains it."""
+    ids = (event["payload"].get("session_id") for event in select_events(data["entries"]))
+    return {session_digest(digest64(id_)): id_ for id_ in ids if id_}
 
 
-def describe_late_disconnect(entry: Entry) -> str:
-    """State when a player disconnected, and how late that was reported."""
-    time = entry["disconnected_at"]
-    delay = f"{elapsed(time, entry['at']) / SECOND:.1f} s"
-    consequence = TOO_LATE[entry["missed"]]
-    change = "became unreachable" if entry["trigger"] == Trigger.GATEWAY_EXPIRED else "disconnected"
-    return f"{change} at {format_time_of_day(time)}, reported {delay} later, {consequence}"
+def session_name(data: TurnData, session: Session) -> str:
+    """Return a session's id or, if that is unknown, `#` and the start of its digest."""
+    digest = session["session"]
+    return session_ids(data).get(digest, f"#{digest[:8]}")
 
 
-def describe_late_reconnect(entry: Entry) -> str:
-    """State when a player reconnected, and how late that was reported."""
-    time = entry["reconnected_at"]
-    delay = f"{elapsed(time, entry['at']) / SECOND:.1f} s"
-    return f"reconnected at {format_time_of_day(time)}, reported {delay} later"
+# -- 4. What was reported too late?
+
+_LATE_CHANGES: Mapping[str | None, str] = {
+    Trigger.PLAYER_CONNECTED: "A reconnect",
+    Trigger.GATEWAY_HEARTBEAT: "The gateway's recovery",
+}
 
 
-def _describe_late_disconnect(entries: list[Entry]) -> Iterator[str]:
-    for entry in entries:
-        if entry["kind"] == DISCONNECT:
+def _describe_late_disconnects(data: TurnData) -> Iterator[str]:
+    for entry in data["entries"]:
+        if entry["kind"] == "late_disconnect":
             yield f"The player {describe_late_disconnect(entry)}."
             yield f"The late disconnect ({entry['trigger']}) came from gateway {entry['gateway']}."
 
 
-def _describe_wait(data: TurnData, decision: Entry) -> Iterator[str]:
-    timeout = data.get("connected_timeout")
-    if timeout and elapsed(timeout["at"], decision["deadline"]) > 0 and not is_outdated(data):
-        # The turn's clock leaves out any pause or outage.
-        wait = (data["facts"]["elapsed_ms"] - data["facts"]["turn_time_ms"]) * MILLISECOND
-        yield (
-            f"The turn ended at {format_time_of_day(timeout['at'])}, and the service waited"
-            f" {format_duration(wait)} for events in transit."
-        )
-
-
-def _describe_connection(data: TurnData, decision: Entry) -> Iterator[str]:
-    """Describe the player's presence at the deadline."""
-    entries, facts, timeout = data["entries"], data["facts"], data.get("connected_timeout")
-    index, presence = entries.index(decision), facts["presence"]
-    if presence == Presence.CONNECTED:
-        yield from _describe_connected(data, entries[: index + 1])
-    else:
-        is_known = presence == Presence.DISCONNECTED
-        yield _describe_disconnect(data, entries[:index]) if is_known else _describe_silence(data)
-        if timeout:
-            yield "They still counted as connected when the turn ended, so they got no extra time."
-    if facts["disconnects"] > 1:
-        yield f"The service lost contact with the player {facts['disconnects']} times in this turn."
-
-
 def _describe_late_change(
-    data: TurnData, decision: Entry, *, has_late_disconnect: bool
+    data: TurnData, decision: DecisionEntry, *, has_late_disconnect: bool
 ) -> Iterator[str]:
     """Describe the change of the player's presence that came too late for the decision."""
-    if (late := find_late_change(data)) is None:
-        if data["facts"]["presence"] == Presence.DISCONNECTED:
+    late = find_late_change(data)
+    if late is None:
+        if get_facts(data)["presence"] == Presence.DISCONNECTED:
             yield "No later reconnect is recorded for this turn."
     elif late.is_return or not has_late_disconnect:
         change = _LATE_CHANGES.get(late.trigger, "A disconnect")
@@ -347,173 +517,167 @@ def _describe_late_change(
             )
 
 
-def _describe_connected(data: TurnData, entries: list[Entry]) -> Iterator[str]:
-    """Describe a player who was connected at the decision, given the entries up to it."""
-    changes = [*_presence_changes(entries)]
-    last = changes[-1] if changes and changes[-1]["connected"] else _find_reconnect(entries)
-    if last is None or data["omitted_entries"]:  # the latest may have been omitted
-        yield "The player counted as connected at the deadline."
-        timeout = data.get("connected_timeout")
-        yield from _describe_other_sessions(data, timeout["sessions"] if timeout else [])
-    elif last["type"] == Trigger.GATEWAY_HEARTBEAT:
-        yield f"Gateway {last['source']} resumed its heartbeats at {_format_arrival(last)}."
-    else:
-        yield f"The player reconnected at {_format_arrival(last)}."
+def _describe_backlog(data: TurnData, ending: Ending) -> Iterator[str]:
+    """Explain why an action counted although the worker took it from the queue late."""
+    deadlines = list_deadlines(data["entries"])[:-1]  # The last one is that of the closing.
+    if ending.how is not How.PLAYER or not deadlines:
+        return
+    deadline = deadlines[-1]
+    if deadline and elapsed(deadline, ending.reported_at) > 0:
+        yield (
+            f"The timer was due at {format_time_of_day(deadline)}, and the action arrived at"
+            f" {format_time_of_day(ending.reported_at)}, ahead of the timeout in the service's"
+            " queue."
+        )
 
 
-def _is_reconnect(entry: Entry) -> bool:
-    return bool(entry["kind"] == "event" and entry["transition_id"] == Admission.RECONNECTED.id)
+def describe_late_disconnect(entry: LateDisconnectEntry) -> str:
+    """State when a player disconnected, and how late that was reported."""
+    time = entry["disconnected_at"]
+    delay = f"{elapsed(time, entry['at']) / SECOND:.1f} s"
+    consequence = TOO_LATE[entry["missed"]]
+    change = "became unreachable" if entry["trigger"] == Trigger.GATEWAY_EXPIRED else "disconnected"
+    return f"{change} at {format_time_of_day(time)}, reported {delay} later, {consequence}"
 
 
-def _find_reconnect(entries: list[Entry]) -> Entry | None:
-    """Return the connect that counted as a reconnect, even if no disconnect was reported."""
-    connect = None
-    for entry in entries:
-        if _is_reconnect(entry):
-            connect = entry
-        elif entry.get("to") == State.RETURNED or entry.get("rule") == Rule.ALL_IN_PROTECTED:
-            return connect
-    return None
+def describe_late_reconnect(entry: LateReconnectEntry) -> str:
+    """State when a player reconnected, and how late that was reported."""
+    time = entry["reconnected_at"]
+    delay = f"{elapsed(time, entry['at']) / SECOND:.1f} s"
+    return f"reconnected at {format_time_of_day(time)}, reported {delay} later"
 
 
-def _presence_changes(entries: list[Entry]) -> Iterator[Entry]:
-    """Yield the events that change the player's presence."""
-    presence = None
-    for entry in entries:
-        if entry["kind"] == "transition" and presence is None:
-            presence = entry["presence"]
-        elif entry["kind"] == "event" and entry.get("presence", presence) != presence:
-            presence = entry["presence"]
-            yield entry
+def _format_late_arrival(arrival: str, decision: DecisionEntry) -> str:
+    delay = elapsed(decision["deadline"], arrival)
+    duration = "less than 1 ms" if 0 <= delay < MILLISECOND else format_duration(delay)
+    return f"at {format_time_of_day(arrival)}, {duration} after the deadline"
 
 
-def _describe_silence(data: TurnData) -> str:
-    return (
-        "From the player's gateway, the service read no heartbeats after"
-        f" {_format_disconnect_time(data)}, so it is not known whether they were connected."
-    )
+# -- 5. How much time did the player get?
+
+_MINIMUM_TIME = ":minimum-time"
+"""The end of the ids of the transitions that grant the minimum time after a reconnect."""
+_IMPAIRMENTS: Mapping[str, str] = {
+    Impairment.GATEWAY_SILENT: "a gateway of the player's stopped sending heartbeats",
+    Impairment.GATEWAY_RESET: "a gateway of the player's was reset or stopped",
+    Impairment.OUTAGE: "the service or its broker was unavailable",
+    Impairment.HANDOVER: "another worker took over the table",
+    Impairment.CLOCK_STEP: "the worker's clock jumped",
+    Impairment.LATE_START: "the turn's start reached the service late",
+    Impairment.BACKLOG: "a pause or resume waited in the service's queue",
+}
 
 
-def _describe_disconnect(data: TurnData, entries: list[Entry]) -> str:
-    if (time := data["facts"]["disconnected_at"]) is None:
-        return "The engine reported the player as disconnected when the turn started."
-    if data["facts"]["lost_to_gateway"]:
-        return f"The player's gateway failed or stopped at about {_format_disconnect_time(data)}."
-    reports = (
-        entry
-        for entry in entries
-        if entry.get("presence") == Presence.DISCONNECTED
-        and entry.get("verdict") == "applied"
-        and entry["effective_time"] == time
-    )
-    if (event := next(reports, None)) is None:
-        return f"The player disconnected at {_format_disconnect_time(data)}."
-    note = ""
-    if elapsed(event["arrival"], event["time"]) > _SKEW_TOLERANCE:
-        note = f" (the gateway's clock was ahead, and showed {format_time_of_day(event['time'])})"
-    elif (delay := elapsed(time, event["arrival"])) >= _NOTABLE_EVENT_DELAY:
-        note = f" (reported {format_duration(delay)} later)"
-    return f"The player disconnected at {format_time_of_day(time)}{note}."
-
-
-def _format_disconnect_time(data: TurnData) -> str:
-    time = data["facts"]["disconnected_at"]
-    is_earlier = elapsed(time, find_start(data)) > 0
-    return format_time_of_day(time) + (", before the turn" if is_earlier else "")
-
-
-def _describe_other_sessions(data: TurnData, sessions: list[Entry]) -> Iterator[str]:
-    """Name the sessions that kept the player connected after another one closed."""
-    # A repeated connect moves `since`, so prefer the session as it was when the turn started.
-    initial = {item["session"]: item for item in data["sessions"] if item["status"] == "live"}
-    live = [initial.get(item["session"], item) for item in sessions if item["status"] == "live"]
-    closed = [session for session in sessions if session["status"] == "dead"]
-    latest = max(closed, key=lambda session: session["since"], default=None)
-    if latest is None or all(session["since"] > latest["since"] for session in live):
-        return  # No session closed, or the player reconnected afterwards.
-    name, time = session_name(data, latest), format_time_of_day(latest["since"])
-    yield f"Session {name} disconnected at {time}, but the player had another session open."
-    for session in live:
-        name, time = session_name(data, session), format_time_of_day(session["since"])
-        yield f"Session {name}, open since {time}, had not been reported closed."
-
-
-def session_ids(data: TurnData) -> dict[str, str]:
-    """Map digests to session ids. An id is known only if an event in the turn contains it."""
-    ids = (entry.get("payload", {}).get("session_id") for entry in data["entries"])
-    return {session_digest(digest64(id_)): id_ for id_ in ids if id_}
-
-
-def session_name(data: TurnData, session: Entry) -> str:
-    """Return a session's id or, if that is unknown, `#` and the start of its digest."""
-    return session_ids(data).get(session["session"], f"#{session['session'][:8]}")
+def _describe_wait(data: TurnData, decision: DecisionEntry) -> Iterator[str]:
+    """Explain the gap between the end of a connected player's turn and the decision."""
+    timeout = data.get("connected_timeout")
+    if timeout and elapsed(timeout["at"], decision["deadline"]) > 0 and not is_outdated(data):
+        # The turn's clock leaves out any pause or outage.
+        facts = get_facts(data)
+        wait = (facts["elapsed_ms"] - facts["turn_time_ms"]) * MILLISECOND
+        yield (
+            f"The turn ended at {format_time_of_day(timeout['at'])}, and the service waited"
+            f" {format_duration(wait)} for events in transit."
+        )
 
 
 def _describe_postponements(data: TurnData, ending: Ending) -> Iterator[str]:
-    entries, start = data["entries"], find_start(data)
+    """Describe what moved the deadline, other than a grace period or an outage."""
+    start = find_start(data)
     if start != data["started_at"] and not ending.precedes(data["started_at"]):
         yield (
             f"The turn started at {format_time_of_day(start)}, but was reported so late that its"
             f" clock started at {format_time_of_day(data['started_at'])}."
         )
-    extra = _find_extra_time(entries)
+
+    extra = _find_extra_time(data)
     if extra and extra["transition_id"].endswith(_MINIMUM_TIME) and extra["until"]:
         until = format_time_of_day(extra["until"])
         yield f"A reconnect shortly before the turn ended gave the player until {until} to act."
-    for entry in entries:
+
+    for entry in data["entries"]:
         if entry["kind"] == "cut_off" and not ending.precedes(entry["at"]):
             yield f"The player was cut off, so the turn's clock stopped {describe_stop(entry)}."
-    if was_paused(entries):
+    if was_paused(data["entries"]):
         yield "The table was paused during the turn, which stopped its clock."
 
 
+def _describe_outages(data: TurnData, ending: Ending) -> Iterator[str]:
+    """Describe the outages in a turn, and their new deadlines if those applied at the table."""
+    for entry in data["entries"]:
+        if entry["kind"] != "outage":
+            continue
+        if ending.is_engine_timed or ending.precedes(entry["at"]):
+            is_clock_step = entry["end"] <= entry["start"]
+            began_in_turn = not ending.at or entry["start"] < ending.at
+            if began_in_turn and not is_clock_step:
+                interval = format_interval(entry["start"], entry["end"])
+                yield f"A service outage or handover lasted {interval}."
+        elif entry["until"]:
+            until = format_time_of_day(entry["until"])
+            yield f"The deadline moved to {until}, because {describe_outage(entry)}."
+
+
 def _describe_totals(data: TurnData, ending: Ending) -> Iterator[str]:
-    if (cause := data["facts"] and data["facts"]["impairment"]) and not ending.is_engine_timed:
+    """State whether the player is held responsible for the time that they used."""
+    facts = data["facts"]
+    if facts and facts["impairment"] and not ending.is_engine_timed:
+        cause = facts["impairment"]
         yield f"The operator was at fault: {_IMPAIRMENTS.get(cause, cause)}."
         yield "The turn was impaired, so it got the most time that the policy allows, uncharged."
     if extra := count_extra_ms(data, ending) * MILLISECOND:
         yield f"The report counts {format_duration(extra)} of extra time for this turn."
 
 
-def describe_stop(entry: Entry) -> str:
+def describe_stop(entry: CutOffEntry) -> str:
     """State how long a turn's clock stops for a player who was cut off, and from when."""
     length = format_duration(entry["stop_ms"] * MILLISECOND)
     return f"for {length} from {format_time_of_day(entry['start'])}"
 
 
-def describe_outage(entry: Entry) -> str:
+def describe_outage(entry: OutageEntry) -> str:
     """State what an outage entry did to the turn's clock."""
-    if (length := elapsed(entry["start"], entry["end"])) < 0:
+    length = elapsed(entry["start"], entry["end"])
+    if length < 0:
         return f"the service's clock was set back by {format_duration(-length)}"
-    start, end = (format_time_of_day(entry[name]) for name in ("start", "end"))
-    return f"a service outage or handover stopped the turn's clock from {start} to {end}"
+    interval = format_interval(entry["start"], entry["end"])
+    return f"a service outage or handover stopped the turn's clock {interval}"
 
 
-def _find_extra_time(entries: list[Entry]) -> Entry | None:
+def format_interval(start: str, end: str) -> str:
+    """Format two RFC 3339 timestamps as a period of the day."""
+    return f"from {format_time_of_day(start)} to {format_time_of_day(end)}"
+
+
+def _find_extra_time(data: TurnData) -> TransitionEntry | None:
     """Return the transition that first gave the player extra time, if any."""
-    return next((entry for entry in entries if entry.get("to") in GRACE_STATES), None)
+    transitions = select_transitions(data["entries"])
+    return next((entry for entry in transitions if entry["to"] in GRACE_STATES), None)
 
 
-def _had_grace_period(entries: list[Entry]) -> bool:
+def _had_grace_period(data: TurnData) -> bool:
     """Return whether any extra time was a grace period, not only a minimum time."""
-    extra = _find_extra_time(entries)
+    extra = _find_extra_time(data)
     if extra is None:
         return False
     return not extra["transition_id"].endswith(_MINIMUM_TIME)
 
 
-def _describe_delivery(entries: list[Entry], decision: Entry, ending: Ending) -> Iterator[str]:
+# -- 6. Did the engine apply the decision?
+
+_MISSED_EVENTS: Mapping[str, str] = {
+    Trigger.TURN_EXTENDED: "an extension",
+    Trigger.TABLE_PAUSED: "a pause",
+}
+
+
+def _describe_delivery(data: TurnData, decision: DecisionEntry, ending: Ending) -> Iterator[str]:
     delay = decision["late_ms"] * MILLISECOND
     if delay >= NOTABLE_DELAY:
         yield f"The service issued the decision {format_duration(delay)} late."
     if ending.is_held:
-        wait = format_duration(elapsed(decision["deadline"], ending.at))
-        deadline = format_time_of_day(decision["deadline"])
-        yield f"The service's deadline was {deadline}, and the engine acted {wait} after it."
-        later = {e.get("type") for e in entries[entries.index(decision) :] if e["kind"] == "event"}
-        for trigger, name in _MISSED_EVENTS.items():
-            if trigger in later:
-                yield f"The engine reported {name}, which arrived after the decision."
+        yield from _describe_hold(data, decision, ending)
+
     if ending.how is How.UNCONFIRMED:
         yield "No engine has confirmed that it applied the decision."
     elif ending.how is How.APPLIED:
@@ -521,26 +685,14 @@ def _describe_delivery(entries: list[Entry], decision: Entry, ending: Ending) ->
         yield f"The engine confirmed the decision{format_applied(ending)} at {time}."
 
 
-def format_applied(ending: Ending) -> str:
-    """Format the action and the card that the engine reported, as a suffix in parentheses."""
-    words = " ".join(filter(None, (ending.action, ending.card)))
-    return f" ({words})" if words else ""
+def _describe_hold(data: TurnData, decision: DecisionEntry, ending: Ending) -> Iterator[str]:
+    """State how long the engine held the decision, and any event that gave it reason to."""
+    wait = format_duration(elapsed(decision["deadline"], ending.at))
+    deadline = format_time_of_day(decision["deadline"])
+    yield f"The service's deadline was {deadline}, and the engine acted {wait} after it."
 
-
-def _format_arrival(event: Entry) -> str:
-    """Format an arrival time, adding the gateway's timestamp if it differs noticeably."""
-    arrival = format_time_of_day(event["arrival"])
-    if abs(elapsed(event["time"], event["arrival"])) < _NOTABLE_EVENT_DELAY:
-        return arrival
-    return f"{arrival} (gateway time {format_time_of_day(event['time'])})"
-
-
-def _format_late_arrival(arrival: str, decision: Entry) -> str:
-    delay = elapsed(decision["deadline"], arrival)
-    duration = "less than 1 ms" if 0 <= delay < MILLISECOND else format_duration(delay)
-    return f"at {format_time_of_day(arrival)}, {duration} after the deadline"
-
-
-def elapsed(start: str, end: str) -> int:
-    """Return the microseconds between two RFC 3339 timestamps."""
-    return from_rfc3339(end) - from_rfc3339(start)
+    entries = data["entries"]
+    later_events = select_events(entries[entries.index(decision) :])
+    for trigger, name in _MISSED_EVENTS.items():
+        if any(event["type"] == trigger for event in later_events):
+            yield f"The engine reported {name}, which arrived after the decision."

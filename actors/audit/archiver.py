@@ -31,6 +31,7 @@ from actors.broker.clock import Clock, SystemClock
 from actors.broker.streams import StreamTimeoutError, find_end_offset, read_batches
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Connection, Delivery, StreamPosition, Transport, TransportError
+from actors.contract.audit import GapData, UnreadableRecord
 from actors.timeline import audit_messages
 from statecharts.base.time import SECOND, from_rfc3339, to_datetime, to_rfc3339
 
@@ -346,8 +347,12 @@ class _Decoder:
     def decode(self, batch: list[Delivery], gaps: dict[int, str]) -> Iterator[Record]:
         for delivery in batch:
             if reason := gaps.get(delivery.offset or 0):
-                since, until = to_rfc3339(self.latest or 0), to_rfc3339(self._now)
-                body = {"reason": reason, "since": since, "until": until}
+                body = GapData(
+                    reason=reason,
+                    since=to_rfc3339(self.latest or 0),
+                    until=to_rfc3339(self._now),
+                    offset=delivery.offset,
+                )
                 self._open_gaps.append(self._note(Kind.GAP, delivery, body))
             if delivery.kind == audit_messages.KIND:
                 yield from self._decode_message(delivery)
@@ -356,7 +361,7 @@ class _Decoder:
         try:
             events = audit_messages.decode(delivery.body)
         except ValueError as error:
-            self._note(Kind.UNREADABLE, delivery, {"reason": str(error)}, delivery.body)
+            self._note_unreadable(delivery, str(error), delivery.body)
             return
         for event in events:
             try:
@@ -366,7 +371,7 @@ class _Decoder:
             except MALFORMED as error:
                 reason = f"missing field {error}" if isinstance(error, KeyError) else str(error)
                 content = pydantic_core.to_json(event)
-                self._note(Kind.UNREADABLE, delivery, {"reason": reason[:200]}, content)
+                self._note_unreadable(delivery, reason[:200], content)
             else:
                 if record is not None and record["kind"] == Kind.GAP:  # A worker has lost data.
                     self.notices.append((record, None))
@@ -380,10 +385,17 @@ class _Decoder:
             gap = self._open_gaps.pop()
             gap["time"], gap["body"]["until"] = self.latest, to_rfc3339(self.latest)
 
+    def _note_unreadable(self, delivery: Delivery, reason: str, content: bytes) -> None:
+        body = UnreadableRecord(reason=reason, offset=delivery.offset)
+        self._note(Kind.UNREADABLE, delivery, body, content)
+
     def _note(
-        self, kind: Kind, delivery: Delivery, body: dict[str, Any], content: bytes | None = None
+        self,
+        kind: Kind,
+        delivery: Delivery,
+        body: GapData | UnreadableRecord,
+        content: bytes | None = None,
     ) -> dict[str, Any]:
-        body["offset"] = delivery.offset
         id_ = notice_id(kind, body, content or delivery.body)
         record = {"id": id_, "kind": kind.value, "time": self._now, "body": body}
         self.notices.append((record, content))

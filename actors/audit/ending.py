@@ -5,17 +5,16 @@ The service only decides. The engine acts, and may apply its own timeout or its 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from enum import StrEnum
-from itertools import pairwise
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from actors.audit.entries import find_decision, find_opening, find_uncovered, select_events
+from actors.contract.audit import DecisionEntry, Entry, EventEntry
 from statecharts.admission import Admission
 from statecharts.base.states import Signal, State, Trigger
 from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.policies.rules import is_name_of
-
-Entry = Mapping[str, Any]
 
 ACKNOWLEDGED = ("decision", "player", "engine", "fallback")
 """The values of `Ending.by` for which the engine has reported an action."""
@@ -48,7 +47,7 @@ class Ending(NamedTuple):
     """How a turn ended. Times are RFC 3339, and empty if the turn is not known to have closed."""
 
     how: How
-    decision: Entry | None
+    decision: DecisionEntry | None
     """The service's decision, whether or not it was applied."""
     is_shadow: bool
     by: str | None = None
@@ -81,9 +80,11 @@ class Ending(NamedTuple):
         return self.decision is not None and self.precedes(self.decision["deadline"])
 
     @property
-    def awaited_decision(self) -> Entry | None:
+    def awaited_decision(self) -> DecisionEntry | None:
         """The decision, if the table waited for it. Otherwise its deadline and rule are false."""
-        return None if self.is_engine_timed or self.is_before_decision else self.decision
+        if self.is_engine_timed or self.is_before_decision:
+            return None
+        return self.decision
 
     @property
     def is_held(self) -> bool:
@@ -106,48 +107,47 @@ class Ending(NamedTuple):
         return self.by not in {None, "decision"} and self.at < time
 
 
-def find_opening(entries: Sequence[Entry]) -> Entry | None:
-    """Return the event that started a turn. A timeline that could not be restored has none."""
-    is_start = entries and entries[0].get("type") == Trigger.TURN_STARTED
-    return entries[0] if is_start and "turn_seconds" in entries[0]["payload"] else None
-
-
-def find_decision(entries: Sequence[Entry]) -> Entry | None:
-    """Return the decision entry of a turn's timeline, if it has one."""
-    return next((entry for entry in entries if entry["kind"] == "decision"), None)
-
-
-def find_uncovered(entries: Sequence[Entry]) -> Entry | None:
-    """Return the entry with which the service left a turn to the engine, if it did."""
-    return next((entry for entry in entries if entry["kind"] == "uncovered"), None)
-
-
 def find_ending(entries: Sequence[Entry]) -> Ending:
     """Return how a turn ended, given the entries of its timeline."""
-    decision, opening = find_decision(entries), find_opening(entries)
+    decision = find_decision(entries)
+    opening = find_opening(entries)
     is_shadow = bool(opening and opening["payload"].get("shadow"))
     ending = Ending(How.UNCONFIRMED, decision, is_shadow)
+
+    # The seat forgets a turn that it leaves to the engine, so no transition marks that turn's end.
     if notice := find_uncovered(entries):
         if decision is None:  # Otherwise the service lost the turn only after deciding it.
             ending = ending._replace(how=How.UNCOVERED, uncovered=notice["reason"])
-        events = (entry for entry in entries[entries.index(notice) :] if entry["kind"] == "event")
-        closing = next((event for event in events if event["transition_id"] in _CLOSINGS), None)
-        return _close(ending, closing) if closing else ending
-    for cause, entry in pairwise([{}, *entries]):
+        for event in select_events(entries[entries.index(notice) :]):
+            if event["transition_id"] in _CLOSINGS:
+                return _close(ending, event)
+        return ending
+
+    cause: Entry | None = None
+    for entry in entries:
         if entry["kind"] == "transition" and entry["to"] == State.IDLE:
-            if cause.get("type") == entry["trigger"]:
+            if cause and cause["kind"] == "event" and cause.get("type") == entry["trigger"]:
                 return _close(ending, cause)
-            ending = ending._replace(at=entry["at"], reported_at=entry["at"])
-            return ending._replace(how=How.NO_ACTION, by=entry["trigger"], reason=entry["reason"])
+            return ending._replace(
+                how=How.NO_ACTION,
+                by=entry["trigger"],
+                at=entry["at"],
+                reported_at=entry["at"],
+                reason=entry["reason"],
+            )
+        cause = entry
     return ending
 
 
-def _close(ending: Ending, event: Entry) -> Ending:
+def _close(ending: Ending, event: EventEntry) -> Ending:
     """Add the event that closed a turn."""
     ending = ending._replace(at=event["effective_time"], reported_at=event["arrival"])
     if event["type"] != Trigger.TURN_ACTED:
         return ending._replace(how=How.NO_ACTION, by=event["type"], reason=event["reason"])
-    by, action, decision = event["payload"]["by"], event["payload"].get("action"), ending.decision
+
+    by = event["payload"]["by"]
+    action = event["payload"].get("action")
+    decision = ending.decision
     if by != "decision":
         how = How(by)
     elif decision is None or ending.is_shadow:

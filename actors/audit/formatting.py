@@ -8,25 +8,35 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from actors.audit.answer import (
     UNCOVERED_REASONS,
-    TurnData,
     describe_late_disconnect,
     describe_late_reconnect,
     describe_outage,
     describe_stop,
-    elapsed,
     explain_sentences,
     format_applied,
+    format_interval,
     session_name,
 )
-from actors.audit.ending import Ending, Entry, How, find_ending
-from actors.audit.facts import Decision, Event, find_start, find_time
+from actors.audit.ending import Ending, How, find_ending
+from actors.audit.entries import entry_time, list_deadlines, select_events
+from actors.audit.facts import Decision, Event, elapsed, find_start, find_time
 from actors.audit.reply import write_reply
-from actors.timeline import late_reports
-from actors.timeline.timeline import Payload
+from actors.contract.audit import (
+    AdviceEntry,
+    DecisionEntry,
+    Entry,
+    EventEntry,
+    EventPayload,
+    OutageEntry,
+    Session,
+    TimelineRecord,
+    TransitionEntry,
+    TurnData,
+)
 from statecharts.base.formatting import (
     escape_unprintable,
     format_duration,
@@ -42,6 +52,7 @@ _ROW = "{:<12}  {:>7}  {:<19}  {}"
 _DETAILS_COLUMN = len(_ROW.format("", "", "", ""))
 _LABEL_WIDTH = 9
 _RAW_INDENT = 14
+_ID_FIELDS: Final = ("turn_id", "hand_id", "player_id")
 _STATE_LABELS: Mapping[str, str] = {
     State.ACTING: "Turn timer",
     State.DISCONNECTION_GRACE: "Grace period",
@@ -84,90 +95,107 @@ class _Row(NamedTuple):
     style: str = ""
 
 
-def format_turn(record: Event, *, verbose: bool = False) -> Iterator[Line]:
+def format_turn(record: TimelineRecord, *, verbose: bool = False) -> Iterator[Line]:
     """Yield a turn's outcome, then its ids and rule, then its timeline.
 
     Args:
         record: The turn's audit record.
         verbose: Whether to add the player's sessions, ignored events and each entry's raw fields.
     """
-    headline, *sentences = explain_sentences(record["data"])
-    lines = [
-        Line(headline, "bold"),
-        *(Line(f"- {sentence}", indent=2) for sentence in sentences),
-        Line(""),
-        *(
-            Line(f"{label:<{_LABEL_WIDTH}}{value}", indent=_LABEL_WIDTH)
-            for label, value in _summary_fields(record, verbose=verbose)
-        ),
-        Line(""),
-        *_format_timeline(record, verbose=verbose),
-    ]
+    data = record["data"]
+    headline, *sentences = explain_sentences(data)
+    lines = [Line(headline, "bold")]
+    lines += [Line(f"- {sentence}", indent=2) for sentence in sentences]
+
+    lines.append(Line(""))
+    for label, value in _summary_fields(data, verbose=verbose):
+        lines.append(Line(f"{label:<{_LABEL_WIDTH}}{value}", indent=_LABEL_WIDTH))
+
+    lines.append(Line(""))
+    lines += _format_timeline(data, verbose=verbose)
+    lines += [Line(note, "dim") for note in _timeline_notes(data, verbose=verbose)]
+
     for line in lines:
         yield line._replace(text=escape_unprintable(line.text))
 
 
-def _summary_fields(record: Event, *, verbose: bool) -> Iterator[tuple[str, str]]:
-    data = record["data"]
+def _summary_fields(data: TurnData, *, verbose: bool) -> Iterator[tuple[str, str]]:
     policy = data["policy"]["name"]
     yield "Player", f"{data['player_id']} at table {data['table_id']}, seat {data['seat']}"
     yield "Turn", f"{data['turn_id']} of hand {data['hand_id']}, {find_time(data)[:10]}"
     if digest := data["policy"]["digest"]:  # A turn whose start was refused or lost has none.
-        yield "Policy", f"{policy} (digest {digest})" if verbose else policy
+        if verbose:
+            policy += f" (digest {digest})"
+        yield "Policy", policy
     if decision := find_ending(data["entries"]).awaited_decision:
         yield "Rule", _format_rule(decision)
     if reply := write_reply(data):
         yield "Reply", f'"{reply}"'
     if verbose:
         for session in data["sessions"]:
-            status = _SESSION_STATUSES.get(session["status"], "disconnected")
-            name, since = session_name(data, session), format_time_of_day(session["since"])
-            user = f", reported by user {session['user']}" if "user" in session else ""
-            yield "Session", f"{name}: {status} at the start of the turn, since {since}{user}"
+            name = session_name(data, session)
+            yield "Session", f"{name}: {_format_session(session)}"
             if name.startswith("#"):
                 yield "", "To match this digest to a session id: printf %s ID | b2sum -l 64"
 
 
-def _format_rule(decision: Entry) -> str:
-    rule, clause = decision["rule"], decision["clause"]
+def _format_session(session: Session) -> str:
+    status = _SESSION_STATUSES.get(session["status"], "disconnected")
+    text = f"{status} at the start of the turn, since {format_time_of_day(session['since'])}"
+    if "user" in session:
+        text += f", reported by user {session['user']}"
+    return text
+
+
+def _format_rule(decision: DecisionEntry) -> str:
+    rule = decision["rule"]
+    clause = decision["clause"]
     if decision["basis"] != Basis.PUBLISHED:
         return f"{rule} (an assumption: the published policy does not cover this case)"
-    return f"{rule} ({f'clause {clause} of' if clause else 'stated in'} the published policy)"
+    if clause:
+        return f"{rule} (clause {clause} of the published policy)"
+    return f"{rule} (stated in the published policy)"
 
 
-def _format_timeline(record: Event, *, verbose: bool) -> Iterator[Line]:
-    data = record["data"]
-    entries = data["entries"]
+def _format_timeline(data: TurnData, *, verbose: bool) -> Iterator[Line]:
     start = find_start(data)
     yield Line(_ROW.format("TIME (UTC)", "ELAPSED", "EVENT", "DETAILS"), "bold")
-    for entry in entries:
+    for entry in data["entries"]:
         if not verbose and _is_routine(entry):
             continue
-        if (row := _build_row(entry, data)) is None:
+        row = _build_row(entry, data)
+        if row is None:
             yield Line(f"Unknown entry {entry['kind']!r}. Upgrade seatwarden to read it.", "dim")
             continue
-        time = entry.get("arrival") or entry.get("at") or entry["deadline"]
+
+        time = entry_time(entry)
         offset = f"{elapsed(start, time) / SECOND:.1f} s"
         text = _ROW.format(format_time_of_day(time), offset, row.label, row.details)
         yield Line(text.rstrip(), row.style, _DETAILS_COLUMN)
         if verbose:
             yield from _format_raw_fields(entry)
-    if find_ending(entries).is_engine_timed and any(entry.get("until") for entry in entries):
-        yield Line("These timers are the service's. They did not apply at the table.", "dim")
-    ignored = sum(entry.get("verdict") == "ignored" for entry in entries)
+
+
+def _timeline_notes(data: TurnData, *, verbose: bool) -> Iterator[str]:
+    entries = data["entries"]
+    if find_ending(entries).is_engine_timed and any(list_deadlines(entries)):
+        yield "These timers are the service's. They did not apply at the table."
+    ignored = [event for event in select_events(entries) if event["verdict"] == "ignored"]
     if ignored and not verbose:
-        yield Line(
-            f"{pluralize(ignored, 'ignored event')} hidden. Use --verbose to show all.", "dim"
-        )
+        yield f"{pluralize(len(ignored), 'ignored event')} hidden. Use --verbose to show all."
     if omitted := data["omitted_entries"]:
-        yield Line(f"The timeline was too long to keep in full. Entries dropped: {omitted}.", "dim")
+        yield f"The timeline was too long to keep in full. Entries dropped: {omitted}."
 
 
 def _is_routine(entry: Entry) -> bool:
     """Return whether an entry had no effect, or only repeats the row before it."""
-    if entry.get("to") == State.IDLE:
-        return bool(entry["trigger"] == "turn.acted")
-    return entry.get("to") == State.AUTO_ACTION or entry.get("verdict") == "ignored"
+    if entry["kind"] == "event":
+        return entry["verdict"] == "ignored"
+    if entry["kind"] != "transition":
+        return False
+    if entry["to"] == State.IDLE:
+        return entry["trigger"] == "turn.acted"
+    return entry["to"] == State.AUTO_ACTION
 
 
 def _format_raw_fields(entry: Entry) -> Iterator[Line]:
@@ -185,10 +213,11 @@ def _build_row(entry: Entry, data: TurnData) -> _Row | None:
             row = _event_row(entry, data)
         case "transition":
             label = _STATE_LABELS.get(entry["to"], _humanize(entry["to"]))
-            row = _Row(label, _add_allowances(_format_transition(entry), entry), "cyan")
+            row = _Row(label, _format_transition(entry) + _format_allowances(entry), "cyan")
         case "decision":
             label = "Shadow decision" if find_ending(data["entries"]).is_shadow else "Decision"
-            row = _Row(label, _add_allowances(_format_action(entry), entry), "bold red")
+            action = _format_action(entry["action"], entry.get("card"))
+            row = _Row(label, action + _format_allowances(entry), "bold red")
         case "outage":
             row = _outage_row(entry, data)
         case "cut_off":
@@ -197,22 +226,21 @@ def _build_row(entry: Entry, data: TurnData) -> _Row | None:
             row = _Row("Advice to engine", _format_advice(entry))
         case "uncovered":
             row = _Row("Left to engine", UNCOVERED_REASONS.get(entry["reason"], entry["reason"]))
-        case late_reports.DISCONNECT:
+        case "late_disconnect":
             row = _Row("Late disconnect", describe_late_disconnect(entry), "yellow")
-        case late_reports.RECONNECT:
+        case "late_reconnect":
             row = _Row("Late reconnect", describe_late_reconnect(entry), "yellow")
     return row
 
 
-def _outage_row(entry: Entry, data: TurnData) -> _Row:
+def _outage_row(entry: OutageEntry, data: TurnData) -> _Row:
     if find_ending(data["entries"]).uncovered and entry["until"] is None:  # There was no clock.
-        start, end = (format_time_of_day(entry[name]) for name in ("start", "end"))
-        return _Row("Outage or handover", f"from {start} to {end}", "magenta")
+        return _Row("Outage or handover", format_interval(entry["start"], entry["end"]), "magenta")
     details = f"{describe_outage(entry)}, {_format_new_deadline(entry['until'])}"
     return _Row("Clock adjusted", details, "magenta")
 
 
-def _event_row(entry: Entry, data: TurnData) -> _Row:
+def _event_row(entry: EventEntry, data: TurnData) -> _Row:
     name = entry["type"] or "message"
     label = "Action applied" if name == "turn.acted" else _humanize(name)
     if entry["verdict"] == "refused":
@@ -223,24 +251,28 @@ def _event_row(entry: Entry, data: TurnData) -> _Row:
         return _Row("Ignored", name, "dim")
     if name in _GATEWAY_LABELS:
         return _Row(_GATEWAY_LABELS[name], entry["source"])
-    # Ids are shown only if they belong to another turn, hand or player.
-    payload = entry["payload"]
-    ids = {key: payload[key] for key in ("turn_id", "hand_id", "player_id") if key in payload}
-    other_ids = [
-        f"{key.removesuffix('_id')} {value}" for key, value in ids.items() if value != data[key]
-    ]
-    fields = {key: value for key, value in payload.items() if key not in ids}
-    return _Row(label, ", ".join([*other_ids, *_describe_payload(name, fields)]))
+
+    phrases = list(_describe_other_ids(entry["payload"], data))
+    phrases += _describe_payload(name, entry["payload"])
+    return _Row(label, ", ".join(phrases))
 
 
-def _describe_payload(event_type: str, payload: Payload) -> Iterator[str]:
+def _describe_other_ids(payload: EventPayload, data: TurnData) -> Iterator[str]:
+    """Yield the ids that belong to another turn, hand or player."""
+    for key in _ID_FIELDS:
+        if key in payload and payload[key] != data[key]:
+            yield f"{key.removesuffix('_id')} {payload[key]}"
+
+
+def _describe_payload(event_type: str, payload: EventPayload) -> Iterator[str]:
+    fields = {name: value for name, value in payload.items() if name not in _ID_FIELDS}
     match event_type:
-        case "turn.started" if payload:
+        case "turn.started" if fields:
             yield from _describe_start(payload)
         case "turn.acted":
             yield payload.get("action", "unspecified action")
-            if "card" in payload:
-                yield payload["card"]
+            if card := payload.get("card"):
+                yield card
             yield _ACTION_ORIGINS[payload["by"]]
         case "turn.extended":
             yield f"by {payload['seconds']:g} s"
@@ -253,10 +285,10 @@ def _describe_payload(event_type: str, payload: Payload) -> Iterator[str]:
             if "reason" in payload:
                 yield payload["reason"]
         case _:
-            yield from (f"{name} {value}" for name, value in payload.items())
+            yield from (f"{name} {value}" for name, value in fields.items())
 
 
-def _describe_start(payload: Payload) -> Iterator[str]:
+def _describe_start(payload: EventPayload) -> Iterator[str]:
     yield f"{payload['turn_seconds']:g} s to act"
     if payload.get("time_bank_seconds"):
         yield f"time bank {payload['time_bank_seconds']:g} s"
@@ -273,24 +305,26 @@ def _describe_start(payload: Payload) -> Iterator[str]:
         yield f"{payload['chosen']} selected"
 
 
-def _format_transition(entry: Entry) -> str:
+def _format_transition(entry: TransitionEntry) -> str:
     if entry["to"] in {State.IDLE, State.AUTO_ACTION}:
         return entry["reason"] or ""
-    if (until := entry["until"]) is None:
+    until = entry["until"]
+    if until is None:
         return "paused"
     remaining = format_duration(elapsed(entry["at"], until))
     return f"until {format_time_of_day(until)} ({remaining} left)"
 
 
-def _add_allowances(details: str, entry: Entry) -> str:
+def _format_allowances(entry: TransitionEntry | DecisionEntry) -> str:
+    details = ""
     if "budget_left_ms" in entry:
         details += f", grace budget {format_duration(entry['budget_left_ms'] * MILLISECOND)}"
-    if "protection_left" in entry:
+    if entry["kind"] == "decision" and "protection_left" in entry:
         details += f", {pluralize(entry['protection_left'], 'all-in protection')} left"
     return details
 
 
-def _format_advice(entry: Entry) -> str:
+def _format_advice(entry: AdviceEntry) -> str:
     advice = {"sit_out": "sit the player out", "vacate": "vacate the seat"}
     when = " after this hand" if entry["when"] == "hand_end" else ""
     return (
@@ -303,7 +337,8 @@ def _format_advice(entry: Entry) -> str:
 def format_decision(decision: Decision) -> str:
     """Format a decision and the engine's response on one line."""
     data = decision.event["data"]
-    summary = f"{_format_action(data)} ({data['rule']})  {_format_response(decision.ending)}"
+    action = _format_action(data["action"], data.get("card"))
+    summary = f"{action} ({data['rule']})  {_format_response(decision.ending)}"
     notes = [f"policy {data['policy']['name']}", f"decided {format_lateness(data['late_ms'])}"]
     if decision.late_disconnect is not None:
         notes.append(describe_late_disconnect(decision.late_disconnect))
@@ -312,10 +347,13 @@ def format_decision(decision: Decision) -> str:
 
 def _format_response(ending: Ending) -> str:
     action = format_applied(ending)
-    time, unapplied = format_time_of_day(ending.at), "shadow" if ending.is_shadow else "unapplied"
+    time = format_time_of_day(ending.at)
+    unapplied = "shadow" if ending.is_shadow else "unapplied"
     match ending.how:
+        case How.APPLIED if ending.has_other_card:
+            return f"applied{action} at {time}"
         case How.APPLIED:
-            return f"applied{action if ending.has_other_card else ''} at {time}"
+            return f"applied at {time}"
         case How.OTHER_ACTION:
             return f"answered with an action{action} at {time}"
         case How.PLAYER | How.ENGINE | How.FALLBACK:
@@ -328,8 +366,8 @@ def _format_response(ending: Ending) -> str:
 
 def summarize_decisions(decisions: list[Decision]) -> str:
     """Format the number of decisions, and how many no engine has responded to."""
-    unapplied = sum(decision.is_unapplied for decision in decisions)
-    return f"{pluralize(len(decisions), 'decision')}, {unapplied} unapplied"
+    unapplied = [decision for decision in decisions if decision.is_unapplied]
+    return f"{pluralize(len(decisions), 'decision')}, {len(unapplied)} unapplied"
 
 
 def format_moved_deadline(change: Event) -> str:
@@ -345,7 +383,7 @@ def summarize_moved_deadlines(changes: list[Event]) -> str:
     return f"{pluralize(len(changes), 'deadline')} moved at {pluralize(len(tables), 'table')}"
 
 
-def _format_list_item(time: str, data: Payload, summary: str, *notes: str) -> str:
+def _format_list_item(time: str, data: Event, summary: str, *notes: str) -> str:
     ids = f"turn {data['turn_id']}, hand {data['hand_id']}, player {data['player_id']}"
     return escape_unprintable(
         f"{time[:10]} {format_time_of_day(time)}  {data['table_id']}/{data['seat']}"
@@ -353,13 +391,14 @@ def _format_list_item(time: str, data: Payload, summary: str, *notes: str) -> st
     )
 
 
-def _format_action(decision: Entry) -> str:
-    card = f" {decision['card']}" if decision.get("card") else ""
-    return f"{decision['action']}{card}"
+def _format_action(action: str, card: str | None) -> str:
+    return f"{action} {card}" if card else action
 
 
 def _format_new_deadline(until: str | None) -> str:
-    return f"deadline moved to {format_time_of_day(until)}" if until else "timer paused"
+    if not until:
+        return "timer paused"
+    return f"deadline moved to {format_time_of_day(until)}"
 
 
 def _humanize(name: str) -> str:

@@ -6,7 +6,7 @@ A record that is altered or invalid is left out, and the caller must report `des
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import wraps
 from itertools import permutations
@@ -15,12 +15,13 @@ from typing import Any, Concatenate, NamedTuple, ParamSpec, TypeVar
 import sqlalchemy as sa
 
 from actors.audit.database import skipped_records
-from actors.audit.ending import ACKNOWLEDGED, find_decision, find_ending
+from actors.audit.ending import ACKNOWLEDGED, find_ending
+from actors.audit.entries import find_decision
 from actors.audit.facts import HIDDEN_CARD, HIDDEN_OTHER_CARD, Decision, Event
 from actors.audit.records import MALFORMED, Row, invalid_record, load_records, skip
 from actors.audit.schema import Kind, players, records, state
 from actors.audit.turns import check_explainable, load_turns
-from actors.timeline.late_reports import DISCONNECT
+from actors.contract.audit import Entry, GapData, PolicyRecord, TimelineRecord, TurnData
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339, to_rfc3339
@@ -103,7 +104,7 @@ class Cursor(NamedTuple):
 class Page(NamedTuple):
     """Turn records, newest first, and the cursor for older ones if there are any."""
 
-    turns: list[Event]
+    turns: list[TimelineRecord]
     next: Cursor | None
 
 
@@ -112,7 +113,7 @@ class Coverage(NamedTuple):
 
     since: int | None
     until: int | None
-    gaps: list[Event]
+    gaps: list[GapData]
     """The bodies of the gap records, newest first."""
     unreadable: int
     pruned_before: int | None
@@ -224,23 +225,30 @@ def find_decisions(
         is_settled = _other.c.ended_by.in_(ACKNOWLEDGED) | (_other.c.shadow > 0)
         query = query.where(~sa.exists().where(decided, is_settled))
     stored = _read(db, query.where(*turns.conditions()).limit(limit))
-    loaded, decisions = load_turns(db, {row["turn_key"] for row, _ in stored}), []
+    loaded = load_turns(db, {row["turn_key"] for row, _ in stored})
+
+    decisions = []
     for row, event in stored:
-        timelines = (turn["data"] for turn in loaded[row["turn_key"]].values())
-        own = (t for t in timelines if _has_decision(t, event["data"]))
-        timeline: dict[str, Any] = next(own, {"entries": []})
-        hide_cards(db, timeline)
-        entries = timeline["entries"]
-        late = next((entry for entry in entries if entry["kind"] == DISCONNECT), None)
+        entries: list[Entry] = []
+        if turn := _find_decided_turn(loaded[row["turn_key"]].values(), event["data"]):
+            hide_cards(db, turn)
+            entries = turn["entries"]
         hide_cards(db, event["data"])
+        late = next((entry for entry in entries if entry["kind"] == "late_disconnect"), None)
         decisions.append(Decision(event, find_ending(entries), late))
     return decisions
 
 
-def _has_decision(timeline: Event, decision: Event) -> bool:
-    """Compare the action too, or an appended check would be listed as applied for a real fold."""
-    entry = find_decision(timeline["entries"]) or {}
-    return all(entry.get(name) == decision[name] for name in ("deadline", "action"))
+def _find_decided_turn(timelines: Iterable[TimelineRecord], decision: Event) -> TurnData | None:
+    """Return the turn whose timeline has a published decision."""
+    for timeline in timelines:
+        entry = find_decision(timeline["data"]["entries"])
+        if entry is None:
+            continue
+        # Compare the action too, or an appended check would be listed as applied for a real fold.
+        if entry["deadline"] == decision["deadline"] and entry["action"] == decision["action"]:
+            return timeline["data"]
+    return None
 
 
 def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> list[Event]:
@@ -266,8 +274,10 @@ def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
 
 def policy_text(db: sa.Connection, digest: str) -> str | None:
     """Return the YAML text of the policy with this digest, if the archive has it."""
-    found = _load(db, Kind.POLICY, records.c.id == digest)
-    return str(found[0]["data"]["text"]) if found else None
+    found: list[PolicyRecord] = _load(db, Kind.POLICY, records.c.id == digest)
+    if not found:
+        return None
+    return found[0]["data"]["text"]
 
 
 def coverage(db: sa.Connection) -> Coverage:
@@ -317,17 +327,27 @@ def _assign_ids(turns: TurnFilter) -> Iterator[TurnFilter]:
         yield replace(turns, **ids)
 
 
-def hide_cards(db: sa.Connection, data: dict[str, Any]) -> None:
-    """Replace the cards in a timeline or a decision, unless its hand is known to have ended."""
-    places = [(data, "card")] if "card" in data else []
+def _locate_cards(data: Event) -> Iterator[tuple[Any, str]]:
+    """Yield each object and key that holds a card, even in an entry of an unknown kind."""
+    if "card" in data:
+        yield data, "card"
     for entry in data.get("entries", ()):
         payload = entry.get("payload", {})
-        candidates = (entry, "card"), (payload, "card"), (payload, "chosen")
-        places += [(item, key) for item, key in candidates if key in item]
-        if entry.get("type") == Trigger.CARD_CHOSEN:
-            places.append((payload, "card"))  # Its absence would show that it is not held.
+        if "card" in entry:
+            yield entry, "card"
+        # A choice without a placeholder would show that the player does not hold that card.
+        if "card" in payload or entry.get("type") == Trigger.CARD_CHOSEN:
+            yield payload, "card"
+        if "chosen" in payload:
+            yield payload, "chosen"
+
+
+def hide_cards(db: sa.Connection, data: Event) -> None:
+    """Replace the cards in a timeline or a decision, unless its hand is known to have ended."""
+    places = list(_locate_cards(data))
     if not places:
         return
+
     # An engine may have used the hand's id before.
     since = from_rfc3339(data.get("started_at") or data["deadline"])
     hand = TurnFilter(table=data["table_id"], hand=data["hand_id"], since=since)

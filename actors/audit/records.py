@@ -21,6 +21,7 @@ from actors.audit.chain import Record, decompress, find_players, load_bodies, re
 from actors.audit.database import ArchiveError, skipped_records
 from actors.audit.facts import Event, extract_facts, find_time
 from actors.audit.schema import BOUNDS, Kind, records
+from actors.contract.audit import ComparisonData, PolicyData, PolicyVersion
 from actors.timeline import audit_messages, gaps, hands, late_reports, shadow, timeline
 from statecharts.base.digests import digest128
 from statecharts.base.formatting import escape_unprintable
@@ -249,30 +250,56 @@ def _find_digest(text: str) -> str:
         raise ValueError("the policy is not valid YAML") from error
 
 
-def _own_columns(kind: Kind, data: Event) -> dict[str, Any]:
+def _own_columns(kind: Kind, data: Any) -> dict[str, Any]:  # noqa: ANN401 - its type depends on `kind`
     """Return the columns that only some kinds of record have."""
-    row: dict[str, Any] = {}
-    if kind is Kind.POLICY:
-        # The first text with a digest stands, so a false one would keep out the real one.
-        if _find_digest(data["text"]) != data["digest"]:
-            raise ValueError("the policy's text does not match its digest")
-        row["id"] = data["digest"]
-    if kind is Kind.TURN:
-        row["time"] = from_rfc3339(find_time(data))
-    if kind is Kind.DECISION:
-        row |= {"time": from_rfc3339(data["deadline"]), "late_ms": data["late_ms"]}
-    if kind is Kind.COMPARISON:
-        row |= {"comparison": data["result"], "engine_action": data["engine_action"]}
-        row |= {"returned": int(data["returned"]), "entry_count": data["revision"]}
-        for name in ("disconnected_at", "returned_at"):
-            row[name] = data.get(name) and from_rfc3339(data[name])
-        pot = data["pot_big_blinds"]
-        row |= {"shadow": 1, "wait_ms": data["wait_ms"]}
-        row["pot"] = None if pot is None else round((Decimal(pot) * 100).min(_MAX_POT).max(0))
-    if kind in {Kind.POLICY, Kind.TURN, Kind.DECISION, Kind.COMPARISON}:
-        policy = data.get("policy", data)
-        row |= {"policy": policy["name"], "policy_digest": policy["digest"]}
-    return row
+    match kind:
+        case Kind.POLICY:
+            _check_policy(data)
+            return {"id": data["digest"], **_policy_columns(data)}
+        case Kind.TURN:
+            columns = {"time": from_rfc3339(find_time(data))}
+        case Kind.DECISION:
+            columns = {"time": from_rfc3339(data["deadline"]), "late_ms": data["late_ms"]}
+        case Kind.COMPARISON:
+            columns = _comparison_columns(data)
+        case _:
+            return {}
+    return columns | _policy_columns(data["policy"])
+
+
+def _check_policy(policy: PolicyData) -> None:
+    # The first text with a digest stands, so a false one would keep out the real one.
+    if _find_digest(policy["text"]) != policy["digest"]:
+        raise ValueError("the policy's text does not match its digest")
+
+
+def _policy_columns(policy: PolicyVersion) -> dict[str, Any]:
+    return {"policy": policy["name"], "policy_digest": policy["digest"]}
+
+
+def _comparison_columns(data: ComparisonData) -> dict[str, Any]:
+    return {
+        "comparison": data["result"],
+        "engine_action": data["engine_action"],
+        "returned": int(data["returned"]),
+        "entry_count": data["revision"],
+        "disconnected_at": _parse_time(data.get("disconnected_at")),
+        "returned_at": _parse_time(data.get("returned_at")),
+        "shadow": 1,
+        "wait_ms": data["wait_ms"],
+        "pot": _parse_pot(data["pot_big_blinds"]),
+    }
+
+
+def _parse_time(time: str | None) -> int | None:
+    return None if time is None else from_rfc3339(time)
+
+
+def _parse_pot(big_blinds: str | None) -> int | None:
+    if big_blinds is None:
+        return None
+    hundredths = Decimal(big_blinds) * 100
+    return round(hundredths.min(_MAX_POT).max(0))
 
 
 def _check_value(name: str, value: object) -> None:

@@ -4,18 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from actors.audit.answer import NOT_COVERED, TurnData, describe_stop, elapsed, format_applied
-from actors.audit.connection import find_late_change, find_late_disconnect
-from actors.audit.ending import Ending, Entry, How, find_ending
+from actors.audit.answer import NOT_COVERED, describe_stop, format_applied
+from actors.audit.connection import LateChange, find_late_change, find_late_disconnect
+from actors.audit.ending import Ending, How, find_ending
 from actors.audit.facts import (
     HIDDEN_CARD,
     HIDDEN_OTHER_CARD,
+    elapsed,
     find_earlier_disconnect,
     find_start,
+    get_facts,
     is_outdated,
     was_paused,
 )
-from actors.timeline.late_reports import DISCONNECT, TOO_LATE
+from actors.contract.audit import DecisionEntry, LateDisconnectEntry, TurnData
+from actors.timeline.late_reports import TOO_LATE
 from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND
@@ -48,21 +51,24 @@ def write_reply(data: TurnData) -> str | None:
     Returns:
         Text that is safe to print, or None if the record shows no automatic action.
     """
-    ending, start = find_ending(data["entries"]), find_start(data)
-    decision = ending.awaited_decision
-    if data["facts"] is None or not (outcome := _describe_outcome(data, ending)):
+    if data["facts"] is None:
         return None
-    time = f"{format_time_of_day(start)} UTC on {start[:10]}"
-    has_start = data["entries"][0]["kind"] != "uncovered"  # Otherwise only its end is known.
-    sentences = [
-        f"Your turn in hand {data['hand_id']} {'started' if has_start else 'ended'} at {time}.",
-        # The service's totals lack the time for which the engine held the decision.
-        *(_describe_time(data, decision) if decision and not ending.is_held else ()),
-        *_describe_connection(data, ending),
-        *_describe_return(data, ending),
-        outcome,
-        *(_describe_faults(data) if decision else ()),
-    ]
+    ending = find_ending(data["entries"])
+    outcome = _describe_outcome(data, ending)
+    if not outcome:
+        return None
+
+    decision = ending.awaited_decision
+    sentences = [_describe_turn(data)]
+    # The service's totals lack the time for which the engine held the decision.
+    if decision and not ending.is_held:
+        sentences += _describe_time(data, decision)
+    sentences += _describe_connection(data, ending)
+    sentences += _describe_return(data, ending)
+    sentences.append(outcome)
+
+    if decision:
+        sentences += _describe_faults(data)
     if ending.uncovered in NOT_COVERED:
         sentences.append("Our disconnection rules do not apply to this game or kind of turn.")
     elif ending.how is How.FALLBACK or (ending.uncovered and not ending.is_shadow):
@@ -72,13 +78,24 @@ def write_reply(data: TurnData) -> str | None:
     return escape_unprintable(" ".join(sentences))
 
 
-def _describe_time(data: TurnData, decision: Entry) -> Iterator[str]:
-    facts, deadline = data["facts"], format_time_of_day(decision["deadline"])
+def _describe_turn(data: TurnData) -> str:
+    start = find_start(data)
+    time = f"{format_time_of_day(start)} UTC on {start[:10]}"
+    if data["entries"][0]["kind"] == "uncovered":  # The service knows only the turn's end.
+        return f"Your turn in hand {data['hand_id']} ended at {time}."
+    return f"Your turn in hand {data['hand_id']} started at {time}."
+
+
+def _describe_time(data: TurnData, decision: DecisionEntry) -> Iterator[str]:
     if find_start(data) != data["started_at"]:
         time = format_time_of_day(data["started_at"])
         yield f"Because of a delay on our side, your clock started only at {time}."
+
+    facts = get_facts(data)
+    deadline = format_time_of_day(decision["deadline"])
     allowed = f"You had {format_duration(facts['turn_time_ms'] * MILLISECOND)} to act"
-    if (wait := (facts["elapsed_ms"] - facts["turn_time_ms"]) * MILLISECOND) > 0:
+    wait = (facts["elapsed_ms"] - facts["turn_time_ms"]) * MILLISECOND
+    if wait > 0:
         yield f"{allowed}, and we waited another {format_duration(wait)}, until {deadline}."
     else:
         yield f"{allowed}, and your turn ended at {deadline}."
@@ -87,10 +104,12 @@ def _describe_time(data: TurnData, decision: Entry) -> Iterator[str]:
 
 
 def _describe_connection(data: TurnData, ending: Ending) -> Iterator[str]:
+    late = find_late_disconnect(data, ending)
     if time := find_earlier_disconnect(data, ending):
-        is_silent = data["facts"]["presence"] == Presence.UNKNOWN
-        yield _describe_loss(time, data["facts"]["lost_to_gateway"], is_silent)
-    elif ending.is_engine_timed and (late := find_late_disconnect(data, ending)):
+        facts = get_facts(data)
+        is_silent = facts["presence"] == Presence.UNKNOWN
+        yield _describe_loss(time, facts["lost_to_gateway"], is_silent)
+    elif ending.is_engine_timed and late:
         is_silent = late["trigger"] == Trigger.GATEWAY_EXPIRED
         yield _describe_loss(late["disconnected_at"], late["by_operator"], is_silent)
     elif ending.is_held and is_outdated(data):
@@ -111,18 +130,24 @@ def _describe_loss(time: str, by_operator: bool, is_silent: bool) -> str:
     return f"Your connection ended at {at}."
 
 
-def _find_return(data: TurnData) -> tuple[str, str] | None:
-    """Return when a player reconnected unknown to the decision, and when that was reported."""
+def _find_return(data: TurnData) -> LateChange | None:
+    """Return a reconnect that was unknown to the decision."""
     late = find_late_change(data)
-    return (late.time, late.arrival) if late and late.trigger == Trigger.PLAYER_CONNECTED else None
+    if late and late.trigger == Trigger.PLAYER_CONNECTED:
+        return late
+    return None
 
 
 def _describe_return(data: TurnData, ending: Ending) -> Iterator[str]:
-    if (times := _find_return(data)) is None:
+    reconnect = _find_return(data)
+    if reconnect is None:
         return
-    time, reported = map(format_time_of_day, times)
+
+    time = format_time_of_day(reconnect.time)
     decision = ending.awaited_decision
-    if decision and (lead := elapsed(times[0], decision["deadline"])) >= 0:
+    if decision and reconnect.time <= decision["deadline"]:
+        lead = elapsed(reconnect.time, decision["deadline"])
+        reported = format_time_of_day(reconnect.arrival)
         yield (
             f"You reconnected at {time}, {format_duration(lead)} before the deadline, but because"
             f" of a delay on our side we noticed it only at {reported}."
@@ -133,35 +158,42 @@ def _describe_return(data: TurnData, ending: Ending) -> Iterator[str]:
 
 
 def _visible_card(ending: Ending) -> str | None:
-    return None if ending.card in {HIDDEN_CARD, HIDDEN_OTHER_CARD} else ending.card
+    if ending.card in {HIDDEN_CARD, HIDDEN_OTHER_CARD}:
+        return None
+    return ending.card
 
 
-def _describe_applied(data: TurnData, ending: Ending, decision: Entry) -> str:
-    card, returned = _visible_card(ending), _find_return(data)
+def _describe_applied(data: TurnData, ending: Ending, decision: DecisionEntry) -> str:
     end = ending.at if ending.is_held else decision["deadline"]
+    reconnect = _find_return(data)
+    returned_in_time = reconnect is not None and reconnect.time <= end
+    is_back = get_facts(data)["presence"] == Presence.CONNECTED or returned_in_time
+
     # The rule's sentence would name the wrong card, or claim that contact was lost.
-    is_back = data["facts"]["presence"] == Presence.CONNECTED or (returned and returned[0] <= end)
     if ending.has_other_card or (is_back and decision["rule"] not in _RULES_FOR_ANY_PRESENCE):
+        card = _visible_card(ending)
         outcome = f"{card} was discarded" if card else _OUTCOMES[decision["action"]]
         text = f"When your time ran out, {outcome}."
     else:
         text = explain_to_player(Rule(decision["rule"]), Action(decision["action"]))
-    return f"{text} The game did this at {format_time_of_day(end)}." if ending.is_held else text
+    if ending.is_held:
+        text += f" The game did this at {format_time_of_day(end)}."
+    return text
 
 
 def _describe_outcome(data: TurnData, ending: Ending) -> str | None:
-    decision, time = ending.awaited_decision, format_time_of_day(ending.at)
+    decision = ending.awaited_decision
     if ending.how is How.PLAYER:
         return None
     if ending.how is How.APPLIED and decision and decision["rule"] in RATIONALES:
         return _describe_applied(data, ending, decision)
     if ending.is_action:
         action = format_applied(ending._replace(card=_visible_card(ending)))
+        time = format_time_of_day(ending.at)
         # An engine that omits `by` may have taken the player's own action after the decision.
-        did = (
-            "closed your turn with an action" if ending.how is How.OTHER_ACTION else "acted for you"
-        )
-        return f"The game {did}{action} at {time}."
+        if ending.how is How.OTHER_ACTION:
+            return f"The game closed your turn with an action{action} at {time}."
+        return f"The game acted for you{action} at {time}."
     if decision is None:
         return None
     action = decision["action"].replace("_", " ")
@@ -169,19 +201,29 @@ def _describe_outcome(data: TurnData, ending: Ending) -> str | None:
 
 
 def _describe_faults(data: TurnData) -> Iterator[str]:
-    facts, entries = data["facts"], data["entries"]
-    if any(e["kind"] == "outage" and elapsed(e["start"], e["end"]) > 0 for e in entries):
+    entries = data["entries"]
+    outages = (entry for entry in entries if entry["kind"] == "outage")
+    if any(elapsed(outage["start"], outage["end"]) > 0 for outage in outages):
         yield "An outage on our side stopped your clock, so that time did not count."
-    for entry in (entry for entry in entries if entry["kind"] == "cut_off"):
-        yield f"To give you time to come back, we stopped your clock {describe_stop(entry)}."
-    if facts["impairment"]:
+    for entry in entries:
+        if entry["kind"] == "cut_off":
+            yield f"To give you time to come back, we stopped your clock {describe_stop(entry)}."
+    if get_facts(data)["impairment"]:
         yield (
             "A fault on our side affected this turn, so you got all the time that our rules allow,"
             " and it does not count against you."
         )
-    for late in (entry for entry in entries if entry["kind"] == DISCONNECT):
-        when = "some time after" if late["trigger"] == Trigger.GATEWAY_EXPIRED else "at"
-        time = f"{when} {format_time_of_day(late['disconnected_at'])}"
-        yield f"We had lost contact with you {time}, but noticed it {TOO_LATE[late['missed']]}."
-        if late["missed"] != "nothing" or late["by_operator"]:
-            yield "That was our fault, not yours."
+    for entry in entries:
+        if entry["kind"] == "late_disconnect":
+            yield from _describe_late_disconnect(entry)
+
+
+def _describe_late_disconnect(late: LateDisconnectEntry) -> Iterator[str]:
+    time = format_time_of_day(late["disconnected_at"])
+    too_late = TOO_LATE[late["missed"]]
+    if late["trigger"] == Trigger.GATEWAY_EXPIRED:
+        yield f"We had lost contact with you some time after {time}, but noticed it {too_late}."
+    else:
+        yield f"We had lost contact with you at {time}, but noticed it {too_late}."
+    if late["missed"] != "nothing" or late["by_operator"]:
+        yield "That was our fault, not yours."

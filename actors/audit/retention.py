@@ -16,6 +16,7 @@ from actors.audit import chain
 from actors.audit.database import Archive, ArchiveError
 from actors.audit.records import load_records
 from actors.audit.schema import Kind, players, records, state, unreadable
+from actors.contract.audit import ErasureData, PruneData, Requester
 from actors.timeline.audit_messages import decompress
 
 BATCH_SIZE = 5000
@@ -117,10 +118,9 @@ def erase(archive: Archive, player_id: str, now: int, by: Attribution) -> bool:
             db.execute(unreadable.delete().where(unreadable.c.id == id_))
         if ref or ids:
             db.execute(players.delete().where(players.c.ref == ref))
-            count = sa.select(sa.func.count()).where(records.c.player_ref == ref)
-            affected = {"records": db.scalar(count) if ref else 0, "unreadable": ids}
-            record = _record(db, Kind.ERASURE, now, by, **affected)
-            chain.append(db, [{**record, "player_ref": ref}])
+            affected = _count(db, records.c.player_ref == ref) if ref else 0
+            data = ErasureData(**_requester(db, by), records=affected, unreadable=ids)
+            chain.append(db, [_record(Kind.ERASURE, now, data, player_ref=ref)])
         for table in (players, unreadable):
             _clear_copies(db, table)
     if archive.path:
@@ -148,19 +148,30 @@ def _delete_batch(db: sa.Connection, plan: PrunePlan, now: int, by: Attribution)
     db.execute(records.delete().where(is_deleted))
     chain.append(db, ({**row, "body": body} for row, body in load_records(db, policies)))
     removed = Counter(row.kind for row in rows if row.kind != Kind.POLICY)
-    body = {"removed": removed, "through": rows[-1].seq, "hash": rows[-1].hash.hex()}
-    chain.append(db, [{**_record(db, Kind.PRUNE, now, by, **body), "pruned_before": before}])
+    data = PruneData(
+        **_requester(db, by), removed=removed, through=rows[-1].seq, hash=rows[-1].hash.hex()
+    )
+    chain.append(db, [_record(Kind.PRUNE, now, data, pruned_before=before)])
+
     since = sa.case((state.c.covered_until < before, state.c.covered_until), else_=before)
     db.execute(state.update().where(state.c.covered_since < before).values(covered_since=since))
     return True
 
 
-def _record(
-    db: sa.Connection, kind: Kind, now: int, by: Attribution, **details: object
-) -> chain.Record:
-    login = None if db.dialect.name == "sqlite" else db.scalar(sa.select(sa.func.session_user()))
-    body = {"data": {**by.model_dump(), "login": login, **details}}
-    return {"id": f"{kind}-{uuid.uuid4().hex}", "kind": kind.value, "time": now, "body": body}
+def _count(db: sa.Connection, condition: sa.ColumnElement[bool]) -> int:
+    return db.execute(sa.select(sa.func.count()).where(condition)).scalar_one()
+
+
+def _requester(db: sa.Connection, by: Attribution) -> Requester:
+    login = None
+    if db.dialect.name != "sqlite":
+        login = db.scalar(sa.select(sa.func.session_user()))
+    return Requester(user=by.user, reason=by.reason, login=login)
+
+
+def _record(kind: Kind, now: int, data: PruneData | ErasureData, **columns: object) -> chain.Record:
+    id_ = f"{kind}-{uuid.uuid4().hex}"
+    return {"id": id_, "kind": kind.value, "time": now, "body": {"data": data}, **columns}
 
 
 def _discard_referenced(db: sa.Connection, refs: set[str], *where: sa.ColumnElement[bool]) -> None:

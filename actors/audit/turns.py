@@ -8,29 +8,40 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Sequence
+from typing import Any
 
 import sqlalchemy as sa
 
 from actors.audit import formatting
 from actors.audit.answer import describe_late_disconnect, describe_late_reconnect
 from actors.audit.chain import look_up
-from actors.audit.ending import find_decision, find_ending, find_uncovered
-from actors.audit.facts import Decision, Event
+from actors.audit.ending import find_ending
+from actors.audit.entries import entry_time, find_decision, find_uncovered, select_transitions
+from actors.audit.facts import Decision
 from actors.audit.records import MALFORMED, Row, invalid_record, load_records, skip
 from actors.audit.schema import Kind, records
+from actors.contract.audit import (
+    ComparisonData,
+    ComparisonSummary,
+    Entry,
+    LateRecord,
+    TimelineRecord,
+)
 from actors.timeline import late_reports
 from actors.timeline.timeline import entry_count
 from statecharts.base.states import State
 from statecharts.base.time import from_rfc3339, to_rfc3339
 
-_Stored = tuple[Row, Event]
+_Stored = tuple[Row, Any]
+"""A row and its body, whose type depends on the row's kind."""
 _LATE_KINDS = {Kind.LATE_DISCONNECT, Kind.LATE_RECONNECT}
 _KINDS = {Kind.TURN, Kind.COMPARISON, *_LATE_KINDS}
-_COMPARISON_FIELDS = ("result", "deadline", "disconnected_at", "returned_at")
 _OTHER_COLUMNS = [column for column in records.c if column is not records.c.turn_key]
 
 
-def load_turns(db: sa.Connection, keys: Collection[str]) -> defaultdict[str, dict[int, Event]]:
+def load_turns(
+    db: sa.Connection, keys: Collection[str]
+) -> defaultdict[str, dict[int, TimelineRecord]]:
     """Return the combined timelines of the turns with these values of `turn_key`.
 
     Returns:
@@ -46,67 +57,91 @@ def load_turns(db: sa.Connection, keys: Collection[str]) -> defaultdict[str, dic
     by_key = defaultdict[str, list[_Stored]](list)
     for row, body in load_records(db, rows):
         by_key[row["turn_key"]].append((row, body))
-    turns = defaultdict[str, dict[int, Event]](dict)
+
+    turns = defaultdict[str, dict[int, TimelineRecord]](dict)
     for key, stored in by_key.items():
         try:
             turns[key] = _assemble(stored)
-        except MALFORMED:  # Find the records that are to blame, trusting earlier ones more.
-            accepted: list[_Stored] = []
-            for row, body in stored:
-                try:
-                    turns[key] = _assemble([*accepted, (row, body)])
-                except MALFORMED as error:
-                    skip(db, row, invalid_record(row, error))
-                else:
-                    accepted.append((row, body))
+        except MALFORMED:
+            turns[key] = _assemble_readable(db, stored)
     return turns
 
 
-def check_explainable(kind: str, event: Event) -> None:
+def _assemble_readable(db: sa.Connection, stored: Sequence[_Stored]) -> dict[int, TimelineRecord]:
+    """Add one record at a time, and skip each that cannot be read with the earlier ones."""
+    turns: dict[int, TimelineRecord] = {}
+    accepted: list[_Stored] = []
+    for row, body in stored:
+        try:
+            turns = _assemble([*accepted, (row, body)])
+        except MALFORMED as error:
+            skip(db, row, invalid_record(row, error))
+        else:
+            accepted.append((row, body))
+    return turns
+
+
+def check_explainable(kind: str, body: Any) -> None:  # noqa: ANN401 - its type depends on `kind`
     """Raise one of `MALFORMED` if a record lacks something that readers show."""
     if kind == Kind.TURN:
-        [*formatting.format_turn(event, verbose=True)]
-        for entry in event["data"]["entries"]:  # The console counts transitions by these.
-            if entry["kind"] == "transition" and not (
-                isinstance(entry["transition_id"], str) and isinstance(entry.get("late_ms", 0), int)
-            ):
-                raise TypeError("a transition's id or lateness has the wrong type")
+        _check_timeline(body)
     elif kind == Kind.LATE_DISCONNECT:
-        describe_late_disconnect({**event["data"], "at": event["time"]})
+        describe_late_disconnect(late_reports.disconnect_entry(body))
     elif kind == Kind.LATE_RECONNECT:
-        describe_late_reconnect({**event["data"], "at": event["time"]})
+        describe_late_reconnect(late_reports.reconnect_entry(body))
     elif kind == Kind.DECISION:
-        formatting.format_decision(Decision(event, find_ending([])))
+        formatting.format_decision(Decision(body, find_ending([])))
     elif kind == Kind.MOVED_DEADLINE:
-        formatting.format_moved_deadline(event)
+        formatting.format_moved_deadline(body)
 
 
-def _assemble(stored: Sequence[_Stored]) -> dict[int, Event]:
+def _check_timeline(record: TimelineRecord) -> None:
+    list(formatting.format_turn(record, verbose=True))
+    # The console counts transitions by these fields, which formatting does not need.
+    for entry in select_transitions(record["data"]["entries"]):
+        has_id = isinstance(entry["transition_id"], str)
+        has_lateness = isinstance(entry.get("late_ms", 0), int)
+        if not (has_id and has_lateness):
+            raise TypeError("a transition's id or lateness has the wrong type")
+
+
+def _assemble(stored: Sequence[_Stored]) -> dict[int, TimelineRecord]:
     """Return the turns with one key by their start, or raise one of `MALFORMED`."""
-    timelines, turns = defaultdict[int, list[Event]](list), dict[int, Event]()
-    late = [body for row, body in stored if row["kind"] in _LATE_KINDS]
+    timelines = defaultdict[int, list[TimelineRecord]](list)
+    comparisons = defaultdict[int, list[ComparisonData]](list)
+    late: list[LateRecord] = []
     for row, body in stored:
         if row["kind"] == Kind.TURN:
             timelines[row["started_at"]].append(body)
+        elif row["kind"] == Kind.COMPARISON:
+            comparisons[row["started_at"]].append(body["data"])
+        elif row["kind"] in _LATE_KINDS:
+            late.append(body)
+
+    turns = {}
     for start, bodies in timelines.items():
         turn = late_reports.merge(combine(bodies), late)
-        if others := sorted(timelines.keys() - {start}):
-            turn["data"] = {**turn["data"], "same_ids": [*map(to_rfc3339, others)]}
-        findings = [
-            body["data"]
-            for row, body in stored
-            if (row["kind"], row["started_at"]) == (Kind.COMPARISON, start)
-        ]
-        if findings and find_ending(turn["data"]["entries"]).is_shadow:
-            latest = max(findings, key=lambda finding: finding["revision"])
-            comparison = {name: latest.get(name) for name in _COMPARISON_FIELDS}
-            turn["data"] = {**turn["data"], "comparison": comparison}
-        check_explainable(Kind.TURN, turn)
+        data = turn["data"]
+        if other_starts := sorted(timelines.keys() - {start}):
+            data["same_ids"] = [to_rfc3339(time) for time in other_starts]
+        if comparisons[start] and find_ending(data["entries"]).is_shadow:
+            data["comparison"] = _summarize_latest(comparisons[start])
+        _check_timeline(turn)
         turns[start] = turn
     return turns
 
 
-def combine(timelines: Sequence[Event]) -> Event:
+def _summarize_latest(comparisons: list[ComparisonData]) -> ComparisonSummary:
+    latest = max(comparisons, key=lambda comparison: comparison["revision"])
+    return {
+        "result": latest["result"],
+        "deadline": latest.get("deadline"),
+        "disconnected_at": latest.get("disconnected_at"),
+        "returned_at": latest.get("returned_at"),
+    }
+
+
+def combine(timelines: Sequence[TimelineRecord]) -> TimelineRecord:
     """Return a turn's first timeline, with the ending from a later one if it has none itself.
 
     Args:
@@ -120,9 +155,11 @@ def combine(timelines: Sequence[Event]) -> Event:
     closed = next((item for item in timelines if find_ending(item["data"]["entries"]).by), None)
     if closed is None:
         return first
-    known = set(map(_identify, data["entries"]))
-    following = _after_verdict(closed["data"]["entries"], _time(verdict))
-    entries = [*data["entries"], *(entry for entry in following if _identify(entry) not in known)]
+
+    known = {_identify(entry) for entry in data["entries"]}
+    following = _after_verdict(closed["data"]["entries"], entry_time(verdict))
+    added = [entry for entry in following if _identify(entry) not in known]
+    entries = data["entries"] + added
     if find_ending(entries).by is None:
         return first  # The other record ends the turn before this one's decision.
     # The first record may have kept some of the entries that the later one omits.
@@ -134,30 +171,35 @@ def combine(timelines: Sequence[Event]) -> Event:
     return {**closed, "data": data}
 
 
-def _is_sequel(timeline: Event) -> bool:
+def _is_sequel(timeline: TimelineRecord) -> bool:
     """Return whether a timeline starts after the decision, because it could not be restored."""
     entries = timeline["data"]["entries"]
     sources = {entry["from"] for entry in entries if entry["kind"] == "transition"}
     return sources == {State.AUTO_ACTION} and find_decision(entries) is None
 
 
-def _find_verdict(entries: list[Event]) -> Event | None:
+def _find_verdict(entries: list[Entry]) -> Entry | None:
     """Return the entry with which the service decided a turn or left it to the engine."""
     return find_decision(entries) or find_uncovered(entries)
 
 
-def _after_verdict(entries: list[Event], time: str) -> list[Event]:
+def _after_verdict(entries: list[Entry], time: str) -> list[Entry]:
     """Return the entries after a timeline's verdict or, if it has lost that, after its `time`."""
-    if verdict := _find_verdict(entries):
-        # The notice of a lost turn is new to a first record that has a decision.
-        return entries[entries.index(verdict) + (verdict["kind"] == "decision") :]
-    return [entry for entry in entries if from_rfc3339(_time(entry)) >= from_rfc3339(time)]
+    verdict = _find_verdict(entries)
+    if verdict is None:
+        return [entry for entry in entries if from_rfc3339(entry_time(entry)) >= from_rfc3339(time)]
+    index = entries.index(verdict)
+    if verdict["kind"] == "decision":
+        return entries[index + 1 :]
+    # The notice of a lost turn is new to a first record that has a decision.
+    return entries[index:]
 
 
-def _time(entry: Event) -> str:
-    return str(entry.get("arrival") or entry.get("at") or entry["deadline"])
-
-
-def _identify(entry: Event) -> tuple[object, ...]:
+def _identify(entry: Entry) -> tuple[object, ...]:
     """Return what two copies of an entry share. An upgrade or an erasure may change the rest."""
-    return entry["kind"], _time(entry), entry.get("id"), entry.get("to")
+    identity = (entry["kind"], entry_time(entry))
+    if entry["kind"] == "event":
+        return (*identity, entry.get("id"))
+    if entry["kind"] == "transition":
+        return (*identity, entry["to"])
+    return identity

@@ -22,6 +22,7 @@ from actors.audit.records import (
 from actors.audit.schema import Kind, players, records, state, unreadable
 from actors.audit.turns import check_explainable
 from actors.broker.clock import SystemClock
+from actors.contract.audit import ErasureData, PruneData
 from statecharts.base.time import SECOND, to_rfc3339
 
 Progress = Callable[[int, int], object]
@@ -139,7 +140,7 @@ def find_pruned(db: sa.Connection) -> Head:
     )
     if latest is None:
         return Head(0, chain.GENESIS)
-    data = check_record(_read(db, latest))["data"]
+    data: PruneData = check_record(_read(db, latest))["data"]
     try:
         return Head(data["through"], bytes.fromhex(data["hash"]))
     except ValueError:
@@ -223,8 +224,12 @@ def _check_players(db: sa.Connection) -> None:
 
 def _check_contents(db: sa.Connection) -> None:
     """Check that the table `unreadable` has exactly what its records name and nobody has erased."""
+    erased: set[str] = set()
     with chain.scan(db, records.c.kind == Kind.ERASURE) as rows:
-        erased = {str(id_) for row in rows for id_ in check_record(row)["data"]["unreadable"]}
+        for row in rows:
+            erasure: ErasureData = check_record(row)["data"]
+            erased.update(str(id_) for id_ in erasure["unreadable"])
+
     is_notice = records.c.kind == Kind.UNREADABLE
     with chain.scan(db, is_notice) as rows:
         for row in rows:

@@ -12,13 +12,13 @@ from rich.text import Text
 
 from actors.audit import formatting, queries
 from actors.audit.answer import explain_outcome
-from actors.audit.facts import Event
 from actors.audit.queries import TurnFilter
 from actors.audit.records import MALFORMED
 from actors.audit.reply import write_reply
 from actors.cli.archive import ArchiveOption, read_archive, with_turn_filter
 from actors.cli.common import EXIT_FAILURE, exit_with_error
 from actors.cli.connection import AmqpOption
+from actors.contract.audit import TimelineRecord
 from statecharts.base.formatting import escape_unprintable
 
 T = TypeVar("T")
@@ -100,7 +100,9 @@ def explain(
             )
 
 
-def _find_turns(db: sa.Connection, turns: TurnFilter, limit: int, subject: str) -> list[Event]:
+def _find_turns(
+    db: sa.Connection, turns: TurnFilter, limit: int, subject: str
+) -> list[TimelineRecord]:
     missing = (
         f"no record found for {escape_unprintable(subject)}. Use the ids exactly as the engine sent"
         " them. A turn has no timeline until it is decided or closed"
@@ -141,7 +143,7 @@ def _latest(db: sa.Connection, newest_first: list[T], limit: int, missing: str) 
     return newest_first[:limit][::-1]
 
 
-def _print_policies(db: sa.Connection, found: list[Event], *, as_json: bool) -> None:
+def _print_policies(db: sa.Connection, found: list[TimelineRecord], *, as_json: bool) -> None:
     for digest in dict.fromkeys(record["data"]["policy"]["digest"] for record in found):
         if not digest:
             typer.echo("A turn whose start was refused or lost has no policy.", err=True)
@@ -152,7 +154,7 @@ def _print_policies(db: sa.Connection, found: list[Event], *, as_json: bool) -> 
         typer.echo(json.dumps({"digest": digest, "text": text}) if as_json else "\n".join(lines))
 
 
-def _print_explanations(found: Sequence[Event], *, verbose: bool, as_json: bool) -> None:
+def _print_explanations(found: Sequence[TimelineRecord], *, verbose: bool, as_json: bool) -> None:
     if as_json:
         for record in found:
             answer, reply = explain_outcome(record["data"]), write_reply(record["data"])
@@ -161,7 +163,9 @@ def _print_explanations(found: Sequence[Event], *, verbose: bool, as_json: bool)
         print_turns(found, Console(highlight=False), verbose=verbose)
 
 
-def print_turns(found: Sequence[Event], console: Console, *, verbose: bool = False) -> None:
+def print_turns(
+    found: Sequence[TimelineRecord], console: Console, *, verbose: bool = False
+) -> None:
     """Print timelines, wrapping lines only on a terminal."""
     for number, record in enumerate(found):
         if number:

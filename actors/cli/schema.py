@@ -6,15 +6,17 @@ from typing import Annotated
 import typer
 
 from actors.cli.common import EXIT_FAILURE, exit_with_error
-from actors.contract import files
+from actors.contract import audit, files
 from actors.contract.messages import DEAD_LETTER, NAMES, OUTPUTS
 from statecharts.messages.payloads import full_type
+
+_SCHEMAS = (*NAMES, *audit.RECORDS)
 
 
 def schema(
     type_: Annotated[
         str | None,
-        typer.Argument(metavar="TYPE", help="A message type, such as turn.started."),
+        typer.Argument(metavar="TYPE", help="A message or record type, such as turn.started."),
     ] = None,
     *,
     asyncapi: Annotated[
@@ -27,7 +29,7 @@ def schema(
         bool, typer.Option("--write", help="Regenerate the bundled schema files.")
     ] = False,
 ) -> None:
-    """List the message types, or print the JSON Schema of one.
+    """List the message types and audit records, or print the JSON Schema of one.
 
     Exit status: 0 success, 1 files are out of date (--check), 2 invalid arguments.
     """
@@ -47,22 +49,31 @@ def schema(
 
 
 def _list() -> None:
-    width = max(map(len, NAMES))
-    for name in NAMES:
+    width = max(map(len, _SCHEMAS))
+    for name in _SCHEMAS:
         summary = json.loads(files.read(files.file_name(name)))["description"].partition(". ")[0]
-        direction = "out" if name in OUTPUTS else "" if name == DEAD_LETTER else "in"
-        typer.echo(f"{name:<{width}}  {direction:<3}  {summary.removesuffix('.')}")
+        typer.echo(f"{name:<{width}}  {_category(name):<5}  {summary.removesuffix('.')}")
+
+
+def _category(name: str) -> str:
+    if name in OUTPUTS:
+        return "out"
+    if name in audit.RECORDS:
+        return "audit"
+    if name == DEAD_LETTER:
+        return ""
+    return "in"
 
 
 def _resolve_name(argument: str) -> str:
     """Resolve a short name, CloudEvents type or file name to the short name."""
-    for name in NAMES:
+    for name in _SCHEMAS:
         if argument in (name, f"{name}.v1", full_type(name), files.file_name(name)):
             return name
-    return exit_with_error(f"unknown message type {argument!r}; choose from {', '.join(NAMES)}")
+    return exit_with_error(f"unknown message type {argument!r}; choose from {', '.join(_SCHEMAS)}")
 
 
 def _check() -> None:
     if outdated := ", ".join(files.check()):
         exit_with_error(f"out of date: {outdated}; run `seatwarden schema --write`", EXIT_FAILURE)
-    typer.echo(f"all {len(NAMES)} schemas and the AsyncAPI document are up to date")
+    typer.echo(f"all {len(_SCHEMAS)} schemas and the AsyncAPI document are up to date")

@@ -9,10 +9,10 @@ import sqlalchemy as sa
 
 from actors.audit import queries
 from actors.audit.database import Archive, ArchiveError, start_thread
-from actors.audit.facts import Event
 from actors.audit.records import MALFORMED, describe_skipped
 from actors.audit.schema import Kind, records
 from actors.console.errors import ApiError
+from actors.contract.audit import TurnData
 from statecharts.base.time import SECOND, from_rfc3339
 
 MINUTE = 60 * SECOND
@@ -94,7 +94,7 @@ def read_statistics(db: sa.Connection, now: int) -> Statistics:
     )
 
 
-def transitions_taken(data: Event) -> Iterator[tuple[str, int | None]]:
+def transitions_taken(data: TurnData) -> Iterator[tuple[str, int | None]]:
     """Yield the id of each transition in a timeline, with its lateness in ms if timed."""
     for entry in data["entries"]:
         if entry["kind"] == "transition":

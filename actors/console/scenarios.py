@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, cast
 
 import yaml
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
@@ -10,6 +10,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationErr
 from actors.console.errors import ApiError
 from actors.console.turns import NO_RECORD, describe_record
 from actors.console.views import Json
+from actors.contract.audit import LateRecord, TimelineRecord
 from actors.policy import PolicyError, documents, scenarios
 from actors.policy.scenarios import Scenario
 from actors.shard.shard import Shard
@@ -235,13 +236,19 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
     return run, outputs
 
 
-def _select_record(audit: list[AuditRecord], turn_id: str | None) -> Json | None:
+def _select_record(audit: list[AuditRecord], turn_id: str | None) -> TimelineRecord | None:
     """Return the most complete record of a turn, by default of the one that closed last."""
     timelines = [item for item in audit if isinstance(item, Timeline)]
-    reports = [item.as_json() for item in audit if isinstance(item, LateReport)]
-    turn_id = turn_id or (timelines[-1].turn_id if timelines else None)
-    records = [timeline.as_json() for timeline in timelines if timeline.turn_id == turn_id]
-    return max((merge(record, reports) for record in records), key=entry_count, default=None)
+    if not timelines:
+        return None
+    turn_id = turn_id or timelines[-1].turn_id
+
+    reports = [cast("LateRecord", item.as_json()) for item in audit if isinstance(item, LateReport)]
+    records = [
+        cast("TimelineRecord", item.as_json()) for item in timelines if item.turn_id == turn_id
+    ]
+    merged = [merge(record, reports) for record in records]
+    return max(merged, key=entry_count, default=None)
 
 
 def _elapsed(time: int) -> float:

@@ -9,8 +9,9 @@ import sqlalchemy as sa
 from actors.audit import queries
 from actors.audit.answer import explain_sentences, session_ids
 from actors.audit.connection import find_periods
-from actors.audit.ending import How, find_decision, find_ending
-from actors.audit.facts import Event, find_start, find_time
+from actors.audit.ending import How, find_ending
+from actors.audit.entries import find_decision
+from actors.audit.facts import find_start, find_time
 from actors.audit.queries import Cursor, TurnFilter
 from actors.audit.records import MALFORMED, describe_skipped
 from actors.audit.reply import write_reply
@@ -18,6 +19,7 @@ from actors.console.archive import query, transitions_taken
 from actors.console.errors import ApiError
 from actors.console.projections.monitor import Monitor
 from actors.console.views import Json, describe_rule_source, describe_seat
+from actors.contract.audit import TimelineRecord, TurnData
 from statecharts.base.states import OPEN_STATES
 from statecharts.base.time import to_rfc3339
 
@@ -34,7 +36,6 @@ NO_RECORD: Json = {
     "warnings": [],
 }
 UNSUPPORTED_RECORD = "This record cannot be explained. A newer version may have written it."
-ID_FIELDS = ("turn_id", "hand_id", "table_id", "player_id")
 _PAGE_SIZE = 100
 
 
@@ -90,36 +91,52 @@ async def get_turn(monitor: Monitor, match: TurnFilter) -> Json:
     return {**describe_record(page.turns[-1]["data"]), "warnings": skipped}
 
 
-def summarize_record(record: Event) -> Json:
+def summarize_record(record: TimelineRecord) -> Json:
     """Return an audit record as a row of the search results."""
     data = record["data"]
-    decision = find_decision(data["entries"]) or {}
-    return {
-        **{name: data[name] for name in (*ID_FIELDS, "seat")},
+    summary: Json = {
+        "turn_id": data["turn_id"],
+        "hand_id": data["hand_id"],
+        "table_id": data["table_id"],
+        "player_id": data["player_id"],
+        "seat": data["seat"],
         "ending": _describe_ending(data),
-        "late_ms": decision.get("late_ms"),
-        "at": decision.get("deadline") or find_time(data),
+        "late_ms": None,
+        "at": find_time(data),
         "open": False,
     }
+    if decision := find_decision(data["entries"]):
+        summary["late_ms"] = decision.get("late_ms")
+        summary["at"] = decision["deadline"]
+    return summary
 
 
-def _describe_ending(data: Event) -> Json:
+def _describe_ending(data: TurnData) -> Json:
     """Return how and when a turn ended, with the action and, if that was the decision, its rule."""
     ending = find_ending(data["entries"])
-    stands = ending.how is How.APPLIED or (ending.how is How.UNCONFIRMED and not ending.is_shadow)
-    decision = ending.decision if stands else None
-    return {
+    description = {
         "how": ending.how.value,
         "shadow": ending.is_shadow,
-        "action": decision["action"] if decision else ending.action,
-        "card": ending.card or (decision and decision.get("card")),
-        "rule": decision["rule"] if decision and not ending.has_other_card else None,
-        "at": decision["deadline"] if decision and not ending.is_held else ending.at or None,
+        "action": ending.action,
+        "card": ending.card,
+        "rule": None,
+        "at": ending.at or None,
         "uncovered": ending.uncovered,
     }
 
+    decision = ending.decision
+    stands = ending.how is How.APPLIED or (ending.how is How.UNCONFIRMED and not ending.is_shadow)
+    if decision and stands:
+        description["action"] = decision["action"]
+        description["card"] = ending.card or decision.get("card")
+        if not ending.has_other_card:
+            description["rule"] = decision["rule"]
+        if not ending.is_held:
+            description["at"] = decision["deadline"]
+    return description
 
-def describe_record(data: Event) -> Json:
+
+def describe_record(data: TurnData) -> Json:
     """Return an audit record's data with its explanation and its path through the statechart."""
     decision = find_decision(data["entries"])
     path = [transition for transition, _ in transitions_taken(data)]

@@ -98,7 +98,8 @@ def _output_channel(output: type[Output], shared: Schema) -> Schema:
 
 
 def _messages() -> Schema:
-    components, by_name = {}, schemas.all_schemas()
+    components = {}
+    by_name = schemas.message_schemas()
     dead_letter = by_name.pop(DEAD_LETTER)
     for name, schema in by_name.items():
         components[_camel_case(name)] = {
@@ -132,7 +133,7 @@ def _messages() -> Schema:
 
 def _schemas() -> Schema:
     """Return the schemas without `$schema`: AsyncAPI's own dialect supports all their keywords."""
-    components = {_camel_case(name): schema for name, schema in schemas.all_schemas().items()}
+    components = {_camel_case(name): schema for name, schema in schemas.message_schemas().items()}
     inputs = [{"$ref": f"#/components/schemas/{_camel_case(name)}"} for name in EVENT_TYPES]
     components[BATCH]["items"] = {"oneOf": inputs}
     for schema in components.values():

@@ -26,8 +26,10 @@ def read(file: str) -> bytes:
 
 def generate() -> dict[str, bytes]:
     """Generate the contents of every file from the message models, keyed by file name."""
-    files = {file_name(name): _encode(schema) for name, schema in schemas.all_schemas().items()}
-    return {**files, ASYNCAPI_FILE: _encode(asyncapi.document())}
+    by_name = schemas.message_schemas() | schemas.audit_schemas()
+    files = {file_name(name): _encode(schema) for name, schema in by_name.items()}
+    files[ASYNCAPI_FILE] = _encode(asyncapi.document())
+    return files
 
 
 def write(folder: Path = FOLDER) -> None:

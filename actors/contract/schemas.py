@@ -1,17 +1,19 @@
 """Generate JSON Schemas from the message models and `schemas.yaml`.
 
 Input schemas accept what the decoder accepts, apart from `EXTRA_CONSTRAINTS`. Output schemas
-describe what the models serialize.
+describe what the models serialize, and audit schemas the types in `audit`.
 """
 
 import json
 from collections.abc import Mapping
 from typing import Any
 
-from pydantic import BaseModel
-from pydantic.json_schema import JsonSchemaMode
+from pydantic import BaseModel, TypeAdapter
+from pydantic.json_schema import GenerateJsonSchema, JsonSchemaMode
+from pydantic_core.core_schema import TypedDictSchema
+from typing_extensions import get_original_bases, is_typeddict
 
-from actors.contract import examples
+from actors.contract import audit, examples
 from actors.contract.messages import (
     BATCH,
     DEAD_LETTER,
@@ -68,7 +70,15 @@ _PARTS = load_template(
 _REQUIRED = ["specversion", "id", "source", "type", "time"]
 
 
-def all_schemas() -> dict[str, Schema]:
+def audit_schemas() -> dict[str, Schema]:
+    """Return the schema of every audit record that is not an output, by name."""
+    return {
+        name: {"$schema": _DIALECT, "title": name, **_typed_dict_schema(record)}
+        for name, record in audit.RECORDS.items()
+    }
+
+
+def message_schemas() -> dict[str, Schema]:
     """Return the schema of every message, by name."""
     inputs = {name: _input_schema(name) for name in EVENT_TYPES}
     bodies = {
@@ -168,24 +178,46 @@ def _non_nullable(schema: Schema) -> Schema:
     return {**branches[0], **rest} if len(branches) == 1 else {"anyOf": branches, **rest}
 
 
-def _model_schema(model: type[BaseModel], mode: JsonSchemaMode) -> Schema:
-    """Return a schema without pydantic's titles, and without references so it can be embedded."""
-    original = model.model_json_schema(mode=mode)
+class _InheritingGenerator(GenerateJsonSchema):
+    """Keeps the docstrings of the fields that a `TypedDict` inherits, which pydantic omits."""
 
-    def simplify(value: Any) -> Any:  # noqa: ANN401 - any part of a schema
-        if isinstance(value, list | tuple):
-            return [*map(simplify, value)]
-        if not isinstance(value, Mapping):
-            return value
-        target = original["$defs"][value["$ref"].rpartition("/")[2]] if "$ref" in value else {}
-        result: Schema = {}
-        for name, item in {**target, **value}.items():
-            if name == "description":
-                result[name] = " ".join(item.split())
-            elif name == "properties":  # Its keys are field names, not schema keywords.
-                result[name] = {key: simplify(inner) for key, inner in item.items()}
-            elif name not in ("$defs", "$ref") and (name != "title" or item.startswith("All ")):
-                result[name] = simplify(item)
+    def typed_dict_schema(self, schema: TypedDictSchema) -> Schema:
+        result = super().typed_dict_schema(schema)
+        for base in get_original_bases(schema["cls"]):
+            if is_typeddict(base):
+                result["properties"] |= _typed_dict_schema(base)["properties"]
         return result
 
-    return dict(simplify(original))
+
+def _typed_dict_schema(typed_dict: type) -> Schema:
+    schema = TypeAdapter(typed_dict).json_schema(schema_generator=_InheritingGenerator)
+    return dict(_simplify(schema, schema.get("$defs", {})))
+
+
+def _model_schema(model: type[BaseModel], mode: JsonSchemaMode) -> Schema:
+    schema = model.model_json_schema(mode=mode)
+    return dict(_simplify(schema, schema.get("$defs", {})))
+
+
+def _simplify(value: Any, definitions: Schema) -> Any:  # noqa: ANN401 - any part of a schema
+    """Remove pydantic's titles, and resolve references so that the schema can be embedded."""
+    if isinstance(value, list | tuple):
+        return [_simplify(item, definitions) for item in value]
+    if not isinstance(value, Mapping):
+        return value
+    if "$ref" in value:
+        target = value["$ref"].removeprefix("#/$defs/")
+        value = {**definitions[target], **value}
+
+    result: Schema = {}
+    for name, item in value.items():
+        is_generated_title = name == "title" and not item.startswith("All ")
+        if is_generated_title or name in ("$defs", "$ref"):
+            continue
+        if name == "description":
+            result[name] = " ".join(item.split())
+        elif name == "properties":  # Its keys are field names, not schema keywords.
+            result[name] = {key: _simplify(inner, definitions) for key, inner in item.items()}
+        else:
+            result[name] = _simplify(item, definitions)
+    return result

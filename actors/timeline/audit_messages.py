@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 import pydantic_core
@@ -17,6 +17,7 @@ import zstandard
 
 from actors.broker.topology import AUDIT, DECISIONS, MAX_MESSAGE_BYTES
 from actors.broker.transport import Message
+from actors.contract.audit import PolicyRecord
 from actors.timeline.recorder import AuditRecord
 from statecharts.messages.batches import load_all
 from statecharts.messages.outputs import SOURCE
@@ -24,7 +25,7 @@ from statecharts.policies.policy import Policy
 
 KIND = "seatwarden.records"
 """The AMQP type. Readers skip messages of other types."""
-POLICY_TYPE = "seatwarden.policy.v1"
+POLICY_TYPE: Final = "seatwarden.policy.v1"
 MAX_BYTES = 4 << 20
 """The limit on a message's uncompressed size."""
 
@@ -84,7 +85,7 @@ def decompress(body: bytes) -> bytes:
         raise ValueError(f"the message is not one valid Zstandard frame: {error}") from None
 
 
-def _policy_record(policy: Policy) -> dict[str, Any]:
+def _policy_record(policy: Policy) -> PolicyRecord:
     # Include the defaults, which a later version may change.
     text = _to_yaml(policy.model_dump_json())
     return {

@@ -1,6 +1,7 @@
 """Work out a turn's `Facts`. They come from the seat, because a timeline may omit entries."""
 
-from actors.timeline.timeline import EventEntry, Facts, Timeline
+from actors.contract.audit import Facts
+from actors.timeline.timeline import EventEntry, Timeline
 from statecharts.base.digests import digest64
 from statecharts.base.time import MILLISECOND, Reading, to_rfc3339
 from statecharts.machine import Outcome

@@ -3,6 +3,7 @@
 from enum import StrEnum
 from typing import Any, NamedTuple
 
+from actors.contract.audit import GapData
 from statecharts.base.digests import digest128
 from statecharts.base.time import to_rfc3339
 from statecharts.messages.outputs import to_cloudevent
@@ -26,7 +27,7 @@ class Gap(NamedTuple):
     """The last tick that the journal has, or None if it is empty."""
     until: int
 
-    def data(self) -> dict[str, str | None]:
+    def data(self) -> GapData:
         """Return the fields for the log and the archive."""
         since = None if self.since is None else to_rfc3339(self.since)
         until = to_rfc3339(self.until)
@@ -35,4 +36,4 @@ class Gap(NamedTuple):
     def as_json(self) -> dict[str, Any]:
         """Return the CloudEvent, as JSON types."""
         id_ = digest128(TYPE, self.queue, self.until)
-        return to_cloudevent(TYPE, id_, self.until, None, self.data())
+        return to_cloudevent(TYPE, id_, self.until, None, dict(self.data()))

@@ -5,6 +5,7 @@ Times are microseconds since the Unix epoch.
 
 from typing import Any, NamedTuple
 
+from actors.contract.audit import HandEndData
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
 from statecharts.messages.events import Event
@@ -32,9 +33,9 @@ class HandEnd(NamedTuple):
 
     def as_json(self) -> dict[str, Any]:
         """Return the CloudEvent, as JSON types."""
-        data = {"table_id": self.table_id, "hand_id": self.hand_id}
+        data = HandEndData(table_id=self.table_id, hand_id=self.hand_id)
         id_ = digest128(HAND_END, self.table_id, self.at, self.hand_id)
-        return to_cloudevent(HAND_END, id_, self.at, self.table_id, data)
+        return to_cloudevent(HAND_END, id_, self.at, self.table_id, dict(data))
 
 
 def follow_hand(hand: DiscardHand | None, event: Event, date: int) -> DiscardHand | None:

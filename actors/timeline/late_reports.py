@@ -9,11 +9,14 @@ the Unix epoch.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, Literal, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
+from actors.contract import audit
+from actors.contract.audit import Missed
 from actors.shard.published import user_of
+from actors.timeline.timeline import publisher_fields
 from statecharts.base.digests import digest64, digest128
 from statecharts.base.states import OPEN_STATES, Trigger
 from statecharts.base.time import SECOND, to_rfc3339
@@ -34,25 +37,14 @@ from statecharts.model.presence import (
 from statecharts.model.step import Step
 from statecharts.model.stored import Stored
 
-DISCONNECT, RECONNECT = "late_disconnect", "late_reconnect"
-"""The kinds of the entries that `merge` adds."""
-DISCONNECT_TYPE = f"seatwarden.turn.{DISCONNECT}.v1"
-RECONNECT_TYPE = f"seatwarden.turn.{RECONNECT}.v1"
-ID_FIELDS = ("table_id", "seat", "hand_id", "turn_id", "player_id")
-_ENTRY_FIELDS = {
-    DISCONNECT: ("trigger", "gateway", "disconnected_at", "missed", "by_operator", "user"),
-    RECONNECT: ("trigger", "gateway", "reconnected_at", "user"),
-}
+DISCONNECT_TYPE: Final = "seatwarden.turn.late_disconnect.v1"
+RECONNECT_TYPE: Final = "seatwarden.turn.late_reconnect.v1"
 BY_ENGINE = ("engine", "fallback")
 """The values of `by` with which an engine reports its own timeout."""
 MAX_TIMEOUTS = 8
 """The number of timeouts remembered per seat."""
 RETENTION = 900 * SECOND
 """How long a timeout is remembered."""
-
-Record = Mapping[str, Any]
-Missed = Literal["grace", "protection", "nothing"]
-"""What the player would have received if the report had arrived in time."""
 
 TOO_LATE: Mapping[str, str] = {
     "grace": "too late for a grace period",
@@ -132,28 +124,42 @@ class LateReport(NamedTuple):
 
     def as_json(self) -> dict[str, Any]:
         """Return the CloudEvent, as JSON types."""
-        timeout, date = self.timeout, to_rfc3339(self.date)
-        type_ = DISCONNECT_TYPE
-        fields = {"disconnected_at": date, "missed": self.missed, "by_operator": self.by_operator}
-        if self.missed is None:
-            type_, fields = RECONNECT_TYPE, {"reconnected_at": date}
-        data = {
-            "table_id": self.table_id,
-            "seat": self.seat,
-            "hand_id": timeout.hand_id,
-            "turn_id": timeout.turn_id,
-            "player_id": timeout.player_id,
-            "started_at": to_rfc3339(timeout.started_at),
-            "trigger": self.trigger,
-            "gateway": self.gateway,
-            **fields,
-            **({} if self.user is None else {"user": self.user}),
-        }
+        timeout = self.timeout
+        type_ = RECONNECT_TYPE if self.missed is None else DISCONNECT_TYPE
         # A turn has at most one disconnect, one reconnect in time and one after its deadline.
         is_in_time = self.missed is None and self.date <= timeout.decided_at
-        identity = self.table_id, self.seat, timeout.turn_id, timeout.ended_at, is_in_time
-        id_ = digest128(type_, *identity)
-        return to_cloudevent(type_, id_, self.at, f"{self.table_id}/{self.seat}", data)
+        id_ = digest128(
+            type_, self.table_id, self.seat, timeout.turn_id, timeout.ended_at, is_in_time
+        )
+        subject = f"{self.table_id}/{self.seat}"
+        return to_cloudevent(type_, id_, self.at, subject, dict(self._data()))
+
+    def _data(self) -> audit.LateDisconnectData | audit.LateReconnectData:
+        turn = audit.TurnIdentity(
+            table_id=self.table_id,
+            seat=self.seat,
+            hand_id=self.timeout.hand_id,
+            turn_id=self.timeout.turn_id,
+            player_id=self.timeout.player_id,
+            started_at=to_rfc3339(self.timeout.started_at),
+        )
+        if self.missed is None:
+            return audit.LateReconnectData(
+                **turn,
+                trigger=self.trigger,
+                gateway=self.gateway,
+                reconnected_at=to_rfc3339(self.date),
+                **publisher_fields(self.user),
+            )
+        return audit.LateDisconnectData(
+            **turn,
+            trigger=self.trigger,
+            gateway=self.gateway,
+            disconnected_at=to_rfc3339(self.date),
+            missed=self.missed,
+            by_operator=self.by_operator,
+            **publisher_fields(self.user),
+        )
 
 
 def find_timeout(outcome: Outcome) -> Timeout | None:
@@ -232,45 +238,97 @@ def _find_opened(outcome: Outcome, event: Event) -> Session | None:
     return next((item for item in outcome.seat.sessions if (item.id, item.player) == key), None)
 
 
-def merge(turn: Record, reports: Iterable[Record]) -> dict[str, Any]:
+def merge(turn: audit.TimelineRecord, reports: Iterable[audit.LateRecord]) -> audit.TimelineRecord:
     """Return a turn's record with its late disconnect and its late reconnect as further entries.
 
     The archiver's database role can forge a report. So a report adds only its own fields, and only
     to a turn that timed out, and a disconnect only if the player appeared connected.
     """
-    data = turn["data"]
-    # The player is not compared, because one of the records may have been erased.
-    names = *ID_FIELDS[:-1], "started_at"
-    own = [item for item in reports if all(item["data"][name] == data[name] for name in names)]
+    data = turn["data"].copy()
+    own = [report for report in reports if _identify(report["data"]) == _identify(data)]
     late = sorted(_select_entries(data, own), key=lambda entry: entry["at"])
-    return {**turn, "data": {**data, "entries": [*data["entries"], *late]}}
+    data["entries"] = [*data["entries"], *late]
+    return {**turn, "data": data}
 
 
-def _select_entries(data: Record, reports: list[Record]) -> Iterator[dict[str, Any]]:
+def _identify(turn: audit.TurnIdentity) -> tuple[object, ...]:
+    # The player is left out, because their id may have been erased from only one of two records.
+    return turn["table_id"], turn["seat"], turn["hand_id"], turn["turn_id"], turn["started_at"]
+
+
+def _select_entries(
+    data: audit.TurnData, reports: list[audit.LateRecord]
+) -> Iterator[audit.LateDisconnectEntry | audit.LateReconnectEntry]:
     """Yield the first disconnect, and the first reconnect in time or else the first one.
 
     A reconnect that arrived before the turn closed is left out if the timeline shows it as one.
     """
-    entries, is_connected = data["entries"], "connected_timeout" in data
-    end = next((entry["deadline"] for entry in entries if entry["kind"] == "decision"), None)
-    if end is None:
-        actions = (entry for entry in entries if entry.get("payload", {}).get("by") in BY_ENGINE)
-        end = next((e["effective_time"] for e in actions if e["verdict"] == "applied"), None)
-        if end is None:
-            return
-        is_connected = data["facts"]["presence"] == Presence.CONNECTED
-    disconnects = [item for item in reports if item["type"] == DISCONNECT_TYPE]
+    timeout = _find_recorded_timeout(data)
+    if timeout is None:
+        return
+    timed_out_at, is_connected = timeout
+
+    disconnects = [report for report in reports if report["type"] == DISCONNECT_TYPE]
     if disconnects and is_connected:
-        yield _to_entry(DISCONNECT, disconnects[0])
-    if reconnects := [item for item in reports if item["type"] == RECONNECT_TYPE]:
-        first = min(reconnects, key=lambda item: item["data"]["reconnected_at"] > end)
-        # An arrival time alone identifies nothing, because the events in a batch share it.
-        connects = (entry for entry in entries if entry.get("type") == Trigger.PLAYER_CONNECTED)
-        times = first["time"], first["data"]["reconnected_at"]
-        if is_connected or all((e["arrival"], e["effective_time"]) != times for e in connects):
-            yield _to_entry(RECONNECT, first)
+        yield disconnect_entry(disconnects[0])
+
+    reconnects = [reconnect_entry(item) for item in reports if item["type"] == RECONNECT_TYPE]
+    if reconnects:
+        in_time = (entry for entry in reconnects if entry["reconnected_at"] <= timed_out_at)
+        reconnect = next(in_time, reconnects[0])
+        if is_connected or not _shows_reconnect(data, reconnect):
+            yield reconnect
 
 
-def _to_entry(kind: str, report: Record) -> dict[str, Any]:
-    fields = {name: item for name, item in report["data"].items() if name in _ENTRY_FIELDS[kind]}
-    return {"kind": kind, "at": report["time"], **fields}
+def _find_recorded_timeout(data: audit.TurnData) -> tuple[str, bool] | None:
+    """Return when any timer ended a turn, and whether the player appeared connected then."""
+    for entry in data["entries"]:
+        if entry["kind"] == "decision":
+            return entry["deadline"], "connected_timeout" in data
+
+    events = (entry for entry in data["entries"] if entry["kind"] == "event")
+    for event in events:
+        if event["payload"].get("by") in BY_ENGINE and event["verdict"] == "applied":
+            facts = data["facts"]
+            is_connected = facts is not None and facts["presence"] == Presence.CONNECTED
+            return event["effective_time"], is_connected
+    return None
+
+
+def _shows_reconnect(data: audit.TurnData, reconnect: audit.LateReconnectEntry) -> bool:
+    # An arrival time alone identifies nothing, because the events in a batch share it.
+    return any(
+        entry["kind"] == "event"
+        and entry["type"] == Trigger.PLAYER_CONNECTED
+        and entry["arrival"] == reconnect["at"]
+        and entry["effective_time"] == reconnect["reconnected_at"]
+        for entry in data["entries"]
+    )
+
+
+def disconnect_entry(report: audit.LateDisconnectRecord) -> audit.LateDisconnectEntry:
+    """Return a late disconnect as an entry of its turn's timeline."""
+    data = report["data"]
+    return {
+        "kind": "late_disconnect",
+        "at": report["time"],
+        "trigger": data["trigger"],
+        "gateway": data["gateway"],
+        "disconnected_at": data["disconnected_at"],
+        "missed": data["missed"],
+        "by_operator": data["by_operator"],
+        **publisher_fields(data.get("user")),
+    }
+
+
+def reconnect_entry(report: audit.LateReconnectRecord) -> audit.LateReconnectEntry:
+    """Return a late reconnect as an entry of its turn's timeline."""
+    data = report["data"]
+    return {
+        "kind": "late_reconnect",
+        "at": report["time"],
+        "trigger": data.get("trigger", Trigger.PLAYER_CONNECTED.value),
+        "gateway": data["gateway"],
+        "reconnected_at": data["reconnected_at"],
+        **publisher_fields(data.get("user")),
+    }

@@ -14,6 +14,8 @@ from typing import Any, NamedTuple
 from msgspec import convert
 from msgspec.structs import replace
 
+from actors.contract.audit import ComparisonData
+from actors.timeline.timeline import optional_time
 from statecharts import machine
 from statecharts.base.digests import digest128
 from statecharts.base.money import in_big_blinds
@@ -88,13 +90,20 @@ class Comparison(NamedTuple):
 
     def as_json(self) -> dict[str, Any]:
         """Return the CloudEvent, as JSON types."""
+        shadow = self.shadow
+        seat = shadow.seat
+        id_ = digest128(
+            TYPE, seat.table_id, seat.number, self.turn.turn_id, shadow.closed_at, shadow.revision
+        )
+        time = max(shadow.timed_out_at or shadow.closed_at, self.turn.date)
+        return to_cloudevent(TYPE, id_, time, f"{seat.table_id}/{seat.number}", dict(self._data()))
+
+    def _data(self) -> ComparisonData:
         turn, shadow, finding = self
-        table_id, number = shadow.seat.table_id, shadow.seat.number
-        identity = table_id, number, turn.turn_id, shadow.closed_at, shadow.revision
         waited_until = finding.returned_at or finding.deadline or 0
-        data = {
-            "table_id": table_id,
-            "seat": number,
+        data: ComparisonData = {
+            "table_id": shadow.seat.table_id,
+            "seat": shadow.seat.number,
             "hand_id": turn.hand_id,
             "turn_id": turn.turn_id,
             "player_id": turn.player_id,
@@ -104,22 +113,16 @@ class Comparison(NamedTuple):
             "engine_action": shadow.engine_action,
             "result": finding.result.value,
             "returned": finding.returned_at is not None,
-            "disconnected_at": finding.disconnected_at and to_rfc3339(finding.disconnected_at),
-            "returned_at": finding.returned_at and to_rfc3339(finding.returned_at),
+            "disconnected_at": optional_time(finding.disconnected_at),
+            "returned_at": optional_time(finding.returned_at),
             "pot_big_blinds": in_big_blinds(turn.stakes.pot, turn.stakes.big_blind),
             "wait_ms": max(0, waited_until - shadow.closed_at) // MILLISECOND,
-            **_encode_decision(finding),
         }
-        id_ = digest128(TYPE, *identity)
-        time = max(shadow.timed_out_at or shadow.closed_at, turn.date)
-        return to_cloudevent(TYPE, id_, time, f"{table_id}/{number}", data)
-
-
-def _encode_decision(finding: Finding) -> dict[str, Any]:
-    if finding.deadline is None:
-        return {}
-    deadline = to_rfc3339(finding.deadline)
-    return {"action": finding.action, "rule": finding.rule, "deadline": deadline}
+        if finding.action and finding.rule and finding.deadline is not None:
+            data["action"] = finding.action
+            data["rule"] = finding.rule
+            data["deadline"] = to_rfc3339(finding.deadline)
+        return data
 
 
 def is_engine_timeout(outcome: Outcome) -> bool:

@@ -11,11 +11,12 @@ engine closes it. The second record may only add to the first, which `actors.aud
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Literal, TypedDict
+from typing import Any, cast
 
 from msgspec import ValidationError, convert
 from msgspec.structs import replace
 
+from actors.contract import audit
 from statecharts.admission import Admission
 from statecharts.base.digests import digest128
 from statecharts.base.states import GRACE_STATES
@@ -38,19 +39,12 @@ REFUSED, LOST = "refused", "lost"
 NO_POLICY = ("", "")
 """The policy of a turn whose start was refused or never seen."""
 
-Payload = Mapping[str, Any]
-"""The recorded fields of an event's `data`, as JSON types."""
-
 _REASONS = {
     ABANDONED: "the service gave up the turn",
     **{admission.id: admission.description for admission in Admission},
     **{transition.id: transition.branches[-1].description for transition in TRANSITIONS},
 }
 _CITATIONS = {transition.id: transition.branches[-1].clause for transition in TRANSITIONS}
-_PRESENCE_FIELDS: Mapping[Presence | None, dict[str, Any]] = {
-    presence: {"connected": presence is Presence.CONNECTED, "presence": presence.value}
-    for presence in Presence
-}
 
 
 class _Entry(Stored, frozen=True, tag=True):
@@ -72,7 +66,7 @@ class EventEntry(_Entry, frozen=True):
     """When the worker took the event from its queue."""
     effective_time: int
     """The event time, corrected for clock skew. Never later than the arrival time."""
-    verdict: Literal["applied", "ignored", "refused"]
+    verdict: audit.Verdict
     transition: str | None
     """The id of the `Admission` that applied or ignored the event, if any."""
     reason: str | None
@@ -80,27 +74,37 @@ class EventEntry(_Entry, frozen=True):
     code: str | None
     presence: Presence | None
     """For a connection event, the player's presence afterwards."""
-    payload: Payload
+    payload: Mapping[str, Any]
+    """An `audit.EventPayload`. With that type, a restore would drop a later release's fields."""
     user: str | None = None
     """The broker user that published the event, if known."""
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> audit.EventEntry:
         """Return the entry as JSON types."""
+        refusal: audit.Refusal = {}
+        if self.code is not None:
+            refusal["code"] = self.code
+
+        presence: audit.PresenceAfter = {}
+        if self.presence is not None:
+            presence["connected"] = self.presence is Presence.CONNECTED
+            presence["presence"] = self.presence.value
+
         return {
             "kind": "event",
             "type": self.name,
             "id": self.id,
             "source": self.source,
-            **optional("user", self.user),
-            "time": None if self.timestamp is None else to_rfc3339(self.timestamp),
+            **publisher_fields(self.user),
+            "time": optional_time(self.timestamp),
             "arrival": to_rfc3339(self.arrival),
             "effective_time": to_rfc3339(self.effective_time),
             "verdict": self.verdict,
             "transition_id": self.transition,
             "reason": self.reason or _REASONS.get(self.transition or ""),
-            **optional("code", self.code),
-            **_PRESENCE_FIELDS.get(self.presence, {}),
-            "payload": self.payload,
+            **refusal,
+            **presence,
+            "payload": cast("audit.EventPayload", self.payload),
         }
 
 
@@ -117,22 +121,27 @@ class TransitionEntry(_Entry, frozen=True):
     processed_at: int | None
     budget_left_ms: int | None = None
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> audit.TransitionEntry:
         """Return the entry as JSON types."""
-        return {
+        entry: audit.TransitionEntry = {
             "kind": "transition",
             "at": to_rfc3339(self.at),
             "from": str(self.source),
             "to": str(self.target),
             "trigger": str(self.trigger),
-            "until": None if self.until is None else to_rfc3339(self.until),
+            "until": optional_time(self.until),
             "transition_id": self.transition,
             "reason": _REASONS.get(self.transition),
             "citation": _CITATIONS.get(self.transition),
-            **_PRESENCE_FIELDS[self.presence],
-            **optional("budget_left_ms", self.budget_left_ms),
-            **lateness(self.at, self.processed_at),
+            "connected": self.presence is Presence.CONNECTED,
+            "presence": self.presence.value,
         }
+        if self.budget_left_ms is not None:
+            entry["budget_left_ms"] = self.budget_left_ms
+        if self.processed_at is not None:
+            entry["processed_at"] = to_rfc3339(self.processed_at)
+            entry["late_ms"] = lateness_ms(self.at, self.processed_at)
+        return entry
 
 
 class JsonEntry(_Entry, frozen=True):
@@ -141,9 +150,16 @@ class JsonEntry(_Entry, frozen=True):
     kind: str
     fields: dict[str, Any]
 
-    def as_json(self) -> dict[str, Any]:
+    @classmethod
+    def of(cls, entry: audit.Entry) -> JsonEntry:
+        """Return the stored form of an entry."""
+        fields = dict(entry)
+        del fields["kind"]
+        return cls(entry["kind"], fields)
+
+    def as_json(self) -> audit.Entry:
         """Return the entry as JSON types."""
-        return {"kind": self.kind, **self.fields}
+        return cast("audit.Entry", {"kind": self.kind, **self.fields})
 
 
 Entry = EventEntry | TransitionEntry | JsonEntry
@@ -162,39 +178,15 @@ class SessionSummary(Stored, frozen=True):
     """A `SessionStatus` value."""
     user: str | None = None
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> audit.Session:
         """Return the session as JSON types."""
+        status = SessionStatus(self.status).name.lower()
         return {
             "session": session_digest(self.id),
-            "status": SessionStatus(self.status).name.lower(),
+            "status": cast("audit.SessionStatusName", status),
             "since": to_rfc3339(self.since),
-            **optional("user", self.user),
+            **publisher_fields(self.user),
         }
-
-
-class Facts(TypedDict):
-    """Totals for a turn up to its decision or closing. They hold even if entries were dropped.
-
-    Counts and durations stop when a turn is left to the engine.
-    """
-
-    presence: str
-    disconnects: int
-    reconnects: int
-    disconnected_at: str | None
-    """When the player's last session ended, if they were not connected throughout."""
-    lost_to_gateway: bool
-    """Whether that session ended because its gateway was reset or fell silent."""
-    turn_time_ms: int
-    """The turn timer, the engine's extensions, and the time bank if it started."""
-    elapsed_ms: int
-    """How long the turn's clock ran."""
-    extra_time_ms: int
-    """The time used after the turn time through a disconnect or reconnect. 0 if impaired."""
-    free_time_ms: int
-    """If impaired: the time used beyond the turn timer and extensions, with a cut-off's stop."""
-    impairment: str | None
-    """The operator's failure that impaired the turn, if any: a value of `Impairment`."""
 
 
 class Timeline(Stored, frozen=True):
@@ -213,8 +205,8 @@ class Timeline(Stored, frozen=True):
     omitted: int = 0
     """The number of entries dropped to stay within `MAX_ENTRIES`."""
     connected_timeout: dict[str, Any] | None = None
-    """If the player counted as connected when their time ran out: `at`, and their `sessions`."""
-    facts: Facts | None = None
+    """An `audit.ConnectedTimeout`, if the player counted as connected when their time ran out."""
+    facts: audit.Facts | None = None
     at: int = 0
     """When the turn was decided, abandoned or closed, once it is."""
 
@@ -242,8 +234,9 @@ class Timeline(Stored, frozen=True):
         entries = [entry.as_json() for entry in self.entries]
         if digest != CITED_DIGEST:
             for entry in entries:
-                entry |= {field: None for field in ("clause", "citation") if field in entry}
-        data = {
+                _remove_citation(entry)
+
+        data: audit.TurnData = {
             "table_id": self.table_id,
             "seat": self.seat,
             "hand_id": self.hand_id,
@@ -255,9 +248,18 @@ class Timeline(Stored, frozen=True):
             "entries": entries,
             "omitted_entries": self.omitted,
             "facts": self.facts,
-            **optional("connected_timeout", self.connected_timeout),
         }
-        return to_cloudevent(TYPE, self.id, self.at, f"{self.table_id}/{self.seat}", data)
+        if self.connected_timeout is not None:
+            data["connected_timeout"] = cast("audit.ConnectedTimeout", self.connected_timeout)
+        return to_cloudevent(TYPE, self.id, self.at, f"{self.table_id}/{self.seat}", dict(data))
+
+
+def _remove_citation(entry: audit.Entry) -> None:
+    """Clear a clause number, which would be false under any policy but the cited one."""
+    if entry["kind"] == "decision":
+        entry["clause"] = None
+    elif entry["kind"] == "transition":
+        entry["citation"] = None
 
 
 def empty_timeline(seat: Seat) -> Timeline | None:
@@ -303,7 +305,7 @@ def load(data: object) -> Timeline | None:
         return None
 
 
-def entry_count(record: Mapping[str, Any]) -> int:
+def entry_count(record: audit.TimelineRecord) -> int:
     """Return the number of entries in a record, including omitted ones."""
     data = record["data"]
     return len(data["entries"]) + int(data["omitted_entries"])
@@ -314,14 +316,18 @@ def session_digest(id_: int) -> str:
     return f"{id_:016x}"
 
 
-def lateness(at: int, processed_at: int | None) -> dict[str, Any]:
-    """Return an entry's fields for when a timer due at `at` fired, if a timer caused it."""
-    if processed_at is None:
+def lateness_ms(due: int, processed_at: int) -> int:
+    """Return how many milliseconds late a timer fired."""
+    return max(0, processed_at - due) // MILLISECOND
+
+
+def optional_time(time: int | None) -> str | None:
+    """Return a time in RFC 3339 format, or None if there is none."""
+    return None if time is None else to_rfc3339(time)
+
+
+def publisher_fields(user: str | None) -> audit.Publisher:
+    """Return the field that names a broker user, or no field if the user is unknown."""
+    if user is None:
         return {}
-    late_ms = max(0, processed_at - at) // MILLISECOND
-    return {"processed_at": to_rfc3339(processed_at), "late_ms": late_ms}
-
-
-def optional(name: str, value: object) -> dict[str, Any]:
-    """Return a field that is left out if it has no value."""
-    return {} if value is None else {name: value}
+    return {"user": user}

@@ -8,6 +8,7 @@ from typing import Any
 from msgspec import Struct, convert
 from msgspec.structs import replace
 
+from actors.contract import audit
 from actors.shard.published import user_of
 from actors.shard.result import Abandonment, Refusal
 from actors.timeline import late_reports, shadow
@@ -21,13 +22,12 @@ from actors.timeline.timeline import (
     Entry,
     EventEntry,
     JsonEntry,
-    Payload,
     SessionSummary,
     SessionUsers,
     Timeline,
     TransitionEntry,
-    lateness,
-    optional,
+    lateness_ms,
+    optional_time,
 )
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
@@ -214,8 +214,10 @@ def _remember_timeout(recording: SeatRecording, outcome: Outcome) -> None:
     _add_timeout(recording, timeout, outcome.at)
     if recording.timeline is not None and timeout.is_connected:
         sessions = _summarize_sessions(outcome.before, recording.users, timeout.player_id)
-        fields = {"at": to_rfc3339(timeout.ended_at), "sessions": [s.as_json() for s in sessions]}
-        recording.timeline = replace(recording.timeline, connected_timeout=fields)
+        fields = audit.ConnectedTimeout(
+            at=to_rfc3339(timeout.ended_at), sessions=[session.as_json() for session in sessions]
+        )
+        recording.timeline = replace(recording.timeline, connected_timeout=dict(fields))
 
 
 def _remember_engine_timeout(
@@ -283,7 +285,7 @@ def _new_lost_timeline(recording: SeatRecording, event: Event, outcome: Outcome)
 
 
 def _uncovered_entry(at: int, reason: str) -> JsonEntry:
-    return JsonEntry("uncovered", {"at": to_rfc3339(at), "reason": reason})
+    return JsonEntry.of(audit.UncoveredEntry(kind="uncovered", at=to_rfc3339(at), reason=reason))
 
 
 def _follow_uncovered(
@@ -336,18 +338,40 @@ def _find_closing(timeline: Timeline, event: Event, admission: Admission) -> Adm
 
 
 def _refusal_entry(step: Refusal, timeline: Timeline) -> EventEntry:
-    refusal, at, event = step.error, step.at, step.event
-    identity, code = refusal.identity, refusal.code.value
-    if event is None:
-        ids = {name: getattr(identity, name) for name in _ID_FIELDS}
-        payload: Payload = {name: value for name, value in ids.items() if value is not None}
-        header = None, identity.id or "?", identity.source or "?", None, at, at
-        entry = EventEntry(*header, "refused", None, refusal.detail, code, None, payload)
-    else:
-        payload = _recorded_payload(event, timeline, ())
-        known = _header(event, at, min(event.timestamp, at))
-        entry = EventEntry(*known, "refused", None, refusal.detail, code, None, payload)
-    return replace(entry, user=step.user)
+    identity = step.error.identity
+    if event := step.event:
+        return EventEntry(
+            name=event.name.value,
+            id=event.id,
+            source=event.source,
+            timestamp=event.timestamp,
+            arrival=step.at,
+            effective_time=min(event.timestamp, step.at),
+            verdict="refused",
+            transition=None,
+            reason=step.error.detail,
+            code=step.error.code.value,
+            presence=None,
+            payload=_recorded_payload(event, timeline, ()),
+            user=step.user,
+        )
+
+    ids = {name: getattr(identity, name) for name in _ID_FIELDS}
+    return EventEntry(
+        name=None,
+        id=identity.id or "?",
+        source=identity.source or "?",
+        timestamp=None,
+        arrival=step.at,
+        effective_time=step.at,
+        verdict="refused",
+        transition=None,
+        reason=step.error.detail,
+        code=step.error.code.value,
+        presence=None,
+        payload={name: value for name, value in ids.items() if value is not None},
+        user=step.user,
+    )
 
 
 def _remember_user(recording: SeatRecording, seat: Seat, session: int, user: str | None) -> None:
@@ -389,7 +413,7 @@ def _event_entry(event: Event, outcome: Outcome, timeline: Timeline) -> EventEnt
     )
 
 
-def _recorded_payload(event: Event, timeline: Timeline, cards: tuple[str, ...]) -> Payload:
+def _recorded_payload(event: Event, timeline: Timeline, cards: tuple[str, ...]) -> dict[str, Any]:
     """Return the payload fields to record, including a chosen card only if it is among `cards`."""
     data = event.data
     names, fields = event.type.audit_fields, vars(data)
@@ -433,36 +457,71 @@ def _cut_off_entries(outcome: Outcome, timeline: Timeline) -> Iterator[JsonEntry
     if new is None or new.turn_id != timeline.turn_id or new.cut_off_at is None:
         return
     if not (old and old.is_cut_off and old.turn_id == new.turn_id):
-        times = {"at": to_rfc3339(outcome.at), "start": to_rfc3339(new.cut_off_at)}
-        yield JsonEntry(
-            "cut_off", {**times, "stop_ms": outcome.context.cut_off_stop // MILLISECOND}
+        entry = audit.CutOffEntry(
+            kind="cut_off",
+            at=to_rfc3339(outcome.at),
+            start=to_rfc3339(new.cut_off_at),
+            stop_ms=outcome.context.cut_off_stop // MILLISECOND,
         )
+        yield JsonEntry.of(entry)
 
 
 def _outage_entry(at: int, start: int, end: int, until: int | None) -> JsonEntry:
     """Describe an outage from `start` to `end` that moved the deadline to `until`."""
-    times = {"at": at, "start": start, "end": end, "until": until}
-    return JsonEntry("outage", {name: time and to_rfc3339(time) for name, time in times.items()})
+    entry = audit.OutageEntry(
+        kind="outage",
+        at=to_rfc3339(at),
+        start=to_rfc3339(start),
+        end=to_rfc3339(end),
+        until=optional_time(until),
+    )
+    return JsonEntry.of(entry)
 
 
 def _output_entry(output: TurnOutput, fired_at: int | None = None) -> JsonEntry:
-    at = to_rfc3339(output.at)
     if isinstance(output, TurnUncovered):
         return _uncovered_entry(output.at, output.reason)
     if isinstance(output, SeatAdvice):
-        advice = {name: getattr(output, name) for name in ("advice", "when", "decisions", "hands")}
-        return JsonEntry("advice", {"at": at, **advice})
+        return _advice_entry(output)
     assert isinstance(output, DecisionMade)  # noqa: S101 - the remaining kind of effect
-    fields = {
-        "action": output.action.value,
-        **optional("card", output.card),
-        "rule": output.rule.value,
-        "basis": output.basis.value,
-        "clause": RATIONALES[output.rule].source if output.basis is Basis.PUBLISHED else ASSUMPTION,
-        "deadline": at,
-        **lateness(output.at, fired_at or output.at),
-        "connected": output.connected,
-        **optional("budget_left_ms", output.budget_left_ms),
-        **optional("protection_left", output.protection_left),
+    return _decision_entry(output, fired_at or output.at)
+
+
+def _advice_entry(advice: SeatAdvice) -> JsonEntry:
+    entry = audit.AdviceEntry(
+        kind="advice",
+        at=to_rfc3339(advice.at),
+        advice=advice.advice,
+        when=advice.when,
+        decisions=advice.decisions,
+        hands=advice.hands,
+    )
+    return JsonEntry.of(entry)
+
+
+def _decision_entry(decision: DecisionMade, fired_at: int) -> JsonEntry:
+    discard: audit.Discard = {}
+    if decision.card is not None:
+        discard["card"] = decision.card
+
+    allowances: audit.Allowances = {}
+    if decision.budget_left_ms is not None:
+        allowances["budget_left_ms"] = decision.budget_left_ms
+    if decision.protection_left is not None:
+        allowances["protection_left"] = decision.protection_left
+
+    is_published = decision.basis is Basis.PUBLISHED
+    entry: audit.DecisionEntry = {
+        "kind": "decision",
+        "action": decision.action.value,
+        **discard,
+        "rule": decision.rule.value,
+        "basis": decision.basis.value,
+        "clause": RATIONALES[decision.rule].source if is_published else ASSUMPTION,
+        "deadline": to_rfc3339(decision.at),
+        "processed_at": to_rfc3339(fired_at),
+        "late_ms": lateness_ms(decision.at, fired_at),
+        "connected": decision.connected,
+        **allowances,
     }
-    return JsonEntry("decision", fields)
+    return JsonEntry.of(entry)

@@ -106,17 +106,17 @@ class ShardDriver:
         return self
 
     @property
-    def records(self) -> list[dict[str, Any]]:
+    def records(self) -> list[Any]:
         """The timelines that have been completed, as JSON types."""
         timelines = (item for item in self.shard.records if isinstance(item, Timeline))
         return [json.loads(json.dumps(timeline.as_json())) for timeline in timelines]
 
     @property
-    def late_reports(self) -> list[dict[str, Any]]:
+    def late_reports(self) -> list[Any]:
         return [item.as_json() for item in self.shard.records if isinstance(item, LateReport)]
 
     @property
-    def entries(self) -> list[dict[str, Any]]:
+    def entries(self) -> list[Any]:
         """The entries of the latest record."""
         entries: list[dict[str, Any]] = self.records[-1]["data"]["entries"]
         return entries

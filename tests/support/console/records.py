@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from actors.console.views import Json
+from typing import Any
+
 from actors.policy import parse, with_default
 from actors.timeline.late_reports import merge
 from tests.support import timelines
@@ -15,12 +16,11 @@ grace: [{seconds: 15}]
 """
 
 
-def record_turn(*events: timelines.TimedEvent, policy: str | None = None) -> Json:
+def record_turn(*events: timelines.TimedEvent, policy: str | None = None) -> Any:
     """Play events, optionally under a policy given as YAML, and return the turn's record data."""
     driver = timelines.ShardDriver()
     if policy is not None:
         policies = with_default(parse(policy, "custom.yaml"))
         driver = timelines.ShardDriver(RecordedShard(policies))
     driver.send(*events).finish()
-    data: Json = merge(driver.records[-1], driver.late_reports)["data"]
-    return data
+    return merge(driver.records[-1], driver.late_reports)["data"]

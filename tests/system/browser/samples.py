@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from itertools import cycle
+from typing import Any
 
 from actors.audit.report import Report, ShadowReport
 from actors.console.views import Json
@@ -47,7 +48,7 @@ class Dataset:
     loading: list[str] = field(default_factory=list)
     broker_unreachable: bool = False
     read_lag_seconds: float | None = 0
-    record: Json = field(default_factory=lambda: record_turn(*timelines.FOLDED))
+    record: Any = field(default_factory=lambda: record_turn(*timelines.FOLDED))
     is_open: bool = False
     """Whether the turn in `record` is reported as still open."""
     dead_letters: list[Json] = field(default_factory=list)

@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
 from dataclasses import asdict
 from datetime import UTC, datetime
+from typing import Any
 
 import structlog
 from starlette.requests import Request
@@ -113,7 +114,8 @@ class StubServer:
     async def _turns(self, request: Request) -> Response:
         text, before = request.query_params.get("q"), request.query_params.get("before")
         now = samples.timestamp(datetime.now(UTC))
-        row = summarize_record({"data": self.data.record, "time": now})
+        record: Any = {"data": self.data.record, "time": now}
+        row = summarize_record(record)
         page: Json = {
             "turns": [],
             "warnings": [],

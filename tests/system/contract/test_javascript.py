@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from actors.contract import asyncapi, examples
+from actors.contract import asyncapi, audit, examples
 from actors.contract.messages import BATCH, DEAD_LETTER, NAMES, OUTPUTS
 from statecharts.messages import batches
 from statecharts.messages.events import decode
@@ -49,6 +49,11 @@ def test_ajv_accepts_the_examples_and_rejects_invalid_events(project: Path) -> N
         request[name] = {"schema": schema, "messages": [*schema["examples"], *refused]}
         expected[name] = [True] * len(schema["examples"]) + [False] * len(refused)
     assert call(project, "schemas", request) == expected
+
+
+def test_ajv_compiles_the_audit_schemas(project: Path) -> None:
+    request = {name: {"schema": load_schema(name), "messages": [{}]} for name in audit.RECORDS}
+    assert call(project, "schemas", request) == {name: [False] for name in audit.RECORDS}
 
 
 def test_asyncapi_parser_accepts_the_document(project: Path) -> None:

@@ -26,7 +26,8 @@ from tests.support.postgres import Postgres
 
 def report(number: int, **changes: Any) -> dict[str, Any]:
     time = to_rfc3339(number * SECOND)
-    data: dict[str, Any] = dict.fromkeys((*late_reports.ID_FIELDS, "trigger", "gateway"), "x")
+    names = "table_id", "hand_id", "turn_id", "player_id", "trigger", "gateway"
+    data: dict[str, Any] = dict.fromkeys(names, "x")
     data |= {"started_at": time, "disconnected_at": time}
     fields = {**data, "seat": 1, "missed": "grace", "by_operator": False, **changes}
     return {"id": str(number), "type": late_reports.DISCONNECT_TYPE, "time": time, "data": fields}

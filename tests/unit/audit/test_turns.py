@@ -12,7 +12,8 @@ import yaml
 
 from actors.audit import chain, retention
 from actors.audit.database import Archive
-from actors.audit.ending import find_decision, find_ending
+from actors.audit.ending import find_ending
+from actors.audit.entries import find_decision
 from actors.audit.queries import Coverage, TurnFilter, find_decisions, find_turns, policy_text
 from actors.audit.records import to_record
 from actors.audit.report import build_report
@@ -164,7 +165,7 @@ def test_a_late_disconnect_has_the_fields_that_readers_need(field: str) -> None:
 
 
 def test_a_gap_cannot_write_to_the_terminal() -> None:
-    gap = {"since": None, "until": "", "reason": "\x1b[2J\nFolded"}
+    gap: Any = {"since": None, "until": "", "reason": "\x1b[2J\nFolded"}
     assert Coverage(None, None, [gap], 0, None).describe().isprintable()
 
 

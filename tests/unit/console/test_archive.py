@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from typing import Any
 
 import pytest
 
@@ -167,6 +168,7 @@ def test_only_transitions_are_counted() -> None:
         {"kind": "transition", "transition_id": "e"},
         {"kind": "transition", "transition_id": "f"},
     ]
-    assert [*transitions_taken({"entries": entries})] == [
+    data: Any = {"entries": entries}
+    assert [*transitions_taken(data)] == [
         ("a", None), ("d", 3), ("e", None), ("f", None),
     ]  # fmt: skip

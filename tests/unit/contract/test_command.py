@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner, Result
 
-from actors.contract import files
+from actors.contract import audit, files
 from actors.contract.messages import NAMES, OUTPUTS
 from statecharts.messages.payloads import EVENT_TYPES, full_type
 from tests.support.cli import app
@@ -25,13 +25,14 @@ def test_lists_message_types() -> None:
     result = run_schema()
     assert result.exit_code == 0
     lines = [line.split(maxsplit=2) for line in result.stdout.splitlines()]
-    assert [line[0] for line in lines] == [*NAMES]
+    assert [line[0] for line in lines] == [*NAMES, *audit.RECORDS]
+    assert {line[0] for line in lines if line[1] == "audit"} == {*audit.RECORDS}
     assert {line[0] for line in lines if line[1] == "in"} == {*EVENT_TYPES, "batch"}
     assert {line[0] for line in lines if line[1] == "out"} == {*OUTPUTS}
     assert all(len(" ".join(line)) < 110 for line in lines)
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", [*NAMES, *audit.RECORDS])
 def test_prints_bundled_schema(name: str) -> None:
     for argument in (name, f"{name}.v1", f"{name}.v1.json"):
         result = run_schema(argument)

@@ -1,0 +1,639 @@
+"""The audit records other than outputs, as JSON types.
+
+`actors.timeline` and the archive write these records, and `actors.audit` reads them. The docstrings
+become the descriptions in the JSON Schemas, so write them for someone who reads an export.
+
+Nothing validates a record against these types at run time: a reader must accept the fields and the
+kinds of entry that a later release adds. Records are kept for years, so a new field is optional.
+"""
+
+from collections.abc import Mapping
+from enum import StrEnum
+from typing import Annotated, Literal, NotRequired
+
+from pydantic import Field, WithJsonSchema, with_config
+from typing_extensions import TypedDict  # pydantic cannot read Python 3.11's
+
+from statecharts.base.states import Impairment, State
+from statecharts.messages.outputs import Count, SeatNumber, Timestamp
+from statecharts.model.presence import Presence
+from statecharts.policies.rules import Action, Basis, Rule
+
+
+def _values_of(enum: type[StrEnum]) -> WithJsonSchema:
+    return WithJsonSchema({"type": "string", "enum": [member.value for member in enum]})
+
+
+ActionName = Annotated[str, _values_of(Action)]
+PresenceName = Annotated[str, _values_of(Presence)]
+RuleName = Annotated[str, _values_of(Rule)]
+StateName = Annotated[str, _values_of(State)]
+SessionStatusName = Literal["live", "suspended", "dead", "killed", "gone"]
+Verdict = Literal["applied", "ignored", "refused"]
+Missed = Literal["grace", "protection", "nothing"]
+
+
+@with_config(use_attribute_docstrings=True)
+class _Object(TypedDict):
+    """A JSON object whose fields' docstrings appear in its schema."""
+
+
+# -- Groups of fields
+
+
+class _Envelope(_Object):
+    specversion: Literal["1.0"]
+    """The version of CloudEvents."""
+    id: str
+    """Unchanged if the record is written again."""
+    source: str
+    """The service."""
+
+
+class _DatedEnvelope(_Envelope):
+    time: Timestamp
+    """When the service learned what the record states. In a comparison, when the engine acted."""
+    subject: NotRequired[str]
+    """`<table_id>/<seat>` for a turn, and `<table_id>` for a hand."""
+    datacontenttype: Literal["application/json"]
+    """The format of `data`."""
+
+
+class TurnIdentity(_Object):
+    """The fields that identify a turn."""
+
+    table_id: str
+    """The table's id."""
+    seat: SeatNumber
+    """The seat's number."""
+    hand_id: str
+    """The hand's id."""
+    turn_id: str
+    """The turn's id."""
+    player_id: str
+    """The player's id, or `[erased]`."""
+    started_at: Timestamp
+    """When the turn's clock started. It distinguishes turns for which an engine reused the ids."""
+
+
+class PolicyVersion(_Object):
+    """One version of a policy."""
+
+    name: str
+    """The policy's name."""
+    digest: str
+    """A hash of the policy's rules."""
+
+
+class Publisher(_Object, total=False):
+    """The origin of a report."""
+
+    user: str
+    """The broker user that published the report, if known."""
+
+
+class Refusal(_Object, total=False):
+    """The field that only a refused event has."""
+
+    code: str
+    """If the event was refused, the code as in `event.refused`."""
+
+
+class PresenceAfter(_Object, total=False):
+    """The fields that only an event about connections has."""
+
+    connected: bool
+    """Whether `presence` is `connected`."""
+    presence: PresenceName
+    """For an event about connections, the player's presence afterwards."""
+
+
+class Discard(_Object, total=False):
+    """The field that only a discard has."""
+
+    card: str
+    """The card to discard. Until the hand has ended, the archive shows a placeholder."""
+
+
+class Allowances(_Object, total=False):
+    """What the player has left after a decision."""
+
+    budget_left_ms: Count
+    """The player's remaining grace budget, if the policy has one."""
+    protection_left: Count
+    """The player's remaining uses of all-in protection, if the policy offers it."""
+
+
+class LateDisconnect(Publisher):
+    """A disconnect that was reported after the turn had timed out."""
+
+    trigger: str
+    """The type of the event that revealed the disconnect."""
+    gateway: str
+    """The gateway's `source`."""
+    disconnected_at: Timestamp
+    """The last contact with the player."""
+    missed: Missed
+    """What the player would have received if the report had arrived in time."""
+    by_operator: bool
+    """Whether a gateway's failure or restart caused the disconnect."""
+
+
+class LateReconnect(Publisher):
+    """A reconnect that was reported after the turn had timed out."""
+
+    trigger: str
+    """The type of the event that reported the reconnect."""
+    gateway: str
+    """The gateway's `source`."""
+    reconnected_at: Timestamp
+    """When the player's new session began."""
+
+
+# -- The entries of a timeline
+
+
+class EventPayload(_Object, total=False):
+    """The recorded fields of an event's `data`: every type's `audit_fields`, and `card`."""
+
+    hand_id: str
+    turn_id: str
+    player_id: str
+
+    # turn.started
+    turn_seconds: float
+    format: str
+    kind: str
+    variant: str
+    street: str
+    policy: str
+    connected: bool
+    to_call: int | str
+    contributed: int | str
+    contributed_voluntarily: int | str
+    pots: list[int | str]
+    big_blind: int | str
+    stack: int | str
+    time_bank_seconds: float
+    chosen: str
+    protection_left: int
+    shadow: bool
+
+    # Other events of a turn
+    action: str
+    by: Literal["player", "decision", "engine", "fallback"]
+    card: str | None
+    seconds: float
+
+    # Events of players and gateways
+    session_id: str
+    sole: bool
+    reason: str
+    gateway: str
+    ttl_seconds: float
+
+
+class EventEntry(Publisher, Refusal, PresenceAfter):
+    """An incoming event, and how the seat handled it."""
+
+    kind: Literal["event"]
+    type: str | None
+    """The event's type, such as `turn.started`. Null if it was refused before it reached a seat."""
+    id: str
+    """The event's id, or `?` if that was unreadable."""
+    source: str
+    """The event's source, or `?` if that was unreadable."""
+    time: Timestamp | None
+    """The publisher's time, which for a disconnect is the last contact. Null if `type` is."""
+    arrival: Timestamp
+    """When the worker took the event from its queue."""
+    effective_time: Timestamp
+    """`time`, corrected for clock skew. Never later than `arrival`."""
+    verdict: Verdict
+    """What the seat did with the event."""
+    transition_id: str | None
+    """The id of the rule that applied or ignored the event. Null if it was refused."""
+    reason: str | None
+    """A description of that rule or of the refusal. Its wording may change."""
+    payload: EventPayload
+    """The recorded fields of the event's `data`. The schema of its type describes them."""
+
+
+# `from` is a keyword, so a class cannot declare it.
+_SourceState = TypedDict(
+    "_SourceState", {"from": Annotated[StateName, Field(description="The previous state.")]}
+)
+
+
+class TransitionEntry(_Object, _SourceState):
+    """A change of the seat's state or deadline."""
+
+    kind: Literal["transition"]
+    at: Timestamp
+    """When the change took effect."""
+    to: StateName
+    """The new state."""
+    trigger: str
+    """The type of the event or timer that caused the change."""
+    until: Timestamp | None
+    """The new state's deadline. Null if it has no timer, or the table is paused."""
+    transition_id: str
+    """The transition's id in the statechart."""
+    reason: str | None
+    """A description of the transition. Its wording may change."""
+    citation: str | None
+    """The transition's clause. Always null unless the policy is the bundled `adda52`."""
+    connected: bool
+    """Whether `presence` is `connected`."""
+    presence: PresenceName
+    """The player's presence, as far as it had been reported."""
+    budget_left_ms: NotRequired[Count]
+    """The player's remaining grace budget, if the policy has one."""
+    processed_at: NotRequired[Timestamp]
+    """When the timer fired, if a timer caused the change."""
+    late_ms: NotRequired[Count]
+    """The time from `at` to `processed_at`."""
+
+
+class DecisionEntry(Discard, Allowances):
+    """The service's decision. Later entries show whether the engine applied it."""
+
+    kind: Literal["decision"]
+    action: ActionName
+    """The action to take for the player."""
+    rule: RuleName
+    """The reason for the decision."""
+    basis: Annotated[str, _values_of(Basis)]
+    """Whether the rule is published for this case, or is an assumption."""
+    clause: str | None
+    """The rule's clause. Always null unless the policy is the bundled `adda52`."""
+    deadline: Timestamp
+    """When the decision was due."""
+    processed_at: Timestamp
+    """When the service made it."""
+    late_ms: Count
+    """The time from `deadline` to `processed_at`."""
+    connected: bool
+    """Whether the player counted as connected."""
+
+
+class OutageEntry(_Object):
+    """An outage of the service or a handover between workers."""
+
+    kind: Literal["outage"]
+    at: Timestamp
+    """When the service applied it to the turn."""
+    start: Timestamp
+    """When it began."""
+    end: Timestamp
+    """When it ended. If this is before `start`, the service's clock was set back."""
+    until: Timestamp | None
+    """The new deadline. Null if no timer was running."""
+
+
+class CutOffEntry(_Object):
+    """A gateway's failure cut the player off, which stopped the turn's clock."""
+
+    kind: Literal["cut_off"]
+    at: Timestamp
+    """When the service applied the stop."""
+    start: Timestamp
+    """When the clock stopped."""
+    stop_ms: Count
+    """For how long it stopped."""
+
+
+class AdviceEntry(_Object):
+    """The policy's advice about a player who has timed out, as in `seat.advice`."""
+
+    kind: Literal["advice"]
+    at: Timestamp
+    """When the advice was given."""
+    advice: Literal["sit_out", "vacate"]
+    """Whether to sit the player out or to vacate their seat."""
+    when: Literal["at_once", "hand_end"]
+    """When the engine should follow the advice."""
+    decisions: Count
+    """The number of decisions counted since the player's last own action."""
+    hands: Count
+    """The number of hands in which those decisions were made."""
+
+
+class UncoveredEntry(_Object):
+    """The service left the turn to the engine."""
+
+    kind: Literal["uncovered"]
+    at: Timestamp
+    """When it did so."""
+    reason: str
+    """A reason of `turn.uncovered`, `refused` if the start was refused, or `lost`."""
+
+
+class LateDisconnectEntry(LateDisconnect):
+    """The turn's `turn.late_disconnect` record. Only `explain` and the console add this entry."""
+
+    kind: Literal["late_disconnect"]
+    at: Timestamp
+    """When the report arrived."""
+
+
+class LateReconnectEntry(LateReconnect):
+    """The turn's `turn.late_reconnect` record. Only `explain` and the console add this entry."""
+
+    kind: Literal["late_reconnect"]
+    at: Timestamp
+    """When the report arrived."""
+
+
+Entry = (
+    EventEntry
+    | TransitionEntry
+    | DecisionEntry
+    | OutageEntry
+    | CutOffEntry
+    | AdviceEntry
+    | UncoveredEntry
+    | LateDisconnectEntry
+    | LateReconnectEntry
+)
+
+
+# -- Timelines
+
+
+class Session(Publisher):
+    """One of the player's connections at one instant."""
+
+    session: str
+    """The 64-bit BLAKE2b digest of the session's id, in hexadecimal."""
+    status: SessionStatusName
+    """`live` is connected, `suspended` is on a silent gateway, `dead` is disconnected, `killed` was
+    replaced by a `sole` session, and `gone` is from before the player last left the seat."""
+    since: Timestamp
+    """When a live session connected, or the last contact on one that has ended."""
+
+
+class Facts(_Object):
+    """Totals for a turn up to its decision or closing. They hold even if entries were dropped.
+
+    Counts and durations stop when a turn is left to the engine.
+    """
+
+    presence: PresenceName
+    """The player's presence at the end."""
+    disconnects: Count
+    """How often the service lost contact with the player."""
+    reconnects: Count
+    """How often the player came back."""
+    disconnected_at: Timestamp | None
+    """The last contact on the session that ended last, if the player was not always connected."""
+    lost_to_gateway: bool
+    """Whether that session ended because its gateway was reset or fell silent."""
+    turn_time_ms: int
+    """The turn timer, the engine's extensions, and the time bank if it started."""
+    elapsed_ms: int
+    """How long the turn's clock ran."""
+    extra_time_ms: int
+    """The time used after the turn time through a disconnect or reconnect. 0 if impaired."""
+    free_time_ms: int
+    """If impaired: the time used beyond the turn timer and extensions, with a cut-off's stop."""
+    impairment: Annotated[str, _values_of(Impairment)] | None
+    """The operator's failure that impaired the turn, if any."""
+
+
+class ConnectedTimeout(_Object):
+    """The timeout of a player who counted as connected."""
+
+    at: Timestamp
+    """When the player's time ran out."""
+    sessions: list[Session]
+    """Their sessions at the decision."""
+
+
+class ComparisonSummary(_Object):
+    """The fields of `ComparisonData` that explain a turn."""
+
+    result: str
+    deadline: Timestamp | None
+    disconnected_at: Timestamp | None
+    returned_at: Timestamp | None
+
+
+class TurnData(TurnIdentity):
+    """A turn and what happened in it."""
+
+    policy: PolicyVersion
+    """The turn's policy. Both fields are empty if the turn's start was refused or never seen."""
+    sessions: list[Session]
+    """The player's sessions when the turn's start arrived."""
+    entries: list[Entry]
+    """What happened, in processing order. Skip any `kind` that a later release has added."""
+    omitted_entries: Count
+    """The number of entries that were dropped because the timeline was too long."""
+    facts: Facts | None
+    """The turn's totals. Null in the first record of a turn that the policy does not cover."""
+    connected_timeout: NotRequired[ConnectedTimeout]
+    """Present if the player counted as connected when their time ran out."""
+    same_ids: NotRequired[list[Timestamp]]
+    """The starts of other turns with the same ids. Only `explain` and the console add this."""
+    comparison: NotRequired[ComparisonSummary]
+    """Fields of the latest `turn.comparison`. Only `explain` and the console add this."""
+
+
+class TimelineRecord(_DatedEnvelope):
+    """The events, transitions and decision of one turn.
+
+    It is written when the turn is decided or left to the engine, and when the turn closes. The
+    first record stands, and a second only adds what followed.
+    """
+
+    type: Literal["seatwarden.turn.timeline.v1"]
+    data: TurnData
+
+
+# -- The other records of the audit stream
+
+
+class LateDisconnectData(TurnIdentity, LateDisconnect):
+    """The turn and the disconnect."""
+
+
+class LateDisconnectRecord(_DatedEnvelope):
+    """A disconnect was reported only after the turn had timed out."""
+
+    type: Literal["seatwarden.turn.late_disconnect.v1"]
+    data: LateDisconnectData
+
+
+class LateReconnectData(TurnIdentity, LateReconnect):
+    """The turn and the reconnect."""
+
+
+class LateReconnectRecord(_DatedEnvelope):
+    """A reconnect was reported only after the turn had timed out."""
+
+    type: Literal["seatwarden.turn.late_reconnect.v1"]
+    data: LateReconnectData
+
+
+LateRecord = LateDisconnectRecord | LateReconnectRecord
+
+
+class ComparisonData(TurnIdentity):
+    """The turn, and what the policy would have done."""
+
+    policy: PolicyVersion
+    """The policy that the engine was compared with."""
+    revision: Count
+    """Later events can change the result. A turn's greatest revision applies."""
+    engine_action: str | None
+    """The engine's name for its action, if it gave one."""
+    result: Literal["same_action", "other_action", "cut_off"]
+    """`cut_off` means that the policy would have given the player more time."""
+    returned: bool
+    """Whether the player was back within that time."""
+    disconnected_at: Timestamp | None
+    """The last contact with a player who was cut off, if their disconnect was reported."""
+    returned_at: Timestamp | None
+    """When the player came back, if `returned`."""
+    pot_big_blinds: str | None
+    """The pot in big blinds, as a decimal. Null without a big blind."""
+    wait_ms: Count
+    """How much longer the policy would have waited, for its decision or the player's return."""
+    action: NotRequired[ActionName]
+    """The policy's action, if it would have made a decision."""
+    rule: NotRequired[RuleName]
+    """The reason for that decision."""
+    deadline: NotRequired[Timestamp]
+    """When that decision would have been due."""
+
+
+class ComparisonRecord(_DatedEnvelope):
+    """How an engine's own timeout in a shadow turn compares with the policy."""
+
+    type: Literal["seatwarden.turn.comparison.v1"]
+    data: ComparisonData
+
+
+class HandEndData(_Object):
+    """The hand."""
+
+    table_id: str
+    """The table's id."""
+    hand_id: str
+    """The hand's id."""
+
+
+class HandEndRecord(_DatedEnvelope):
+    """A hand with a discard ended, so its cards may be shown."""
+
+    type: Literal["seatwarden.hand.end.v1"]
+    data: HandEndData
+
+
+class PolicyData(PolicyVersion):
+    """The policy."""
+
+    text: str
+    """The policy as YAML, including its defaults."""
+
+
+class PolicyRecord(_Envelope):
+    """The text of a policy that other records name."""
+
+    type: Literal["seatwarden.policy.v1"]
+    data: PolicyData
+
+
+class GapData(_Object):
+    """A period from which records may be missing."""
+
+    reason: str
+    """`journal_rolled_back` or `queue_lost` if a worker found the gap. `retention`,
+    `stream_rolled_back` or `broker_replaced` if the archiver did."""
+    since: Timestamp | None
+    """The start of the period, or null if it is unknown."""
+    until: Timestamp
+    """The end of the period."""
+    queue: NotRequired[str]
+    """The shard's queue, if a worker found the gap."""
+    offset: NotRequired[int | None]
+    """The audit stream's first offset after the gap, if the archiver found it."""
+
+
+class GapRecord(_DatedEnvelope):
+    """The broker lost a shard's events. The archive keeps only `data`, as `archive.gap`."""
+
+    type: Literal["seatwarden.gap.v1"]
+    data: GapData
+
+
+# -- The archive's own records, which are not CloudEvents
+
+
+class UnreadableRecord(_Object):
+    """The archiver set aside a message or record that it could not read."""
+
+    reason: str
+    """What was wrong with it."""
+    offset: int | None
+    """The message's offset in the audit stream."""
+
+
+class Requester(_Object):
+    """The person who asked for a deletion."""
+
+    user: str
+    """Who asked for the deletion, as given to the command."""
+    reason: str
+    """Their reason."""
+    login: str | None
+    """The authenticated PostgreSQL login. Null on SQLite."""
+
+
+class PruneData(Requester):
+    """What was deleted, and for whom."""
+
+    removed: dict[str, Count]
+    """The number of deleted records by kind."""
+    through: Count
+    """The `seq` of the last deleted record."""
+    hash: str
+    """That record's hash in hexadecimal, from which the chain continues."""
+
+
+class PruneRecord(_Object):
+    """The oldest records were deleted."""
+
+    data: PruneData
+
+
+class ErasureData(Requester):
+    """What was erased, and for whom."""
+
+    records: Count
+    """The number of records about the player."""
+    unreadable: list[str]
+    """The ids of the unreadable records whose content was deleted."""
+
+
+class ErasureRecord(_Object):
+    """A player's id was erased."""
+
+    data: ErasureData
+
+
+RECORDS: Mapping[str, type] = {
+    "turn.timeline": TimelineRecord,
+    "turn.late_disconnect": LateDisconnectRecord,
+    "turn.late_reconnect": LateReconnectRecord,
+    "turn.comparison": ComparisonRecord,
+    "hand.end": HandEndRecord,
+    "policy": PolicyRecord,
+    "gap": GapRecord,
+    "archive.gap": GapData,
+    "archive.unreadable": UnreadableRecord,
+    "archive.prune": PruneRecord,
+    "archive.erasure": ErasureRecord,
+}
+"""Every record by the name of its schema."""
