@@ -17,6 +17,7 @@ true at the table, which `tests/property/test_explanations.py` checks. So keep t
   only if the table waited for them (`Ending.awaited_decision`).
 - Queue order decides whether an event was in time. An event's arrival is when the worker took it
   from the queue. Where its timestamp differs, give both: most complaints concern that gap.
+- A disconnect's date is only the last contact. The connection ended at some time after it.
 - Take totals from the record's `facts`, because a long timeline omits entries.
 """
 
@@ -57,7 +58,7 @@ from statecharts.base.digests import digest64
 from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day
 from statecharts.base.states import GRACE_STATES, Impairment, State, Trigger
 from statecharts.base.time import MILLISECOND, SECOND
-from statecharts.model.presence import Presence
+from statecharts.model.presence import PING_INTERVAL, Presence
 from statecharts.policies.rules import Action, Rule, is_name_of
 
 
@@ -110,6 +111,7 @@ def _explain_service_timed(data: TurnData, ending: Ending) -> Iterator[str]:
     """Explain a turn in which the policy's deadlines applied."""
     late_disconnect = list(_describe_late_disconnects(data))
     if decision := ending.awaited_decision:
+        yield from _describe_denied_protection(decision)
         if late_disconnect:  # It corrects the presence on which the decision was based.
             yield from late_disconnect
         else:
@@ -226,6 +228,14 @@ def _describe_closing(ending: Ending) -> str:
     return f"The engine applied {origin}{action} at {time}."
 
 
+def _describe_denied_protection(decision: DecisionEntry) -> Iterator[str]:
+    if reason := decision.get("protection_denied_for"):
+        yield (
+            f'All-in protection was denied: the gateway gave "{reason}" as the reason for the'
+            " disconnect, which the policy excludes (not_for_reasons)."
+        )
+
+
 def _describe_unreported_card(ending: Ending) -> Iterator[str]:
     is_discard = ending.is_action and is_name_of(ending.action or "", Action.DISCARD)
     if is_discard and ending.card is None:
@@ -300,12 +310,13 @@ def _describe_comparison(data: TurnData) -> Iterator[str]:
     lost = format_time_of_day(comparison["disconnected_at"] or "")
     back = format_time_of_day(comparison["returned_at"] or "")
     deadline = format_time_of_day(comparison["deadline"] or "")
+    disconnect = f"They had disconnected after the last contact at {lost}"
     if lost and back:
-        yield f"They had disconnected at {lost}, and came back at {back}, within that time."
+        yield f"{disconnect}, and came back at {back}, within that time."
     elif back:
         yield f"They came back at {back}, within that time."
     elif lost and deadline:
-        yield f"They had disconnected at {lost}, and were not back when it ended at {deadline}."
+        yield f"{disconnect}, and were not back when it ended at {deadline}."
 
 
 # -- 3. Was the player connected?
@@ -404,7 +415,8 @@ def _describe_absence(data: TurnData, entries: list[Entry]) -> str:
         return "The engine reported the player as disconnected when the turn started."
 
     time = format_time_of_day(last_contact)
-    is_before_turn = elapsed(last_contact, find_start(data)) > 0
+    # A socket that closes 0.1 s after the prompt may have had its last pong 0.9 s before it.
+    is_before_turn = elapsed(last_contact, find_start(data)) >= PING_INTERVAL
     note = ", before the turn" if is_before_turn else ""
     if facts["presence"] != Presence.DISCONNECTED:
         return (
@@ -416,7 +428,7 @@ def _describe_absence(data: TurnData, entries: list[Entry]) -> str:
 
     if report := _find_disconnect_report(entries, last_contact):
         note = _format_report_delay(report)
-    return f"The player disconnected at {time}{note}."
+    return f"The player disconnected after the last contact at {time}{note}."
 
 
 def _find_disconnect_report(entries: list[Entry], last_contact: str) -> EventEntry | None:
@@ -465,7 +477,10 @@ def _describe_other_sessions(data: TurnData, sessions: list[Session]) -> Iterato
 
     name = session_name(data, latest)
     time = format_time_of_day(latest["since"])
-    yield f"Session {name} disconnected at {time}, but the player had another session open."
+    yield (
+        f"Session {name} disconnected after the last contact at {time}, but the player had another"
+        " session open."
+    )
     for session in live:
         name = session_name(data, session)
         time = format_time_of_day(session["since"])
@@ -532,12 +547,13 @@ def _describe_backlog(data: TurnData, ending: Ending) -> Iterator[str]:
 
 
 def describe_late_disconnect(entry: LateDisconnectEntry) -> str:
-    """State when a player disconnected, and how late that was reported."""
+    """State the last contact with a player, and how late their disconnect was reported."""
     time = entry["disconnected_at"]
     delay = f"{elapsed(time, entry['at']) / SECOND:.1f} s"
     consequence = TOO_LATE[entry["missed"]]
     change = "became unreachable" if entry["trigger"] == Trigger.GATEWAY_EXPIRED else "disconnected"
-    return f"{change} at {format_time_of_day(time)}, reported {delay} later, {consequence}"
+    last_contact = f"the last contact at {format_time_of_day(time)}"
+    return f"{change} after {last_contact}, reported {delay} later, {consequence}"
 
 
 def describe_late_reconnect(entry: LateReconnectEntry) -> str:

@@ -141,7 +141,11 @@ def _summary_fields(data: TurnData, *, verbose: bool) -> Iterator[tuple[str, str
 
 def _format_session(session: Session) -> str:
     status = _SESSION_STATUSES.get(session["status"], "disconnected")
-    text = f"{status} at the start of the turn, since {format_time_of_day(session['since'])}"
+    time = format_time_of_day(session["since"])
+    if session["status"] in ("dead", "suspended"):
+        text = f"{status} when the turn's start arrived, last contact at {time}"
+    else:
+        text = f"{status} at the start of the turn, since {time}"
     if "user" in session:
         text += f", reported by user {session['user']}"
     return text

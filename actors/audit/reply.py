@@ -116,8 +116,8 @@ def _describe_connection(data: TurnData, ending: Ending) -> Iterator[str]:
         change = find_late_change(data)
         if change and not change.is_return and change.time < ending.at:
             yield (
-                f"We lost contact with you at {format_time_of_day(change.time)}, but because of a"
-                " delay on our side our disconnection rules were not applied."
+                f"Our last contact with you was at {format_time_of_day(change.time)}, but because"
+                " of a delay on our side our disconnection rules were not applied."
             )
 
 
@@ -127,7 +127,7 @@ def _describe_loss(time: str, by_operator: bool, is_silent: bool) -> str:
         # A silent gateway can have outlived the last heartbeat that we read by a whole outage.
         when = "some time after" if is_silent else "at about"
         return f"We lost contact with you {when} {at}, because of a fault on our side."
-    return f"Your connection ended at {at}."
+    return f"You were disconnected after our last contact with you at {at}."
 
 
 def _find_return(data: TurnData) -> LateChange | None:
@@ -224,6 +224,6 @@ def _describe_late_disconnect(late: LateDisconnectEntry) -> Iterator[str]:
     if late["trigger"] == Trigger.GATEWAY_EXPIRED:
         yield f"We had lost contact with you some time after {time}, but noticed it {too_late}."
     else:
-        yield f"We had lost contact with you at {time}, but noticed it {too_late}."
+        yield f"Our last contact with you was at {time}, but we noticed the disconnect {too_late}."
     if late["missed"] != "nothing" or late["by_operator"]:
         yield "That was our fault, not yours."

@@ -252,7 +252,7 @@ def _print_shadow(shadow: ShadowReport) -> None:
         "TURN",
         "PLAYER",
         "POT (BB)",
-        "DISCONNECTED",
+        "LAST CONTACT",
         "CUT OFF (UTC)",
         "BACK IN TIME",
         "WAIT",

@@ -116,12 +116,14 @@ class Discard(_Object, total=False):
 
 
 class Allowances(_Object, total=False):
-    """What the player has left after a decision."""
+    """The fields of a decision under a policy with a grace budget or all-in protection."""
 
     budget_left_ms: Count
     """The player's remaining grace budget, if the policy has one."""
     protection_left: Count
     """The player's remaining uses of all-in protection, if the policy offers it."""
+    protection_denied_for: str
+    """The disconnect's reason, if only the policy's `not_for_reasons` denied all-in protection."""
 
 
 class LateDisconnect(Publisher):

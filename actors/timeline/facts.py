@@ -5,6 +5,8 @@ from actors.timeline.timeline import EventEntry, Timeline
 from statecharts.base.digests import digest64
 from statecharts.base.time import MILLISECOND, Reading, to_rfc3339
 from statecharts.machine import Outcome
+from statecharts.messages.outputs import DecisionMade
+from statecharts.model.entitlements import disconnect_reason, has_protection
 from statecharts.model.impairment import time_stopped
 from statecharts.model.presence import (
     Presence,
@@ -16,6 +18,7 @@ from statecharts.model.presence import (
 )
 from statecharts.model.seat import Seat
 from statecharts.model.step import Step
+from statecharts.policies.rules import Action, Rule
 
 _NO_FACTS = Facts(
     presence=Presence.CONNECTED.value,
@@ -84,6 +87,28 @@ def used_time(outcome: Outcome) -> tuple[Reading, int]:
     policy = seat.turn.policy
     step = Step(seat, outcome.cause, outcome.at, outcome.date, policy, context, context.table)
     return step.used, time_stopped(step)
+
+
+def find_protection_denial(outcome: Outcome, decision: DecisionMade) -> str | None:
+    """Return the disconnect's reason, if that is why a decision gave no all-in protection.
+
+    A reader cannot work this out, because a disconnect before the turn is not in its timeline.
+    """
+    # A player who was away before the turn is folded whatever the reason.
+    if decision.action is not Action.FOLD or decision.rule is Rule.AWAY_BEFORE_TURN:
+        return None
+    turn = outcome.seat.turn
+    if turn is None or turn.policy.all_in_protection is None:
+        return None
+
+    context = outcome.context
+    step = Step(
+        outcome.seat, outcome.cause, outcome.at, outcome.date, turn.policy, context, context.table
+    )
+    reason = disconnect_reason(step)
+    if has_protection(step) and reason in turn.policy.all_in_protection.not_for_reasons:
+        return reason
+    return None
 
 
 def _find_loss(sessions: Sessions, player: int, presence: Presence) -> Session | None:

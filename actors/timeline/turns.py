@@ -13,7 +13,12 @@ from actors.shard.published import user_of
 from actors.shard.result import Abandonment, Refusal
 from actors.timeline import late_reports, shadow
 from actors.timeline import timeline as timelines
-from actors.timeline.facts import find_facts, find_uncovered_facts, used_time
+from actors.timeline.facts import (
+    find_facts,
+    find_protection_denial,
+    find_uncovered_facts,
+    used_time,
+)
 from actors.timeline.late_reports import MAX_TIMEOUTS, RETENTION, LateReport, Timeout, find_timeout
 from actors.timeline.timeline import (
     LOST,
@@ -127,7 +132,7 @@ def record_abandonment(recording: SeatRecording, step: Abandonment) -> Iterator[
     if timeline is None:
         return
     change = at, before.state, State.IDLE, Trigger.DEADLINE, None, ABANDONED, before.presence()
-    timeline = timeline.add(_output_entry(notice), TransitionEntry(*change, None))
+    timeline = timeline.add(_uncovered_entry(at, notice.reason), TransitionEntry(*change, None))
     if before.turn:
         facts = find_facts(before, before.turn.clock.reading(Instant(at)))
         timeline = replace(timeline, facts=facts)
@@ -442,7 +447,7 @@ def _effect_entries(effect: Change | TurnOutput, outcome: Outcome) -> Iterator[E
     at, cause = outcome.at, outcome.cause
     fired_at = cause.fired_at if isinstance(cause, TimerFired) else None
     if not isinstance(effect, Change):
-        yield _output_entry(effect, fired_at)
+        yield _output_entry(effect, outcome, fired_at)
         return
     if isinstance(cause, Outage):
         yield _outage_entry(at, cause.start, cause.end, effect.until)
@@ -478,13 +483,13 @@ def _outage_entry(at: int, start: int, end: int, until: int | None) -> JsonEntry
     return JsonEntry.of(entry)
 
 
-def _output_entry(output: TurnOutput, fired_at: int | None = None) -> JsonEntry:
+def _output_entry(output: TurnOutput, outcome: Outcome, fired_at: int | None) -> JsonEntry:
     if isinstance(output, TurnUncovered):
         return _uncovered_entry(output.at, output.reason)
     if isinstance(output, SeatAdvice):
         return _advice_entry(output)
     assert isinstance(output, DecisionMade)  # noqa: S101 - the remaining kind of effect
-    return _decision_entry(output, fired_at or output.at)
+    return _decision_entry(output, outcome, fired_at or output.at)
 
 
 def _advice_entry(advice: SeatAdvice) -> JsonEntry:
@@ -499,7 +504,7 @@ def _advice_entry(advice: SeatAdvice) -> JsonEntry:
     return JsonEntry.of(entry)
 
 
-def _decision_entry(decision: DecisionMade, fired_at: int) -> JsonEntry:
+def _decision_entry(decision: DecisionMade, outcome: Outcome, fired_at: int) -> JsonEntry:
     discard: audit.Discard = {}
     if decision.card is not None:
         discard["card"] = decision.card
@@ -509,6 +514,8 @@ def _decision_entry(decision: DecisionMade, fired_at: int) -> JsonEntry:
         allowances["budget_left_ms"] = decision.budget_left_ms
     if decision.protection_left is not None:
         allowances["protection_left"] = decision.protection_left
+    if reason := find_protection_denial(outcome, decision):
+        allowances["protection_denied_for"] = reason
 
     is_published = decision.basis is Basis.PUBLISHED
     entry: audit.DecisionEntry = {

@@ -151,17 +151,17 @@ def check_connection(text: str, values: list[Any], table: Table) -> bool | None:
     truth, ended = table.truth, table.truth.ended or 0
     lost_at, cause = truth.loss or (0, None)
     if ", before the turn" in text:
-        if lost_at >= truth.started:
+        if lost_at > truth.started - 1000:
             return False
         text = text.replace(", before the turn", "")
     move, changed = truth.late_changes[0] if truth.late_changes else (None, 0)
     is_late_change = values == [changed, changed - ended]
     gateway, died, reported = truth.late_disconnect or (None, 0, 0)
     is_late = values == [died, pytest.approx(reported - died, abs=50)]
-    late = "The player disconnected at _, reported _ later,"
+    late = "The player disconnected after the last contact at _, reported _ later,"
     return {
         "The player counted as connected at the deadline": truth.presence == "connected",
-        "The player disconnected at _": (
+        "The player disconnected after the last contact at _": (
             (truth.presence, cause, values) == ("gone", "drop", [lost_at])
         ),
         "The player's gateway failed or stopped at about _": (
@@ -189,9 +189,8 @@ def check_connection(text: str, values: list[Any], table: Table) -> bool | None:
         "The player was connected again from _": move in {"connect", "recover"}
         and values == [changed],
         "It is not known whether the player was connected from _ to _": True,  # `check_periods`
-        "Session _ disconnected at _, but the player had another session open": any(
-            values[1:] == [session.ended] for session in table.sessions
-        ),
+        "Session _ disconnected after the last contact at _, but the player had another session"
+        " open": any(values[1:] == [session.ended] for session in table.sessions),
         "Session _, open since _, had not been reported closed": any(
             values[1:] == [item.opened] and (item.ended or ended) >= end_of_turn(truth)
             for item in table.sessions
@@ -263,7 +262,7 @@ def expect_reply(table: Table) -> list[tuple[str, list[Any]]]:
     lost_at, cause = truth.loss or (0, None)
     when = "some time after" if truth.presence == "unknown" else "at about"
     loss = f"We lost contact with you {when} _, because of a fault on our side"
-    loss = "Your connection ended at _" if cause == "drop" else loss
+    loss = "You were disconnected after our last contact with you at _" if cause == "drop" else loss
     did = "closed your turn with an action" if by == "decision" else "acted for you"
     decided = (truth.decision or {}).get("action", "").replace("_", " ")
     noticed = {
@@ -319,7 +318,7 @@ def expect_reply(table: Table) -> list[tuple[str, list[Any]]]:
         ),
         (
             is_timed and truth.late_disconnect,
-            f"We had lost contact with you at _, but noticed it {noticed}",
+            f"Our last contact with you was at _, but we noticed the disconnect {noticed}",
             [15_000],
         ),
         (
@@ -500,7 +499,11 @@ def test_explanations_and_report_are_true(scripts: list[Script]) -> None:
 @pytest.mark.parametrize(
     ("script", "expected", "unexpected"),
     [
-        (Script([*reconnects(27), DROP]), "disconnected at 20:15:10.410", "at 20:15:05.410."),
+        (
+            Script([*reconnects(27), DROP]),
+            "disconnected after the last contact at 20:15:10.410",
+            "at 20:15:05.410.",
+        ),
         (Script([DROP], "other"), "applied an action (check)", "olded"),
         (Script([DROP], "other", names="prefixed"), "an action (ACTION_CHECK)", "olded"),
         (Script([DROP], names="opaque"), "with an action (op421)", "olded"),

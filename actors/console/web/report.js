@@ -107,7 +107,7 @@ function renderShadow(shadow) {
     { label: "Table", render: (row) => renderId(row.table_id) },
     { label: "Player", render: renderPlayerLink },
     { label: "Pot", render: (row) => (row.pot ? `${row.pot} BB` : NO_VALUE) },
-    { label: "Disconnected", render: (row) => formatPreciseTime(row.disconnected_at) },
+    { label: "Last contact", render: (row) => formatPreciseTime(row.disconnected_at) },
     { label: "Cut off", render: (row) => formatDateTime(row.cut_off_at) },
     {
       label: "Back in time",

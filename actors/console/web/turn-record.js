@@ -35,7 +35,7 @@ const SESSION_COLUMNS = [
     render: ({ id, session }) => (id ? renderId(id) : [renderId(session.slice(0, 8)), " (hash)"]),
   },
   { label: "Status", render: (session) => SESSION_STATUSES[session.status] ?? "closed" },
-  { label: "Since", render: (session) => formatDateTime(session.since) },
+  { label: "Since", render: formatSessionDate },
 ];
 
 /** Render a response of `/api/turn`, using `headingTag` for its sections.
@@ -96,6 +96,12 @@ export function renderTurn(turn, headingTag = "h2") {
   return { content, drawDiagram };
 }
 
+function formatSessionDate({ status, since }) {
+  const date = formatDateTime(since);
+  if (status === "dead" || status === "suspended") return `${date} (last contact)`;
+  return date;
+}
+
 function renderSessions(sessions) {
   return el(
     "details",
@@ -153,7 +159,7 @@ function describeEntry(entry) {
     case "advice":
       return { title: `Advice: ${humanize(entry.advice)}`, properties: formatValues(fields) };
     case "late_disconnect":
-      return { title: "Disconnect reported late", properties: formatValues(fields) };
+      return describeLateDisconnect(fields);
     case "late_reconnect":
       return { title: "Reconnect reported late", properties: formatValues(fields) };
     case "uncovered":
@@ -165,6 +171,7 @@ function describeEntry(entry) {
 
 function describeEvent(event) {
   const verdict = event.verdict === "refused" ? "refused" : printable(event.verdict);
+  const timeLabel = event.type === "player.disconnected" ? "Last contact" : "Event time";
   return {
     title: [
       event.type ? renderId(event.type) : "Malformed message",
@@ -172,7 +179,7 @@ function describeEvent(event) {
     ],
     properties: {
       Source: renderId(event.source),
-      "Event time": formatPreciseTime(event.time),
+      [timeLabel]: formatPreciseTime(event.time),
       "Arrival time": formatPreciseTime(event.arrival),
       Latency: event.time && formatDuration(Date.parse(event.arrival) - Date.parse(event.time)),
       "Error code": event.code && renderId(event.code),
@@ -204,6 +211,13 @@ function describeDecision(decision) {
       Processed: formatPreciseTime(decision.processed_at),
       Delay: renderDelay(decision.late_ms),
     },
+  };
+}
+
+function describeLateDisconnect({ disconnected_at: lastContact, ...fields }) {
+  return {
+    title: "Disconnect reported late",
+    properties: { "Last contact": formatPreciseTime(lastContact), ...formatValues(fields) },
   };
 }
 

@@ -77,7 +77,7 @@ async def play_ordinary(url: str, directory: Path) -> Json:
         await wait_until_sent(gateway, TURN)
         turn = engine.start_turn(TURN)
         await asyncio.sleep(TURN.turn_seconds / 3)
-        session.close("socket-closed")
+        session.close("closed")
         _, fold = await wait_for_end(turn)
         record = await find_record(site, fold, "turn.acted")
         await take_picture(site, ROOT / "deploy" / "console.png")

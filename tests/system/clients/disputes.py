@@ -102,7 +102,7 @@ async def return_unnoticed(
         await wait_until_sent(gateway, event)
         turn = engine.start_turn(event)
         await asyncio.sleep(event.turn_seconds / 3)
-        session.close("socket-closed")
+        session.close("closed")
         await wait_until_sent(gateway, event)
         [seat] = (await engine.query(event.table_id, timeout_seconds=60)).seats
         assert seat.act_by is not None

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from typing import Any
 from unittest.mock import patch
 
 import pytest
@@ -16,6 +17,7 @@ from actors.audit.facts import extract_facts
 from actors.audit.reply import write_reply
 from statecharts.base.digests import digest64
 from statecharts.base.states import Impairment
+from tests.support.console.records import record_turn
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,
@@ -244,7 +246,7 @@ def test_totals_hold_when_entries_were_omitted() -> None:
     record = play(*FOLDED[:3], *flap(100), CLOSED).records[-1]
     text, facts = explain_outcome(record["data"]), extract_facts(record)
     assert record["data"]["omitted_entries"]
-    assert "disconnected at 20:15:33.950" in text
+    assert "disconnected after the last contact at 20:15:33.950" in text
     assert "101 times" in text
     assert "confirmed the decision" in text
     assert (facts["disconnects"], facts["returned"], facts["extra_ms"]) == (101, 0, 28_000)
@@ -385,7 +387,7 @@ def test_other_session_stays_open() -> None:
     text = answer(
         *TWO_SESSIONS, STARTED, DISCONNECT, TimedEvent("player.connected", 5, NEW_SESSION)
     )
-    assert "s-31 disconnected at 20:15:00.600" in text
+    assert "s-31 disconnected after the last contact at 20:15:00.600" in text
     assert "s-32, open since 20:14:58.000" in text
 
 
@@ -406,7 +408,9 @@ def test_open_sessions_are_named_by_id_or_digest() -> None:
 
 def test_earlier_disconnect_is_mentioned_unless_player_reconnected() -> None:
     disconnect = TimedEvent("player.disconnected", -1, SESSION)
-    assert "disconnected at 20:14:59.000" in answer(*TWO_SESSIONS, disconnect, STARTED)
+    assert "disconnected after the last contact at 20:14:59.000" in answer(
+        *TWO_SESSIONS, disconnect, STARTED
+    )
     reconnect = TimedEvent("player.connected", -0.5, NEW_SESSION)
     assert "Session" not in answer(TWO_SESSIONS[0], disconnect, reconnect, STARTED)
 
@@ -433,3 +437,59 @@ def test_sole_session_replaces_others() -> None:
         TimedEvent("player.disconnected", 3, THIRD_SESSION),
     )
     assert re.findall(r"(\S+), open since (\S+),", text) == [("s-40", "20:15:01.000")]
+
+
+# -- The last contact, and the reason for a disconnect
+
+
+@pytest.mark.parametrize("reason", ["closed", "server-restart"])
+@pytest.mark.parametrize(
+    ("last_pong", "is_certain"), [(-0.001, False), (-0.999, False), (-1, True)]
+)
+def test_before_the_turn_is_stated_only_if_certain(
+    reason: str, last_pong: float, is_certain: bool
+) -> None:
+    """A socket closes 0.1 s after the prompt, and its report overtakes the turn's start."""
+    text = answer(
+        TimedEvent("player.connected", -9, SESSION),
+        TimedEvent("player.disconnected", last_pong, {**SESSION, "reason": reason}, 0.1),
+        TimedEvent("turn.started", 0, TURN, 0.2),
+    )
+    assert ("before the turn" in text) == is_certain
+
+
+@pytest.mark.parametrize("arrival", [7.5, 30])
+def test_date_of_a_disconnect_is_given_as_the_last_contact(arrival: float) -> None:
+    data = record_turn(*FOLDED[:2], TimedEvent("player.disconnected", 7, SESSION, arrival), CLOSED)
+    for text in (explain_outcome(data), write_reply(data) or ""):
+        [sentence] = (sentence for sentence in text.split(". ") if "20:15:07.000" in sentence)
+        assert "last contact" in sentence
+
+
+@pytest.mark.parametrize(
+    ("reason", "date", "turn", "keys", "is_denied"),
+    [
+        ("kicked", 5, {}, {}, True),
+        ("kicked", 5, {}, {"grace": []}, True),
+        ("kicked", -5, {}, {}, True),  # The timeline does not have this disconnect.
+        ("ping-timeout", 5, {}, {}, False),
+        # These players would not have been protected after any other disconnect either.
+        ("kicked", 21, {}, {}, False),
+        ("kicked", 5, {"protection_left": 0}, {}, False),
+        ("kicked", 5, {"contributed": 0}, {}, False),
+        ("kicked", 5, {"to_call": 0}, {}, False),
+        ("kicked", -5, {}, {"disconnected_before_turn": "no_grace"}, False),
+    ],
+)
+def test_reason_that_denied_protection_is_named(
+    reason: str, date: int, turn: dict[str, Any], keys: dict[str, Any], is_denied: bool
+) -> None:
+    events = [
+        TimedEvent("player.connected", -9, SESSION),
+        TimedEvent("turn.started", 0, {**TURN, **turn}),
+        TimedEvent("player.disconnected", date, {**SESSION, "reason": reason}),
+    ]
+    events.sort(key=lambda event: event.seconds)
+    protection = {"uses": 1, "not_for_reasons": ["kicked"]}
+    driver = play_with_policy({"all_in_protection": protection, **keys}, *events, CLOSED)
+    assert (reason in explain(driver)) == is_denied

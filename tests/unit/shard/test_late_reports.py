@@ -60,7 +60,7 @@ def test_late_disconnect_is_explained_once(
         [record] = find_turns(db, TurnFilter("h77-12"), 10).turns
         [decision] = find_decisions(db, TurnFilter("h77-12"), 10)
     lines = [line.text for line in format_turn(record, verbose=True)]
-    expected = "disconnected at 20:15:19.500, reported 4.1 s later, too late for a grace period"
+    expected = "last contact at 20:15:19.500, reported 4.1 s later, too late for a grace period"
     assert sum(expected in line for line in lines) == 2  # the answer and the timeline
     assert not any("were connected" in line or "as connected at" in line for line in lines)
     assert expected in format_decision(decision)
