@@ -17,7 +17,7 @@ import zstandard
 
 from actors.broker.topology import AUDIT, DECISIONS, MAX_MESSAGE_BYTES
 from actors.broker.transport import Message
-from actors.contract.audit import PolicyRecord
+from actors.contract.audit import PolicyRecord, TurnData
 from actors.timeline.recorder import AuditRecord
 from statecharts.messages.batches import load_all
 from statecharts.messages.outputs import SOURCE
@@ -34,9 +34,12 @@ def collect(outgoing: Iterable[Message], records: Iterable[AuditRecord]) -> list
     """Return a commit's CloudEvents. A decision is included even if its timeline was lost."""
     # Binding the stream to the exchange instead of copying the outputs would make every decision
     # routable, and so hide a missing engine queue.
-    bodies = (message.body for message in outgoing if message.exchange == DECISIONS)
-    outputs = (event for body in bodies for event in load_all(body))
-    return [*outputs, *(record.as_json() for record in records)]
+    events = []
+    for message in outgoing:
+        if message.exchange == DECISIONS:
+            events += load_all(message.body)
+    events += [record.as_json() for record in records]
+    return events
 
 
 def encode(records: Sequence[Mapping[str, Any]], policies: Mapping[str, Policy]) -> list[Message]:
@@ -48,20 +51,29 @@ def encode(records: Sequence[Mapping[str, Any]], policies: Mapping[str, Policy])
     """
     if not records:
         return []
-    named = {ref["digest"] for record in records if (ref := record["data"].get("policy"))}
+    references = (record["data"].get("policy") for record in records)
+    named = {reference["digest"] for reference in references if reference}
     texts = [_policy_record(policies[digest]) for digest in sorted(named & policies.keys())]
     body = msgspec.json.encode([*texts, *records])
     compressed = zstandard.ZstdCompressor(level=1, write_checksum=True).compress(body)
+
     is_too_large = len(body) > MAX_BYTES or len(compressed) > MAX_MESSAGE_BYTES
-    if is_too_large and (half := len(records) // 2):
+    if is_too_large and len(records) > 1:
+        half = len(records) // 2
         return encode(records[:half], policies) + encode(records[half:], policies)
-    if is_too_large and len(entries := [*records[0]["data"].get("entries", ())]) > 1:
+    if is_too_large and len(records[0]["data"].get("entries", ())) > 1:
         # The broker would reject this timeline forever. Only extremely long ids make it so large.
-        entries.remove(max(entries[1:], key=lambda entry: len(str(entry))))
-        data = {**records[0]["data"], "entries": entries}
-        data["omitted_entries"] += 1
-        return encode([{**records[0], "data": data}], policies)
+        shorter = {**records[0], "data": _drop_largest_entry(records[0]["data"])}
+        return encode([shorter], policies)
     return [Message("", AUDIT, compressed, "application/zstd", KIND)]
+
+
+def _drop_largest_entry(data: TurnData) -> TurnData:
+    """Return a copy of a timeline without its largest entry, but with the turn's start."""
+    entries = list(data["entries"])
+    largest = max(entries[1:], key=lambda entry: len(str(entry)))
+    entries.remove(largest)
+    return {**data, "entries": entries, "omitted_entries": data["omitted_entries"] + 1}
 
 
 def decode(body: bytes) -> list[Any]:
@@ -70,7 +82,8 @@ def decode(body: bytes) -> list[Any]:
     Raises:
         ValueError: If the body is not a compressed JSON array of at most `MAX_BYTES`.
     """
-    if isinstance(records := pydantic_core.from_json(decompress(body), allow_inf_nan=False), list):
+    records = pydantic_core.from_json(decompress(body), allow_inf_nan=False)
+    if isinstance(records, list):
         return records
     raise ValueError("the message is not a JSON array")
 

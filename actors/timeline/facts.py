@@ -44,14 +44,23 @@ def find_facts(seat: Seat, used: Reading, stopped: int = 0) -> Facts:
     """
     turn = seat.turn
     assert turn is not None  # noqa: S101 - the seat is from before the turn's end
-    turn_time, extra_time = turn.end, 0
+    turn_time = turn.end
+    extra_time = 0
     if grace := turn.grace:  # Otherwise the player got only the buffer, which anyone gets.
         turn_time += grace.extension
         counted = min(max(used, grace.extended_until), grace.end)
         if counted >= grace.start + grace.extension:
             extra_time = max(0, counted - turn_time)
-    free_time = max(0, min(used, turn.end) + stopped - turn.timer_end) + extra_time
-    session = _find_loss(seat.sessions, seat.player, seat.presence()) if turn.disconnects else None
+
+    free_time = 0
+    if turn.impairment:  # All the time beyond the turn timer is free, and none of it is extra.
+        beyond_timer = min(used, turn.end) + stopped - turn.timer_end
+        free_time = max(0, beyond_timer) + extra_time
+        extra_time = 0
+
+    session = None
+    if turn.disconnects:
+        session = _find_loss(seat.sessions, seat.player, seat.presence())
     return Facts(
         presence=seat.presence().value,
         disconnects=turn.disconnects,
@@ -60,19 +69,25 @@ def find_facts(seat: Seat, used: Reading, stopped: int = 0) -> Facts:
         lost_to_gateway=session is not None and _has_failed(session),
         turn_time_ms=turn_time // MILLISECOND,
         elapsed_ms=used // MILLISECOND,
-        extra_time_ms=0 if turn.impairment else extra_time // MILLISECOND,
-        free_time_ms=free_time // MILLISECOND if turn.impairment else 0,
-        impairment=turn.impairment and turn.impairment.value,
+        extra_time_ms=extra_time // MILLISECOND,
+        free_time_ms=free_time // MILLISECOND,
+        impairment=turn.impairment.value if turn.impairment else None,
     )
 
 
 def find_uncovered_facts(seat: Seat, timeline: Timeline) -> Facts:
     """Return the facts of a turn that was left to the engine. Only its connection is followed."""
-    start, player = timeline.entries[0], digest64(timeline.player_id)
-    engine_connected = start.payload.get("connected") if isinstance(start, EventEntry) else None
+    start = timeline.entries[0]
+    engine_connected = None
+    if isinstance(start, EventEntry):
+        engine_connected = start.payload.get("connected")
+
+    player = digest64(timeline.player_id)
     presence = find_presence(seat.sessions, player, engine_connected)
-    is_lost = presence is not Presence.CONNECTED
-    session = _find_loss(seat.sessions, player, presence) if is_lost else None
+    session = None
+    if presence is not Presence.CONNECTED:
+        session = _find_loss(seat.sessions, player, presence)
+
     facts = (timeline.facts or _NO_FACTS).copy()
     facts["presence"] = presence.value
     facts["disconnected_at"] = to_rfc3339(session.since) if session else None
@@ -82,7 +97,8 @@ def find_uncovered_facts(seat: Seat, timeline: Timeline) -> Facts:
 
 def used_time(outcome: Outcome) -> tuple[Reading, int]:
     """Return `used` and `stopped` when a step ended the turn, without an action's transit time."""
-    seat, context = outcome.before, outcome.context
+    seat = outcome.before
+    context = outcome.context
     assert seat.turn is not None  # noqa: S101 - the step ended it
     policy = seat.turn.policy
     step = Step(seat, outcome.cause, outcome.at, outcome.date, policy, context, context.table)

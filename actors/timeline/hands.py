@@ -40,10 +40,20 @@ class HandEnd(NamedTuple):
 
 def follow_hand(hand: DiscardHand | None, event: Event, date: int) -> DiscardHand | None:
     """Return a table's hand after an applied event. A turn of a later hand also ends it."""
+    if hand is not None and not _ends_hand(hand, event, date):
+        return hand
+    if isinstance(event.data, DiscardTurn):
+        return DiscardHand(event.data.hand_id, date)
+    return None
+
+
+def _ends_hand(hand: DiscardHand, event: Event, date: int) -> bool:
     data = event.data
-    if hand is not None:
-        is_over = isinstance(data, HandEnded) and data.hand_id == hand.hand_id
-        is_next = isinstance(data, TurnStarted) and data.hand_id != hand.hand_id
-        if not (is_over or ((is_next or event.name is Trigger.TABLE_CLOSED) and date > hand.date)):
-            return hand
-    return DiscardHand(data.hand_id, date) if isinstance(data, DiscardTurn) else None
+    if isinstance(data, HandEnded):
+        return data.hand_id == hand.hand_id
+    # A delayed event from before the discard must not reveal the cards of a running hand.
+    if date <= hand.date:
+        return False
+    if isinstance(data, TurnStarted):
+        return data.hand_id != hand.hand_id
+    return event.name is Trigger.TABLE_CLOSED

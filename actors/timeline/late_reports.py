@@ -101,7 +101,9 @@ class Timeout(Stored, frozen=True):
         if self.grace_after is not None and end.date > self.grace_after:
             return "grace"
         excluded = self.unprotected_reasons
-        return "nothing" if excluded is None or end.reason in excluded else "protection"
+        if excluded is None or end.reason in excluded:
+            return "nothing"
+        return "protection"
 
 
 class LateReport(NamedTuple):
@@ -164,32 +166,52 @@ class LateReport(NamedTuple):
 
 def find_timeout(outcome: Outcome) -> Timeout | None:
     """Describe the turn that a step timed out, if it did."""
-    seat, turn, context = outcome.before, outcome.before.turn, outcome.context
+    seat = outcome.before
+    turn = seat.turn
     if turn is None or outcome.trigger is not Trigger.DEADLINE or outcome.seat.state in OPEN_STATES:
         return None
     if turn.is_shadow:  # The engine's timer is in charge, so the player misses nothing.
         return None
+
     ended_at = outcome.at if turn.grace else turn.clock.instant(turn.end)
     lost = last_ended_session(seat.sessions, seat.player)
     timeout = Timeout(
-        *(turn.hand_id, turn.turn_id, turn.player_id, turn.clock.started, ended_at),
+        hand_id=turn.hand_id,
+        turn_id=turn.turn_id,
+        player_id=turn.player_id,
+        started_at=turn.clock.started,
+        ended_at=ended_at,
         decided_at=outcome.at,
         lost_at=lost.since if lost else 0,
     )
+
+    context = outcome.context
     step = Step(seat, outcome.cause, outcome.at, outcome.at, turn.policy, context, context.table)
     presence = seat.presence() if turn.grace else entitlements.presence_at_end(step)
     if presence is not Presence.CONNECTED:
         return replace(timeout, is_connected=False)
-    protection, excluded, grace_after = turn.policy.all_in_protection, None, None
+
+    protection = turn.policy.all_in_protection
     if protection and entitlements.has_protection(step):
-        excluded = tuple(protection.not_for_reasons)
-    if not turn.grace and (length := entitlements.grace_length(step)):
-        grace_after = 0
-        if turn.policy.disconnected_before_turn == "no_grace":
-            grace_after = turn.clock.started - PING_INTERVAL
-        if turn.policy.grace_starts_at == "disconnect":
-            grace_after = max(grace_after, ended_at - length)
-    return replace(timeout, grace_after=grace_after, unprotected_reasons=excluded)
+        timeout = replace(timeout, unprotected_reasons=tuple(protection.not_for_reasons))
+    return replace(timeout, grace_after=_find_grace_after(step, ended_at))
+
+
+def _find_grace_after(step: Step, ended_at: int) -> int | None:
+    """Return the date after which a disconnect would have earned a grace period, if any would."""
+    turn = step.turn
+    if turn.grace:
+        return None
+    length = entitlements.grace_length(step)
+    if not length:
+        return None
+
+    grace_after = 0
+    if turn.policy.disconnected_before_turn == "no_grace":
+        grace_after = turn.clock.started - PING_INTERVAL
+    if turn.policy.grace_starts_at == "disconnect":
+        grace_after = max(grace_after, ended_at - length)
+    return grace_after
 
 
 def follow(
@@ -200,23 +222,43 @@ def follow(
     Returns:
         The timeouts to remember, and the audit records to write.
     """
-    event, seat, remaining, reports = outcome.cause, outcome.seat, [], []
+    event = outcome.cause
     assert isinstance(event, Event)  # noqa: S101 - presence is reported by events
     opened = _find_opened(outcome, event)
-    for known in (item for item in timeouts if outcome.at <= item.ended_at + RETENTION):
-        timeout, sender = known, (event.name.value, event.gateway, user_of(event))
-        report = LateReport(seat.table_id, seat.number, outcome.at, known, *sender, outcome.date)
-        is_earlier = known.is_connected and _happened_by(outcome, event, known.ended_at)
-        if is_earlier and (end := known.find_disconnect(seat.sessions)):
-            timeout = replace(known, is_connected=False, lost_at=end.date)
-            report = report._replace(date=end.date, missed=known.missed(end))
+
+    remaining = []
+    reports = []
+    for timeout in timeouts:
+        if outcome.at > timeout.ended_at + RETENTION:
+            continue
+        report = LateReport(
+            table_id=outcome.seat.table_id,
+            seat=outcome.seat.number,
+            at=outcome.at,
+            timeout=timeout,
+            trigger=event.name.value,
+            gateway=event.gateway,
+            user=user_of(event),
+            date=outcome.date,
+        )
+        if end := _find_missed_disconnect(timeout, outcome, event):
             by_operator = end.is_by_operator or event.name is Trigger.GATEWAY_EXPIRED
-            reports.append(report._replace(by_operator=by_operator))
-        elif opened and known.is_reconnect(opened, outcome.date):
-            timeout = replace(known, reconnected_at=outcome.date)
+            missed = timeout.missed(end)
+            reports.append(report._replace(date=end.date, missed=missed, by_operator=by_operator))
+            remaining.append(replace(timeout, is_connected=False, lost_at=end.date))
+        elif opened and timeout.is_reconnect(opened, outcome.date):
             reports.append(report)
-        remaining.append(timeout)
+            remaining.append(replace(timeout, reconnected_at=outcome.date))
+        else:
+            remaining.append(timeout)
     return tuple(remaining), reports
+
+
+def _find_missed_disconnect(timeout: Timeout, outcome: Outcome, event: Event) -> SessionEnd | None:
+    """Return the disconnect, if an event shows that a player had only appeared connected."""
+    if timeout.is_connected and _happened_by(outcome, event, timeout.ended_at):
+        return timeout.find_disconnect(outcome.seat.sessions)
+    return None
 
 
 def _happened_by(outcome: Outcome, event: Event, time: int) -> bool:

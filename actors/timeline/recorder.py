@@ -66,10 +66,10 @@ class Recorder:
                     self._record_outcome(step, recorded)
                 case TableEvent():
                     recorded.records.extend(self._follow_hand(step.event, step.at, step.date))
-                case Refusal() if key := step.key:
-                    self._record_refusal(key, step, recorded)
-                case Abandonment() if recording := self._seats.get(step.key):
-                    recorded.records.extend(turns.record_abandonment(recording, step))
+                case Refusal() if step.key:
+                    self._record_refusal(step.key, step, recorded)
+                case Abandonment() if step.key in self._seats:
+                    recorded.records.extend(turns.record_abandonment(self._seats[step.key], step))
                 case Eviction():
                     self._forget(step.keys)
         return recorded
@@ -83,44 +83,57 @@ class Recorder:
 
     def restore(self, snapshot: RecorderSnapshot, shard: ShardSnapshot) -> None:
         """Replace the recorder's state, given the full snapshot of the shard that it goes with."""
-        self._seats, self._hands = {}, dict(snapshot.hands)
+        self._hands = dict(snapshot.hands)
+        self._seats = {}
         for key, entry in shard.seats.items():
-            if entry is not None:
-                self._seats[key] = recording = copy(snapshot.seats.get(key) or SeatRecording())
-                # A timeline may have been unreadable, or belong to a turn that was dropped.
-                if entry.value.turn is None or recording.timeline is None:
-                    recording.timeline = empty_timeline(entry.value)
+            if entry is None:
+                continue
+            recording = copy(snapshot.seats.get(key) or SeatRecording())
+            # A timeline may have been unreadable, or belong to a turn that was dropped.
+            if entry.value.turn is None or recording.timeline is None:
+                recording.timeline = empty_timeline(entry.value)
+            self._seats[key] = recording
 
     def _record_outcome(self, outcome: Outcome, recorded: Recorded) -> None:
         key = outcome.seat.table_id, outcome.seat.number
-        if (recording := self._seats.get(key)) is None:
-            recording = self._seats[key] = SeatRecording()
+        recording = self._seats.get(key)
+        if recording is None:
+            recording = SeatRecording()
+            self._seats[key] = recording
         # A step that leaves the seat as it was still adds to these.
         if recording.timeline or recording.uncovered or recording.timeouts or recording.shadows:
             recorded.changed.append(key)
+
         try:
-            records = [*turns.record_step(recording, outcome, skip_uneventful=not self._all_turns)]
+            records = list(
+                turns.record_step(recording, outcome, skip_uneventful=not self._all_turns)
+            )
         except Exception as error:  # noqa: BLE001 - recording must never prevent a decision
-            recording.timeline = recording.uncovered = None
-            recording.shadows, records = (), []
+            recording.timeline = None
+            recording.uncovered = None
+            recording.shadows = ()
             recorded.errors.append(error)
-        recorded.records.extend(records)
+        else:
+            recorded.records.extend(records)
+
         if outcome.admission is Admission.TURN_STARTED and isinstance(outcome.cause, Event):
             recorded.records.extend(self._follow_hand(outcome.cause, outcome.at, outcome.date))
 
     def _record_refusal(self, key: SeatKey, step: Refusal, recorded: Recorded) -> None:
-        # A message that never reached the shard has created no seat, whose eviction frees this.
+        # Only a seat's eviction frees its recording. A message that never reached the shard has
+        # created no seat, so a recording for it would stay in memory forever.
         if step.event and key not in self._seats:
             self._seats[key] = SeatRecording()
-        if (recording := self._seats.get(key)) is None:
+        recording = self._seats.get(key)
+        if recording is None:
             return
+
         turns.record_refusal(recording, step)
         if recording.timeline or recording.uncovered:
             recorded.changed.append(key)
-        if (event := step.event) and isinstance(event.data, DiscardTurn):
-            recorded.records.extend(
-                self._follow_hand(event, step.at, min(event.timestamp, step.at))
-            )
+        if step.event and isinstance(step.event.data, DiscardTurn):
+            date = min(step.event.timestamp, step.at)
+            recorded.records.extend(self._follow_hand(step.event, step.at, date))
 
     def _follow_hand(self, event: Event, at: int, date: int) -> Iterator[HandEnd]:
         """Update the hand of an event's table, which the shard has already marked as changed."""

@@ -127,10 +127,12 @@ class Comparison(NamedTuple):
 
 def is_engine_timeout(outcome: Outcome) -> bool:
     """Return whether a step closed a shadow turn with an action that the engine chose."""
-    data = outcome.cause.data if isinstance(outcome.cause, Event) else None
     turn = outcome.before.turn
     is_closed = turn is not None and turn.is_shadow and outcome.seat.turn is None
-    return is_closed and isinstance(data, TurnActed) and data.by == "engine"
+    if not is_closed or not isinstance(outcome.cause, Event):
+        return False
+    data = outcome.cause.data
+    return isinstance(data, TurnActed) and data.by == "engine"
 
 
 def load(values: Sequence[Any], policies: Mapping[str, Policy]) -> Shadow:
@@ -147,27 +149,32 @@ def follow(
     Returns:
         The shadows whose finding can still change, and the audit records to write.
     """
-    remaining, records = [], []
+    remaining = []
+    records = []
     for shadow, is_changed in _step_all(shadows, outcome):
         turn = shadow.seat.turn
-        if turn and is_changed and (finding := _judge(shadow, outcome)) != shadow.finding:
-            revised = replace(shadow, finding=finding, revision=shadow.revision + 1)
-            records.append(Comparison(turn, revised, finding))
-        else:
-            revised = shadow
-        if revised.seat.state in OPEN_STATES and not (
-            revised.finding and revised.finding.returned_at
-        ):
+        revised = shadow
+        if turn and is_changed:
+            finding = _judge(shadow, outcome)
+            if finding != shadow.finding:
+                revised = replace(shadow, finding=finding, revision=shadow.revision + 1)
+                records.append(Comparison(turn, revised, finding))
+
+        has_returned = revised.finding and revised.finding.returned_at
+        if revised.seat.state in OPEN_STATES and not has_returned:
             remaining.append(revised)
     return tuple(remaining[-MAX_SHADOWS:]), records
 
 
 def _step_all(shadows: tuple[Shadow, ...], outcome: Outcome) -> Iterator[tuple[Shadow, bool]]:
     """Yield each shadow after a step, including a new one, and whether it received an event."""
-    event, context = outcome.cause, outcome.context
+    event = outcome.cause
+    context = outcome.context
     if not isinstance(event, Event):
-        yield from ((shadow, False) for shadow in shadows)
+        for shadow in shadows:
+            yield shadow, False
         return
+
     for earlier in shadows:
         # An event that waited in the queue is in time if it happened before the deadline.
         shadow = _advance(earlier, max(outcome.date, context.last_tick or 0), context)
@@ -185,8 +192,10 @@ def _step_all(shadows: tuple[Shadow, ...], outcome: Outcome) -> Iterator[tuple[S
 
 def _advance(shadow: Shadow, before: float, context: ShardContext) -> Shadow:
     """Fire a shadow's deadlines that are earlier than a time."""
-    seat, time_ended = shadow.seat, shadow.time_ended
-    while seat.turn and (due := seat.deadline) is not None and due < before:
+    seat = shadow.seat
+    time_ended = shadow.time_ended
+    while seat.turn and seat.deadline is not None and seat.deadline < before:
+        due = seat.deadline
         if seat.state is not State.BUFFER:  # The buffer only waits for events in transit.
             time_ended = due
         seat = machine.step(seat, TimerFired(due), due, seat.turn.policy, context).seat
@@ -195,15 +204,14 @@ def _advance(shadow: Shadow, before: float, context: ShardContext) -> Shadow:
 
 def _judge(shadow: Shadow, outcome: Outcome) -> Finding:
     """Return the finding if no more events arrive after a step."""
-    seat, end = shadow.seat, _advance(shadow, math.inf, outcome.context)
+    seat = shadow.seat
+    end = _advance(shadow, math.inf, outcome.context)
     is_paused = end.seat.state in OPEN_STATES
-    decision = end.seat.turn and end.seat.turn.decision
+    decision = end.seat.turn.decision if end.seat.turn else None
+
     if is_paused or end.time_ended > shadow.closed_at + TOLERANCE:
         was_lost = seat.state is State.RETURNED or (seat.turn and seat.turn.disconnects)
-        lost = last_ended_session(seat.sessions, seat.player)
-        # Without a reported disconnect in this turn, that session may have ended long ago.
-        lost_at = lost.since if lost and seat.turn and seat.turn.disconnects else None
-        finding = Finding(ComparisonResult.CUT_OFF, disconnected_at=lost_at)
+        finding = Finding(ComparisonResult.CUT_OFF, disconnected_at=_find_last_contact(seat))
         if was_lost and seat.presence() is Presence.CONNECTED:
             return replace(finding, returned_at=_find_return(seat, outcome))
     elif not decision or is_name_of(shadow.engine_action or "", decision.action):
@@ -211,10 +219,20 @@ def _judge(shadow: Shadow, outcome: Outcome) -> Finding:
         finding = Finding(ComparisonResult.SAME_ACTION)
     else:
         finding = Finding(ComparisonResult.OTHER_ACTION)
+
     if not decision:
         return finding
-    action, rule = decision.action.value, decision.rule.value
-    return replace(finding, action=action, rule=rule, deadline=decision.at)
+    return replace(
+        finding, action=decision.action.value, rule=decision.rule.value, deadline=decision.at
+    )
+
+
+def _find_last_contact(seat: Seat) -> int | None:
+    lost = last_ended_session(seat.sessions, seat.player)
+    # Without a reported disconnect in this turn, that session may have ended long ago.
+    if lost and seat.turn and seat.turn.disconnects:
+        return lost.since
+    return None
 
 
 def _find_return(seat: Seat, outcome: Outcome) -> int:
@@ -223,4 +241,6 @@ def _find_return(seat: Seat, outcome: Outcome) -> int:
     latest = max((session.since for session in own), default=0)
     # The session is older if the player is back because its gateway has recovered.
     is_new = seat.turn is not None and latest > seat.turn.date
-    return latest if is_new and outcome.trigger is not Trigger.GATEWAY_HEARTBEAT else outcome.date
+    if is_new and outcome.trigger is not Trigger.GATEWAY_HEARTBEAT:
+        return latest
+    return outcome.date

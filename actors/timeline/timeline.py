@@ -34,8 +34,9 @@ TYPE = f"seatwarden.{NAME}.v1"
 MAX_ENTRIES = 64
 PROTECTED_ENTRIES = MAX_ENTRIES // 2
 """The number of leading entries that are never dropped."""
-REFUSED, LOST = "refused", "lost"
-"""The reasons in an `uncovered` entry for which the engine gets no `turn.uncovered`."""
+# The reasons in an `uncovered` entry for which the engine gets no `turn.uncovered`.
+REFUSED = "refused"
+LOST = "lost"
 NO_POLICY = ("", "")
 """The policy of a turn whose start was refused or never seen."""
 
@@ -218,15 +219,21 @@ class Timeline(Stored, frozen=True):
 
     def add(self, *entries: Entry) -> Timeline:
         """Return a copy with entries appended, dropping the least important beyond the limit."""
-        kept, omitted = [*self.entries, *entries], self.omitted
+        kept = [*self.entries, *entries]
+        omitted = self.omitted
         while len(kept) > MAX_ENTRIES:
-            # The last two may be the event that closed the turn, and the closing itself.
-            middle = [*range(PROTECTED_ENTRIES, len(kept) - 2)]
-            if self.facts and (late := _find_late_change(kept, self.facts["presence"])) in middle:
-                middle.remove(late)
-            del kept[min(middle, key=lambda index: _importance(kept[index]))]
+            del kept[self._find_least_important(kept)]
             omitted += 1
         return replace(self, entries=tuple(kept), omitted=omitted)
+
+    def _find_least_important(self, entries: list[Entry]) -> int:
+        # The last two may be the event that closed the turn, and the closing itself.
+        candidates = list(range(PROTECTED_ENTRIES, len(entries) - 2))
+        if self.facts:
+            late_change = _find_late_change(entries, self.facts["presence"])
+            if late_change in candidates:
+                candidates.remove(late_change)
+        return min(candidates, key=lambda index: _importance(entries[index]))
 
     def as_json(self) -> dict[str, Any]:
         """Return the CloudEvent, as JSON types."""
@@ -264,21 +271,31 @@ def _remove_citation(entry: audit.Entry) -> None:
 
 def empty_timeline(seat: Seat) -> Timeline | None:
     """Return an empty timeline for a seat's turn, if any, whose start was not recorded."""
-    if (turn := seat.turn) is None:
+    turn = seat.turn
+    if turn is None:
         return None
-    ids = seat.table_id, seat.number, turn.turn_id, turn.hand_id, turn.player_id
-    return Timeline(*ids, turn.clock.started, (turn.policy.name, turn.policy.digest))
+    return Timeline(
+        table_id=seat.table_id,
+        seat=seat.number,
+        turn_id=turn.turn_id,
+        hand_id=turn.hand_id,
+        player_id=turn.player_id,
+        started_at=turn.clock.started,
+        policy=(turn.policy.name, turn.policy.digest),
+    )
 
 
 def _importance(entry: Entry) -> int:
     """Rank an entry. The lowest rank is dropped first, and the oldest entry within a rank."""
     match entry:
+        case EventEntry(verdict="ignored" | "refused"):
+            return 0
         case EventEntry():
-            return int(entry.verdict == "applied")
-        case TransitionEntry() if entry.processed_at is None and (
-            entry.source in GRACE_STATES or entry.target not in GRACE_STATES
-        ):
-            return 2  # Events can cause any number of these.
+            return 1
+        case TransitionEntry(processed_at=None):
+            starts_extra_time = entry.source not in GRACE_STATES and entry.target in GRACE_STATES
+            if not starts_extra_time:
+                return 2  # Events can cause any number of these.
         case JsonEntry(kind="outage"):
             return 3
     return 4  # Timeouts, the start of the extra time and the decision, which `explain` cites.
@@ -286,9 +303,11 @@ def _importance(entry: Entry) -> int:
 
 def _find_late_change(entries: list[Entry], presence: str) -> int:
     """Return the index of the first connect or disconnect that missed the decision, or 0."""
-    is_decided, unchanged = False, (None, presence, Presence.UNKNOWN)
+    unchanged = (None, presence, Presence.UNKNOWN)
+    is_decided = False
     for index, entry in enumerate(entries):
-        is_decided |= isinstance(entry, JsonEntry) and entry.kind == "decision"
+        if isinstance(entry, JsonEntry) and entry.kind == "decision":
+            is_decided = True
         if is_decided and isinstance(entry, EventEntry) and entry.presence not in unchanged:
             return index
     return 0

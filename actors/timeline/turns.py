@@ -78,7 +78,8 @@ class SeatRecording(Struct, array_like=True, gc=False):
 def load(values: Sequence[Any], policies: Mapping[str, Policy]) -> SeatRecording:
     """Restore a recording from decoded JSON. The arguments and errors are those of `seat.load`."""
     timeline, timeouts, shadows, *others = values
-    others[1:2] = map(timelines.load, others[1:2])
+    if len(others) > 1:  # They are `users`, `uncovered` and any fields of a later release.
+        others[1] = timelines.load(others[1])
     restored = [shadow.load(item, policies) for item in shadows]
     return convert([timelines.load(timeline), timeouts, restored, *others], SeatRecording)
 
@@ -93,23 +94,26 @@ def record_step(
         outcome: The record of the step.
         skip_uneventful: Whether to discard a turn that a connected player played in time.
     """
-    if isinstance(event := outcome.cause, Event) and isinstance(event.data, SessionPayload):
+    event = outcome.cause
+    if isinstance(event, Event) and isinstance(event.data, SessionPayload):
         _remember_user(recording, outcome.seat, digest64(event.data.session_id), user_of(event))
     if recording.timeouts and outcome.trigger in PRESENCE_TRIGGERS:
         recording.timeouts, reports = late_reports.follow(recording.timeouts, outcome)
         yield from reports
-    if isinstance(event, Event) and (
-        uncovered := _new_lost_timeline(recording, event, outcome) or recording.uncovered
-    ):
-        yield from _follow_uncovered(recording, uncovered, event, outcome)
+
+    if isinstance(event, Event):
+        yield from _follow_uncovered(recording, event, outcome)
     if isinstance(outcome.cause, TimerFired):
         _remember_timeout(recording, outcome)
+
+    # One step can close a turn and start the next, so it may belong to two timelines.
     if recording.timeline and skip_uneventful and _ends_uneventfully(recording.timeline, outcome):
         recording.timeline = None
     if recording.timeline:
         yield from _append(recording, recording.timeline, outcome)
     if outcome.admission is Admission.TURN_STARTED:
         yield from _append(recording, _new_timeline(recording, outcome), outcome)
+
     if recording.shadows or shadow.is_engine_timeout(outcome):
         recording.shadows, comparisons = shadow.follow(recording.shadows, outcome)
         yield from comparisons
@@ -127,12 +131,24 @@ def record_refusal(recording: SeatRecording, step: Refusal) -> None:
 
 def record_abandonment(recording: SeatRecording, step: Abandonment) -> Iterator[Timeline]:
     """Yield the record of a turn that the service has given up, and wait for its end."""
-    before, notice = step.before, step.notice
-    timeline, recording.timeline, at = recording.timeline, None, notice.at
+    timeline = recording.timeline
     if timeline is None:
         return
-    change = at, before.state, State.IDLE, Trigger.DEADLINE, None, ABANDONED, before.presence()
-    timeline = timeline.add(_uncovered_entry(at, notice.reason), TransitionEntry(*change, None))
+    recording.timeline = None
+
+    before = step.before
+    at = step.notice.at
+    closing = TransitionEntry(
+        at=at,
+        source=before.state,
+        target=State.IDLE,
+        trigger=Trigger.DEADLINE,
+        until=None,
+        transition=ABANDONED,
+        presence=before.presence(),
+        processed_at=None,
+    )
+    timeline = timeline.add(_uncovered_entry(at, step.notice.reason), closing)
     if before.turn:
         facts = find_facts(before, before.turn.clock.reading(Instant(at)))
         timeline = replace(timeline, facts=facts)
@@ -143,59 +159,106 @@ def record_abandonment(recording: SeatRecording, step: Abandonment) -> Iterator[
 def _new_timeline(recording: SeatRecording, outcome: Outcome) -> Timeline:
     """Return an empty timeline for the turn that a step started or found to be uncovered."""
     assert isinstance(outcome.cause, Event)  # noqa: S101 - only events start a turn
-    data, turn, last = outcome.cause.payload(TurnStarted), outcome.seat.turn, outcome.effects[-1]
+    seat = outcome.seat
+    data = outcome.cause.payload(TurnStarted)
+    last = outcome.effects[-1]
     assert isinstance(last, Change | TurnUncovered)  # noqa: S101 - the two results of a start
     policy = last.turn.policy if isinstance(last, Change) else last.policy
-    # The start identifies a turn, also one whose event is replayed after a journal was lost.
-    earliest = outcome.at - outcome.context.max_clock_lag
-    started = turn.clock.started if turn else max(outcome.date, earliest)
-    sessions = _summarize_sessions(outcome.seat, recording.users, data.player_id)
-    ids = outcome.seat.table_id, outcome.seat.number, data.turn_id, data.hand_id, data.player_id
-    return Timeline(*ids, started, (policy.name, policy.digest), sessions)
+
+    if seat.turn:
+        started_at = seat.turn.clock.started
+    else:
+        # The start identifies a turn. If it were the arrival, an event that is replayed after a
+        # journal was lost would be archived as a second turn.
+        started_at = max(outcome.date, outcome.at - outcome.context.max_clock_lag)
+    return Timeline(
+        table_id=seat.table_id,
+        seat=seat.number,
+        turn_id=data.turn_id,
+        hand_id=data.hand_id,
+        player_id=data.player_id,
+        started_at=started_at,
+        policy=(policy.name, policy.digest),
+        sessions=_summarize_sessions(seat, recording.users, data.player_id),
+    )
 
 
 def _append(recording: SeatRecording, timeline: Timeline, outcome: Outcome) -> Iterator[Timeline]:
     """Append the part of a step that concerns this turn. Yield it if it is decided or closed."""
-    entries: list[Entry] = []
-    if isinstance(outcome.cause, Event):
-        entries.append(_event_entry(outcome.cause, outcome, timeline))
-    entries += _cut_off_entries(outcome, timeline)
-    is_closed = is_complete = is_uncovered = False
-    for effect in outcome.effects:
-        if (effect.turn if isinstance(effect, Change) else effect).turn_id != timeline.turn_id:
-            continue
-        if not outcome.is_forecast(effect):
-            entries += _effect_entries(effect, outcome)
-        if isinstance(effect, TurnUncovered):
-            is_closed = is_complete = is_uncovered = True
-        elif isinstance(effect, Change) and effect.target not in OPEN_STATES:
-            is_closed, is_complete = effect.target is State.IDLE, True
-            facts = timeline.facts or find_facts(outcome.before, *used_time(outcome))
-            timeline = replace(timeline, facts=facts)
-        elif isinstance(effect, Change) and effect.source is State.IDLE:
-            started, outages = timeline.started_at, outcome.context.outages
-            during = (outage for outage in outages if outage[1] > started)
-            entries += (_outage_entry(outcome.at, *outage, effect.until) for outage in during)
+    effects = [effect for effect in outcome.effects if _turn_id(effect) == timeline.turn_id]
+    entries = list(_step_entries(outcome, effects, timeline))
+    ending = _find_ending(effects)
+    if isinstance(ending, Change) and timeline.facts is None:
+        used, stopped = used_time(outcome)
+        timeline = replace(timeline, facts=find_facts(outcome.before, used, stopped))
     timeline = timeline.add(*entries)
-    if is_uncovered:
+
+    if isinstance(ending, TurnUncovered):
         recording.uncovered = timeline
-    recording.timeline = None if is_closed else timeline
-    if is_complete:
+        recording.timeline = None
+    elif ending is not None and ending.target is State.IDLE:
+        recording.timeline = None
+    else:
+        recording.timeline = timeline
+
+    if ending is not None:
         _remember_engine_timeout(recording, timeline, outcome, ["fallback"])
         yield replace(timeline, at=outcome.at)
 
 
+def _turn_id(effect: Change | TurnOutput) -> str:
+    if isinstance(effect, Change):
+        return effect.turn.turn_id
+    return effect.turn_id
+
+
+def _find_ending(effects: list[Change | TurnOutput]) -> Change | TurnUncovered | None:
+    """Return the last effect that decided a turn, closed it or left it to the engine."""
+    for effect in reversed(effects):
+        if isinstance(effect, Change):
+            if effect.target not in OPEN_STATES:
+                return effect
+        elif isinstance(effect, TurnUncovered):
+            return effect
+    return None
+
+
+def _step_entries(
+    outcome: Outcome, effects: list[Change | TurnOutput], timeline: Timeline
+) -> Iterator[Entry]:
+    """Yield the entries for a step's cause, and for its `effects` on one turn."""
+    if isinstance(outcome.cause, Event):
+        yield _event_entry(outcome.cause, outcome, timeline)
+    yield from _cut_off_entries(outcome, timeline)
+
+    for effect in effects:
+        if not outcome.is_forecast(effect):
+            yield from _effect_entries(effect, outcome)
+        # A start that waited in the queue during an outage arrives after that outage's own step.
+        if (
+            isinstance(effect, Change)
+            and effect.source is State.IDLE
+            and effect.target in OPEN_STATES
+        ):
+            yield from _past_outage_entries(outcome, timeline.started_at, effect.until)
+
+
 def _ends_uneventfully(timeline: Timeline, outcome: Outcome) -> bool:
     """Return whether the player has just acted, and a full timeline shows nothing to dispute."""
-    turn, cause = outcome.before.turn, outcome.cause
-    return (
-        outcome.admission is Admission.ACTED
-        and isinstance(cause, Event)
-        and cause.payload(TurnActed).by == "player"
-        and not (turn is None or turn.impairment or timeline.omitted)
-        and any(isinstance(e, TransitionEntry) and e.source == State.IDLE for e in timeline.entries)
-        and all(map(_is_uneventful, timeline.entries))
+    cause = outcome.cause
+    if outcome.admission is not Admission.ACTED or not isinstance(cause, Event):
+        return False
+    if cause.payload(TurnActed).by != "player":
+        return False
+    turn = outcome.before.turn
+    if turn is None or turn.impairment or timeline.omitted:
+        return False
+
+    has_start = any(
+        isinstance(entry, TransitionEntry) and entry.source == State.IDLE
+        for entry in timeline.entries
     )
+    return has_start and all(_is_uneventful(entry) for entry in timeline.entries)
 
 
 def _is_uneventful(entry: Entry) -> bool:
@@ -214,7 +277,8 @@ def _is_uneventful(entry: Entry) -> bool:
 
 
 def _remember_timeout(recording: SeatRecording, outcome: Outcome) -> None:
-    if (timeout := find_timeout(outcome)) is None:
+    timeout = find_timeout(outcome)
+    if timeout is None:
         return
     _add_timeout(recording, timeout, outcome.at)
     if recording.timeline is not None and timeout.is_connected:
@@ -232,26 +296,35 @@ def _remember_engine_timeout(
 
     A dead socket is noticed seconds later, so its player would otherwise be shown as connected.
     """
-    acted, start = outcome.cause, timeline.entries[0]
+    acted = outcome.cause
     if not (isinstance(acted, Event) and isinstance(acted.data, TurnActed) and timeline.facts):
         return
+    start = timeline.entries[0]
     is_shadow = isinstance(start, EventEntry) and start.payload.get("shadow")
-    is_decided = any(isinstance(e, JsonEntry) and e.kind == "decision" for e in timeline.entries)
-    if acted.data.by in origins and not (is_shadow or is_decided):
-        lost = last_ended_session(outcome.seat.sessions, digest64(timeline.player_id))
-        timeout = Timeout(
-            *(timeline.hand_id, timeline.turn_id, timeline.player_id, timeline.started_at),
-            ended_at=outcome.date,
-            is_connected=timeline.facts["presence"] == Presence.CONNECTED,
-            decided_at=outcome.date,
-            lost_at=lost.since if lost else 0,
-        )
-        _add_timeout(recording, timeout, outcome.at)
+    is_decided = any(
+        isinstance(entry, JsonEntry) and entry.kind == "decision" for entry in timeline.entries
+    )
+    if acted.data.by not in origins or is_shadow or is_decided:
+        return
+
+    lost = last_ended_session(outcome.seat.sessions, digest64(timeline.player_id))
+    timeout = Timeout(
+        hand_id=timeline.hand_id,
+        turn_id=timeline.turn_id,
+        player_id=timeline.player_id,
+        started_at=timeline.started_at,
+        ended_at=outcome.date,
+        is_connected=timeline.facts["presence"] == Presence.CONNECTED,
+        decided_at=outcome.date,
+        lost_at=lost.since if lost else 0,
+    )
+    _add_timeout(recording, timeout, outcome.at)
 
 
 def _add_timeout(recording: SeatRecording, timeout: Timeout, now: int) -> None:
-    recent = (item for item in recording.timeouts if now <= item.ended_at + RETENTION)
-    recording.timeouts = (*recent, timeout)[-MAX_TIMEOUTS:]
+    recent = [item for item in recording.timeouts if now <= item.ended_at + RETENTION]
+    recent.append(timeout)
+    recording.timeouts = tuple(recent[-MAX_TIMEOUTS:])
 
 
 # -- Turns that are left to the engine
@@ -262,31 +335,53 @@ def _add_timeout(recording: SeatRecording, timeout: Timeout, now: int) -> None:
 
 def drop_turn(recording: SeatRecording, at: int) -> SeatRecording:
     """Return what remains of a recording when a rolled-back journal's turns are dropped."""
-    timeline = recording.timeline and recording.timeline.add(_uncovered_entry(at, LOST))
-    return SeatRecording(uncovered=timeline or recording.uncovered)
+    if recording.timeline is None:
+        return SeatRecording(uncovered=recording.uncovered)
+    return SeatRecording(uncovered=recording.timeline.add(_uncovered_entry(at, LOST)))
 
 
 def _new_refused_timeline(recording: SeatRecording, step: Refusal) -> Timeline | None:
     """Return the timeline of the turn that a refused event would have started, if any."""
-    event, key = step.event, step.key
-    if not (event and key and isinstance(start := event.data, TurnStarted)):
+    event = step.event
+    if event is None or step.key is None or not isinstance(event.data, TurnStarted):
         return None
-    if any(t and t.turn_id == start.turn_id for t in (recording.timeline, recording.uncovered)):
-        return None
-    started = min(event.timestamp, step.at)
-    timeline = Timeline(*key, start.turn_id, start.hand_id, start.player_id, started, NO_POLICY)
+    start = event.data
+    for known in (recording.timeline, recording.uncovered):
+        if known and known.turn_id == start.turn_id:
+            return None
+
+    table_id, seat = step.key
+    timeline = Timeline(
+        table_id=table_id,
+        seat=seat,
+        turn_id=start.turn_id,
+        hand_id=start.hand_id,
+        player_id=start.player_id,
+        started_at=min(event.timestamp, step.at),
+        policy=NO_POLICY,
+    )
     return timeline.add(_refusal_entry(step, timeline), _uncovered_entry(step.at, REFUSED))
 
 
 def _new_lost_timeline(recording: SeatRecording, event: Event, outcome: Outcome) -> Timeline | None:
     """Return the timeline of a turn of which the service knows only the end, if this is one."""
-    acted, seat, known = event.data, outcome.seat, recording.uncovered
+    acted = event.data
+    known = recording.uncovered
     if outcome.admission is not Admission.CLOSED_BEFORE_START or not isinstance(acted, TurnActed):
         return None
     if acted.player_id is None or (known and known.turn_id == acted.turn_id):
         return None
-    ids = seat.table_id, seat.number, acted.turn_id, acted.hand_id, acted.player_id
-    return Timeline(*ids, outcome.date, NO_POLICY).add(_uncovered_entry(outcome.at, LOST))
+
+    timeline = Timeline(
+        table_id=outcome.seat.table_id,
+        seat=outcome.seat.number,
+        turn_id=acted.turn_id,
+        hand_id=acted.hand_id,
+        player_id=acted.player_id,
+        started_at=outcome.date,
+        policy=NO_POLICY,
+    )
+    return timeline.add(_uncovered_entry(outcome.at, LOST))
 
 
 def _uncovered_entry(at: int, reason: str) -> JsonEntry:
@@ -294,17 +389,24 @@ def _uncovered_entry(at: int, reason: str) -> JsonEntry:
 
 
 def _follow_uncovered(
-    recording: SeatRecording, timeline: Timeline, event: Event, outcome: Outcome
+    recording: SeatRecording, event: Event, outcome: Outcome
 ) -> Iterator[Timeline]:
-    """Add an event to the timeline of a turn that was left to the engine. Yield it once it ends."""
+    """Add an event to any timeline of a turn that was left to the engine. Yield it once it ends."""
+    timeline = _new_lost_timeline(recording, event, outcome) or recording.uncovered
+    if timeline is None:
+        return
+
     if timeline.policy == NO_POLICY and timeline.facts is None:  # No step has shown the seat yet.
         sessions = _summarize_sessions(outcome.before, recording.users, timeline.player_id)
         timeline = replace(timeline, sessions=sessions)
     facts = find_uncovered_facts(outcome.seat, timeline)
-    timeline, entry = replace(timeline, facts=facts), _event_entry(event, outcome, timeline)
+    timeline = replace(timeline, facts=facts)
+    entry = _event_entry(event, outcome, timeline)
     if event.name in PRESENCE_TRIGGERS:
         entry = replace(entry, presence=Presence(facts["presence"]))
-    if (closing := _find_closing(timeline, event, outcome.admission)) is None:
+
+    closing = _find_closing(timeline, event, outcome.admission)
+    if closing is None:
         recording.uncovered = timeline.add(entry)
         return
     recording.uncovered = None
@@ -314,7 +416,7 @@ def _follow_uncovered(
         return
     _remember_engine_timeout(recording, timeline, outcome, late_reports.BY_ENGINE)
     since = max(timeline.started_at, timeline.at)
-    outages = (_outage_entry(outcome.at, *o, None) for o in outcome.context.outages if o[1] > since)
+    outages = _past_outage_entries(outcome, since, until=None)
     entry = replace(entry, verdict="applied", transition=closing.id)
     yield replace(timeline.add(*outages, entry), at=outcome.at)
 
@@ -381,14 +483,17 @@ def _refusal_entry(step: Refusal, timeline: Timeline) -> EventEntry:
 
 def _remember_user(recording: SeatRecording, seat: Seat, session: int, user: str | None) -> None:
     """Note who first reported a session, and forget the sessions that the seat has evicted."""
-    users = ({session: user} if user else {}) | dict(recording.users)
+    users = dict(recording.users)
+    if user:
+        users.setdefault(session, user)
     recording.users = tuple((item.id, users[item.id]) for item in seat.sessions if item.id in users)
 
 
 def _summarize_sessions(
     seat: Seat, users: SessionUsers, player_id: str
 ) -> tuple[SessionSummary, ...]:
-    player, user_by_session = digest64(player_id), dict(users)
+    player = digest64(player_id)
+    user_by_session = dict(users)
     return tuple(
         SessionSummary(
             session.id, session.since, int(session.status), user_by_session.get(session.id)
@@ -398,16 +503,21 @@ def _summarize_sessions(
     )
 
 
-def _header(event: Event, arrival: int, date: int) -> tuple[str, str, str, int, int, int]:
-    """Return the leading fields of an `EventEntry`: the event's identity and times."""
-    return event.name.value, event.id, event.source, event.timestamp, arrival, date
-
-
 def _event_entry(event: Event, outcome: Outcome, timeline: Timeline) -> EventEntry:
-    admission, turn = outcome.admission, outcome.seat.turn
-    presence = outcome.seat.presence() if turn and event.name in PRESENCE_TRIGGERS else None
+    admission = outcome.admission
+    turn = outcome.seat.turn
+    presence = None
+    if turn and event.name in PRESENCE_TRIGGERS:
+        presence = outcome.seat.presence()
+
+    is_start = not timeline.entries
     return EventEntry(
-        *_header(event, outcome.at, outcome.date if timeline.entries else timeline.started_at),
+        name=event.name.value,
+        id=event.id,
+        source=event.source,
+        timestamp=event.timestamp,
+        arrival=outcome.at,
+        effective_time=timeline.started_at if is_start else outcome.date,
         verdict="ignored" if admission.is_ignored else "applied",
         transition=admission.id,
         reason=None,
@@ -421,14 +531,19 @@ def _event_entry(event: Event, outcome: Outcome, timeline: Timeline) -> EventEnt
 def _recorded_payload(event: Event, timeline: Timeline, cards: tuple[str, ...]) -> dict[str, Any]:
     """Return the payload fields to record, including a chosen card only if it is among `cards`."""
     data = event.data
-    names, fields = event.type.audit_fields, vars(data)
+    names = event.type.audit_fields
     if isinstance(data, TurnStarted) and (timeline.entries or data.turn_id != timeline.turn_id):
         names = _OTHER_TURN_FIELDS
-    payload: dict[str, Any] = {
-        field: [*value] if isinstance(value, tuple) else value
-        for field in names
-        if (value := fields.get(field)) is not None
-    }
+
+    fields = vars(data)
+    payload: dict[str, Any] = {}
+    for name in names:
+        value = fields.get(name)
+        if isinstance(value, tuple):
+            payload[name] = list(value)
+        elif value is not None:
+            payload[name] = value
+
     if (
         cards
         and isinstance(data, CardChosen)
@@ -444,24 +559,36 @@ def _recorded_payload(event: Event, timeline: Timeline, cards: tuple[str, ...]) 
 
 
 def _effect_entries(effect: Change | TurnOutput, outcome: Outcome) -> Iterator[Entry]:
-    at, cause = outcome.at, outcome.cause
+    cause = outcome.cause
     fired_at = cause.fired_at if isinstance(cause, TimerFired) else None
     if not isinstance(effect, Change):
         yield _output_entry(effect, outcome, fired_at)
         return
     if isinstance(cause, Outage):
-        yield _outage_entry(at, cause.start, cause.end, effect.until)
-    if not isinstance(cause, Outage) or effect.source is not effect.target:
-        change = at, effect.source, effect.target, outcome.trigger, effect.until, effect.transition
-        yield TransitionEntry(*change, effect.presence, fired_at, effect.budget_left_ms)
+        yield _outage_entry(outcome.at, cause.start, cause.end, effect.until)
+        if effect.source is effect.target:  # The outage's entry already has the new deadline.
+            return
+    yield TransitionEntry(
+        at=outcome.at,
+        source=effect.source,
+        target=effect.target,
+        trigger=outcome.trigger,
+        until=effect.until,
+        transition=effect.transition,
+        presence=effect.presence,
+        processed_at=fired_at,
+        budget_left_ms=effect.budget_left_ms,
+    )
 
 
 def _cut_off_entries(outcome: Outcome, timeline: Timeline) -> Iterator[JsonEntry]:
     """Yield an entry if a step stopped the turn's clock because the player was cut off."""
-    old, new = outcome.before.turn, outcome.seat.turn
+    old = outcome.before.turn
+    new = outcome.seat.turn
     if new is None or new.turn_id != timeline.turn_id or new.cut_off_at is None:
         return
-    if not (old and old.is_cut_off and old.turn_id == new.turn_id):
+    was_cut_off = old and old.is_cut_off and old.turn_id == new.turn_id
+    if not was_cut_off:
         entry = audit.CutOffEntry(
             kind="cut_off",
             at=to_rfc3339(outcome.at),
@@ -469,6 +596,13 @@ def _cut_off_entries(outcome: Outcome, timeline: Timeline) -> Iterator[JsonEntry
             stop_ms=outcome.context.cut_off_stop // MILLISECOND,
         )
         yield JsonEntry.of(entry)
+
+
+def _past_outage_entries(outcome: Outcome, since: int, until: int | None) -> Iterator[JsonEntry]:
+    """Describe the shard's outages that ended after `since`. `until` is the turn's deadline."""
+    for start, end in outcome.context.outages:
+        if end > since:
+            yield _outage_entry(outcome.at, start, end, until)
 
 
 def _outage_entry(at: int, start: int, end: int, until: int | None) -> JsonEntry:
