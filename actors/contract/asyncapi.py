@@ -28,18 +28,17 @@ def document() -> Schema:
     """Return the whole document, as JSON types."""
     global_events = [name for name in EVENT_TYPES if EVENT_TYPES[name].scope is Scope.GLOBAL]
     table_events = [name for name in EVENT_TYPES if name not in global_events]
-    by_role = {
-        role: [name for name in table_events if role in EVENT_TYPES[name].roles] for role in Role
-    }
+    engine_events = [name for name in table_events if Role.ENGINE in EVENT_TYPES[name].roles]
+    gateway_events = [name for name in table_events if Role.GATEWAY in EVENT_TYPES[name].roles]
     result = load_template(
         "asyncapi.yaml",
         BROADCAST_KEY=BROADCAST_KEY,
         DEAD_LETTERS=DEAD_LETTERS,
         DECISIONS=DECISIONS,
-        ENGINE_EVENTS=_message_references(*by_role[Role.ENGINE], BATCH),
+        ENGINE_EVENTS=_message_references(*engine_events, BATCH),
         ENGINE_EXCHANGE=ENGINE_EVENTS,
         EXTRA_CONSTRAINTS="; ".join(schemas.EXTRA_CONSTRAINTS),
-        GATEWAY_EVENTS=_message_references(*by_role[Role.GATEWAY], BATCH),
+        GATEWAY_EVENTS=_message_references(*gateway_events, BATCH),
         GATEWAY_EXCHANGE=GATEWAY_EVENTS,
         GLOBAL_EVENTS=_message_references(*global_events, BATCH),
         GROUPS=", ".join(GROUPS),
@@ -47,7 +46,9 @@ def document() -> Schema:
         MAX_TOKEN_BYTES=MAX_TOKEN_BYTES,
         SLOTS=SLOTS,
     )
-    shared, operations = result.pop("output_channel"), result["operations"]
+
+    shared = result.pop("output_channel")
+    operations = result["operations"]
     for name, output in OUTPUTS.items():
         result["channels"][_camel_case(name)] = _output_channel(output, shared)
         operations[_camel_case(f"send.{name}")] = operations["sendDeadLetter"] | {
@@ -137,11 +138,12 @@ def _schemas() -> Schema:
     inputs = [{"$ref": f"#/components/schemas/{_camel_case(name)}"} for name in EVENT_TYPES]
     components[BATCH]["items"] = {"oneOf": inputs}
     for schema in components.values():
-        del schema["$schema"], schema["examples"]
+        del schema["$schema"]
+        del schema["examples"]
     return components
 
 
 def _refused_payload() -> Schema:
     """Return the invalid event that matches the example dead letter's headers."""
-    (turn, *_) = examples.input_examples("turn.started")
+    turn = examples.input_examples("turn.started")[0]
     return {**turn, "id": "9f2c-0", "data": {**turn["data"], "to_call": 0.5}}

@@ -20,19 +20,24 @@ def _event(
     **extensions: str,
 ) -> dict[str, Any]:
     event_type = EVENT_TYPES[name]
-    subject = f"t1/{seat}" if event_type.scope is Scope.SEAT else "t1"
-    payload = data or dict(event_type.example)
     is_gateway = Role.GATEWAY in event_type.roles
-    return {
+    event: dict[str, Any] = {
         "specversion": "1.0",
         "id": id,
         "source": "/gateways/eu-1" if is_gateway else "/engines/ring-3",
         "type": full_type(name),
         "time": f"2026-03-01T{time}Z",
-        **({} if event_type.scope is Scope.GLOBAL else {"subject": subject}),
-        **extensions,
-        **({"data": payload} if payload else {}),
     }
+    if event_type.scope is Scope.SEAT:
+        event["subject"] = f"t1/{seat}"
+    elif event_type.scope is Scope.TABLE:
+        event["subject"] = "t1"
+    event |= extensions
+
+    payload = data or dict(event_type.example)
+    if payload:
+        event["data"] = payload
+    return event
 
 
 def _output(name: str, fields: dict[str, Any]) -> Output:
@@ -41,14 +46,15 @@ def _output(name: str, fields: dict[str, Any]) -> Output:
     return OUTPUTS[name].model_validate(fields | microseconds)
 
 
+def _outputs(name: str) -> list[Output]:
+    return [_output(name, fields) for fields in _EXAMPLES["outputs"][name]]
+
+
 EVENTS = tuple(_event(**fields) for fields in _EXAMPLES["inputs"])
 """The example sequence, in time order."""
 BATCH = [event for event in EVENTS if event["id"] in ("9f2c-2", "9f2c-3")]
 """A typical batch: one turn's action and the start of the next turn."""
-OUTPUT_EXAMPLES: dict[str, list[Output]] = {
-    name: [_output(name, fields) for fields in group]
-    for name, group in _EXAMPLES["outputs"].items()
-}
+OUTPUT_EXAMPLES: dict[str, list[Output]] = {name: _outputs(name) for name in _EXAMPLES["outputs"]}
 DEAD_LETTER: dict[str, Any] = _EXAMPLES["dead_letter"]
 
 

@@ -45,9 +45,8 @@ def check(folder: Path = FOLDER) -> list[str]:
     """Return the names of the files in `folder` that are missing, out of date or obsolete."""
     expected = generate()
     actual = {file.name: file.read_bytes() for file in folder.glob("*.json")}
-    return sorted(
-        name for name in expected.keys() | actual.keys() if expected.get(name) != actual.get(name)
-    )
+    names = expected.keys() | actual.keys()
+    return sorted(name for name in names if expected.get(name) != actual.get(name))
 
 
 def _encode(schema: Schema) -> bytes:

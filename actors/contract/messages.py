@@ -46,7 +46,9 @@ def describe_model(model: type) -> str:
 
 def load_template(file: str, **variables: object) -> Schema:
     """Load a YAML file of this package. Variables other than strings are inserted as JSON."""
-    texts = {k: v if isinstance(v, str) else json.dumps(v) for k, v in variables.items()}
+    texts = {}
+    for name, value in variables.items():
+        texts[name] = value if isinstance(value, str) else json.dumps(value)
     template = Template(Path(__file__).with_name(file).read_text("utf-8"))
     document: Schema = yaml.safe_load(template.safe_substitute(texts))
     return document

@@ -81,34 +81,38 @@ def audit_schemas() -> dict[str, Schema]:
 def message_schemas() -> dict[str, Schema]:
     """Return the schema of every message, by name."""
     inputs = {name: _input_schema(name) for name in EVENT_TYPES}
-    bodies = {
-        **inputs,
-        **{name: _output_schema(name) for name in OUTPUTS},
-        BATCH: {**_PARTS["batch"], "items": {"oneOf": [*inputs.values()]}},
-        DEAD_LETTER: _PARTS["dead_letter"],
-    }
-    samples = {
-        **{name: examples.input_examples(name) for name in EVENT_TYPES},
-        **{
-            name: [output.cloudevent() for output in outputs]
-            for name, outputs in examples.OUTPUT_EXAMPLES.items()
-        },
-        BATCH: [examples.BATCH],
-        DEAD_LETTER: [examples.DEAD_LETTER],
-    }
-    return {
-        name: {"$schema": _DIALECT, **body, "examples": samples[name]}
-        for name, body in bodies.items()
-    }
+    schemas = {}
+    for name, body in inputs.items():
+        schemas[name] = _document(body, examples.input_examples(name))
+    for name in OUTPUTS:
+        samples = [output.cloudevent() for output in examples.OUTPUT_EXAMPLES[name]]
+        schemas[name] = _document(_output_schema(name), samples)
+
+    batch = {**_PARTS["batch"], "items": {"oneOf": list(inputs.values())}}
+    schemas[BATCH] = _document(batch, [examples.BATCH])
+    schemas[DEAD_LETTER] = _document(_PARTS["dead_letter"], [examples.DEAD_LETTER])
+    return schemas
+
+
+def _document(body: Schema, samples: list[Any]) -> Schema:
+    return {"$schema": _DIALECT, **body, "examples": samples}
 
 
 def _input_schema(name: str) -> Schema:
-    event_type, sources = EVENT_TYPES[name], _PARTS["payload_sources"]
+    event_type = EVENT_TYPES[name]
     data, needs_data = _input_data(event_type)
     subject = _PARTS["input_subjects"].get(event_type.scope.name)
     attributes = {**_PARTS["input_attributes"], "subject": subject, "data": _or_blank(data)}
-    schema = _event_schema(name, event_type.model, attributes, ["subject"] if subject else [])
-    return schema | ({"oneOf": sources} if needs_data else {"not": {"allOf": sources}})
+    required = ["subject"] if subject else []
+    schema = _event_schema(name, event_type.model, attributes, required)
+
+    # The payload is in `data` or in `data_base64`, and never in both.
+    sources = _PARTS["payload_sources"]
+    if needs_data:
+        schema["oneOf"] = sources
+    else:
+        schema["not"] = {"allOf": sources}
+    return schema
 
 
 def _output_schema(name: str) -> Schema:
@@ -116,7 +120,9 @@ def _output_schema(name: str) -> Schema:
     has_turn = issubclass(output, TurnOutput)
     subject = _PARTS["output_subjects"].get("turn" if has_turn else name)
     attributes = {**_PARTS["output_attributes"], "subject": subject, "data": _output_data(output)}
-    required = ["datacontenttype", "data", *(["subject"] if has_turn else [])]
+    required = ["datacontenttype", "data"]
+    if has_turn:
+        required.append("subject")
     return _event_schema(name, output, attributes, required)
 
 
@@ -152,16 +158,22 @@ def _payload(model: type[Payload]) -> Schema:
 def _or_blank(schema: Schema) -> Schema:
     """Allow null and the empty string, keeping annotations at the top level."""
     inner = dict(schema)
-    outer: Schema = {name: inner.pop(name) for name in ("description", "default") if name in inner}
+    outer: Schema = {}
+    for name in ("description", "default"):
+        if name in inner:
+            outer[name] = inner.pop(name)
     return {"anyOf": [inner, _BLANK], **outer}
 
 
 def _output_data(output: type[Output]) -> Schema:
     schema = _model_schema(output, "serialization")
-    fields = {k: item for k, item in schema["properties"].items() if k not in output.unpublished}
+    fields = {
+        name: item for name, item in schema["properties"].items() if name not in output.unpublished
+    }
     required = [name for name in fields if name in schema["required"]]
     for name in fields.keys() - required:
-        fields[name] = {k: v for k, v in _non_nullable(fields[name]).items() if k != "default"}
+        fields[name] = _non_nullable(fields[name])
+        fields[name].pop("default", None)
     if output is DecisionMade:  # Its payload repeats the event's time.
         description = schema["properties"]["at"]["description"]
         fields["deadline"] = {**TIMESTAMP_SCHEMA, "description": description}
@@ -175,7 +187,9 @@ def _non_nullable(schema: Schema) -> Schema:
         return schema
     branches = [item for item in schema["anyOf"] if item != {"type": "null"}]
     rest = {name: item for name, item in schema.items() if name != "anyOf"}
-    return {**branches[0], **rest} if len(branches) == 1 else {"anyOf": branches, **rest}
+    if len(branches) == 1:
+        return {**branches[0], **rest}
+    return {"anyOf": branches, **rest}
 
 
 class _InheritingGenerator(GenerateJsonSchema):
