@@ -58,8 +58,10 @@ class _Position(NamedTuple):
     covered_until: int | None
 
     def is_start_of(self, batch: list[Delivery]) -> bool:
-        stored = self.stream_offset, self.stream_digest
-        return bool(batch) and (batch[0].offset, _digest(batch[0].body)) == stored
+        if not batch:
+            return False
+        first = batch[0]
+        return first.offset == self.stream_offset and _digest(first.body) == self.stream_digest
 
 
 class _OvertakenError(Exception):
@@ -101,13 +103,13 @@ class Archiver:
         self._ready = ready or asyncio.Event()
         self._covered_until = self._clock.now()
         self.problem: str | None = "starting"
+
         self.registry = CollectorRegistry()
         gauge = partial(Gauge, namespace="seatwarden_archive", registry=self.registry)
         counter = partial(Counter, namespace="seatwarden_archive", registry=self.registry)
         gauge("ready", "Whether the archiver is working.").set_function(self._ready.is_set)
-        gauge("lag_seconds", "Time since the end of the period covered.").set_function(
-            lambda: max(0, self._clock.now() - self._covered_until) / SECOND
-        )
+        lag = gauge("lag_seconds", "Time since the end of the period covered.")
+        lag.set_function(lambda: max(0, self._clock.now() - self._covered_until) / SECOND)
         self._totals = {
             Kind.GAP: gauge("gaps", "Gaps in the archive."),
             Kind.UNREADABLE: gauge("unreadable_records", "Records that were set aside."),
@@ -151,12 +153,15 @@ class Archiver:
             TransportError: If reading fails.
         """
         while True:
-            position, started = await self._in_thread(self._load), self._clock.now()
+            position = await self._in_thread(self._load)
+            started = self._clock.now()
             end = await find_end_offset(connection, AUDIT)
             with suppress(_OvertakenError):
                 await self._copy(connection, position, started, end, progress)
                 return
-            offset = (await self._in_thread(self._load)).stream_offset
+
+            latest = await self._in_thread(self._load)
+            offset = latest.stream_offset
             if offset is not None and offset != position.stream_offset and offset >= end:
                 return  # Another archiver has done the work.
 
@@ -165,10 +170,9 @@ class Archiver:
         connection = await transport.connect()
         try:
             while True:  # Subscribe again when quiet: RabbitMQ can drop a reader silently.
+                position = await self._in_thread(self._load)
                 try:
-                    await self._copy(
-                        connection, await self._in_thread(self._load), self._clock.now()
-                    )
+                    await self._copy(connection, position, self._clock.now())
                 except _OvertakenError:
                     self._succeed()
                     await asyncio.sleep(RETRY_SECONDS)
@@ -185,30 +189,36 @@ class Archiver:
     ) -> None:
         """Archive up to the offset `end` or, without one, until the stream is quiet."""
         since, gap = await self._locate(connection, position, end)
-        first = last = since if isinstance(since, int) else None
+        first = since if isinstance(since, int) else None
+        resumed_at = first
         if position.stream_offset is None and position.covered_until is not None:
-            last = -1  # The stream was empty, so it must be read from its very first message.
-        resumed_at = last
+            resumed_at = -1  # The stream was empty, so it must be read from its very first message.
+        last = resumed_at
+
         async with read_batches(connection, AUDIT, since, QUIET_SECONDS) as next_batch:
             if position.stream_offset is None and self.problem == "starting":
                 self._succeed()
             while end is None or last is None or last < end:
-                if not (batch := await next_batch()):
-                    if end is not None or (last is None and position.stream_offset is not None):
+                batch = await next_batch()
+                if not batch:
+                    is_unlocated = last is None and position.stream_offset is not None
+                    if end is not None or is_unlocated:
                         raise StreamTimeoutError(f"timed out reading the stream {AUDIT}")
                     break
-                offsets = [delivery.offset or 0 for delivery in batch]
-                gaps = {offsets[0]: gap} if gap else {}
-                gaps |= await _find_expired(
-                    connection, offsets if last is None else [last, *offsets]
-                )
+
+                gaps = await _find_gaps(connection, batch, last, gap)
+                gap = None  # It precedes only the first batch.
                 # Storing the last message again would undo a prune or an erasure.
                 new = batch[1:] if position.is_start_of(batch) else batch
                 if new or self.problem == "starting":
                     position = await self._commit(position, new, gaps)
-                first, last, gap = offsets[0] if first is None else first, offsets[-1], None
+
+                if first is None:
+                    first = batch[0].offset or 0
+                last = batch[-1].offset or 0
                 if progress and end is not None:
                     progress(min(last, end) - first + 1, end - first + 1)
+
         # Silence after new messages could be a dropped reader. The next subscription will tell.
         if end is not None or (last == resumed_at and not connection.lost.done()):
             await self._commit(position, [], {}, complete_at=started)
@@ -222,9 +232,10 @@ class Archiver:
             return "first", None
         # An offset beyond the end shows only as silence, so first check that the stream responds.
         oldest = await _peek(connection, "first")
-        for _ in range(2 if oldest and (end is None or end > offset) else 0):
-            if position.is_start_of(await _peek(connection, offset)):
-                return offset, None
+        may_have_offset = bool(oldest) and (end is None or end > offset)
+        if may_have_offset and await _has_position(connection, position, offset):
+            return offset, None
+
         if self._broker and position.broker not in {None, self._broker}:
             if self._new_broker:
                 return "first", "broker_replaced"
@@ -234,10 +245,13 @@ class Archiver:
                 " does not continue it; check --amqp and --archive, or pass --new-broker if the"
                 " service has moved",
             )
-        if not oldest or not (oldest := await _peek(connection, "first")):
+
+        if oldest:  # Retention may have deleted more during the search.
+            oldest = await _peek(connection, "first")
+        if not oldest:
             raise StreamTimeoutError(f"the stream {AUDIT} has been emptied or does not respond")
-        step = (oldest[0].offset or 0) - offset
-        if step > 0:
+        has_expired = (oldest[0].offset or 0) > offset
+        if has_expired:  # `_find_expired` reports the gap.
             return offset, None
         # A power cut has rolled the stream back, or it was recreated. Either way the new messages
         # are later than the archived ones, and years of those must not be read again.
@@ -262,7 +276,10 @@ class Archiver:
         future = start_thread(function)
         try:
             # No connection timeout notices a frozen server, because its kernel still answers.
-            while not (await asyncio.wait([future], timeout=STALL_SECONDS))[0]:
+            while True:
+                done, _ = await asyncio.wait([future], timeout=STALL_SECONDS)
+                if done:
+                    break
                 stall = f"the archive {self._archive.name} has not responded in {STALL_SECONDS:g} s"
                 self._fail("database", ArchiveError("archive_unavailable", stall))
         except asyncio.CancelledError:
@@ -276,7 +293,8 @@ class Archiver:
         with self._archive.read() as db:
             position = _read_position(db)
             for kind, total in self._totals.items():
-                total.set(db.scalar(sa.select(sa.func.count()).where(records.c.kind == kind)) or 0)
+                count = db.scalar(sa.select(sa.func.count()).where(records.c.kind == kind))
+                total.set(count or 0)
         self._covered_until = position.covered_until or self._covered_until
         return position
 
@@ -294,30 +312,34 @@ class Archiver:
             if _read_position(db) != position:
                 raise _OvertakenError
             count = append(db, decoder.decode(batch, gaps))
-            notices = []
-            for notice, content in decoder.notices:
-                if append(db, [notice]):
-                    notices.append(notice)
-                    if content is not None:
-                        db.execute(unreadable.insert(), {"id": notice["id"], "content": content})
-            position = _Position(
-                self._broker or position.broker,
-                batch[-1].offset if batch else position.stream_offset,
-                _digest(batch[-1].body) if batch else position.stream_digest,
-                position.covered_since or decoder.earliest or complete_at,
-                max(decoder.latest or 0, complete_at or 0) or None,
+            notices = _store_notices(db, decoder.notices)
+
+            position = position._replace(
+                broker=self._broker or position.broker,
+                covered_since=position.covered_since or decoder.earliest or complete_at,
+                covered_until=max(decoder.latest or 0, complete_at or 0) or None,
             )
+            if batch:
+                position = position._replace(
+                    stream_offset=batch[-1].offset, stream_digest=_digest(batch[-1].body)
+                )
             db.execute(state.update().values(position._asdict()))
+
         self._covered_until = position.covered_until or self._covered_until
         self._stored.inc(count)
         for notice in notices:
-            self._totals[notice["kind"]].inc()
-            if notice["kind"] == Kind.GAP:
-                fields = {name: notice["body"][name] for name in ("reason", "since", "until")}
-                self._log.error("archive_gap", **fields)
-            else:
-                self._log.error("archive_record_unreadable", id=notice["id"], **notice["body"])
+            self._report_notice(notice)
         return position
+
+    def _report_notice(self, notice: Record) -> None:
+        self._totals[notice["kind"]].inc()
+        if notice["kind"] == Kind.GAP:
+            gap: GapData = notice["body"]
+            self._log.error(
+                "archive_gap", reason=gap["reason"], since=gap["since"], until=gap["until"]
+            )
+        else:
+            self._log.error("archive_record_unreadable", id=notice["id"], **notice["body"])
 
     def _succeed(self) -> None:
         if self.problem is not None:
@@ -380,10 +402,15 @@ class _Decoder:
 
     def _observe(self, time: int) -> None:
         self.earliest = min(time, self.earliest or time)
-        is_new, self.latest = time > (self.latest or 0), max(time, self.latest or time)
-        while is_new and self._open_gaps:
-            gap = self._open_gaps.pop()
-            gap["time"], gap["body"]["until"] = self.latest, to_rfc3339(self.latest)
+        if time <= (self.latest or 0):
+            return
+        self.latest = time
+
+        # A gap ends with the first record that is newer than all those before it.
+        for gap in self._open_gaps:
+            gap["time"] = time
+            gap["body"]["until"] = to_rfc3339(time)
+        self._open_gaps.clear()
 
     def _note_unreadable(self, delivery: Delivery, reason: str, content: bytes) -> None:
         body = UnreadableRecord(reason=reason, offset=delivery.offset)
@@ -403,7 +430,22 @@ class _Decoder:
 
 
 def _read_position(db: sa.Connection) -> _Position:
-    return _Position(*db.execute(sa.select(*(state.c[name] for name in _Position._fields))).one())
+    columns = [state.c[name] for name in _Position._fields]
+    row = db.execute(sa.select(*columns)).one()
+    return _Position(*row)
+
+
+def _store_notices(db: sa.Connection, notices: list[tuple[Record, bytes | None]]) -> list[Record]:
+    """Store the records of gaps and of unreadable content, and return those that are new."""
+    stored = []
+    for notice, content in notices:
+        is_new = append(db, [notice]) > 0
+        if not is_new:
+            continue
+        stored.append(notice)
+        if content is not None:
+            db.execute(unreadable.insert(), {"id": notice["id"], "content": content})
+    return stored
 
 
 def _digest(content: bytes) -> str:
@@ -415,12 +457,37 @@ async def _peek(connection: Connection, since: StreamPosition) -> list[Delivery]
         return await next_batch()
 
 
+async def _has_position(connection: Connection, position: _Position, offset: int) -> bool:
+    """Return whether the stream still has the last archived message at its offset."""
+    # One subscription that stays silent must not be recorded as a rollback, so try twice.
+    for _ in range(2):
+        batch = await _peek(connection, offset)
+        if position.is_start_of(batch):
+            return True
+    return False
+
+
+async def _find_gaps(
+    connection: Connection, batch: list[Delivery], previous: int | None, leading_gap: str | None
+) -> dict[int, str]:
+    """Return the reasons for the gaps in a batch and before it, by the offset after each."""
+    offsets = [delivery.offset or 0 for delivery in batch]
+    gaps = {}
+    if leading_gap:
+        gaps[offsets[0]] = leading_gap
+    if previous is not None:
+        offsets.insert(0, previous)
+    gaps |= await _find_expired(connection, offsets)
+    return gaps
+
+
 async def _find_expired(connection: Connection, offsets: list[int]) -> dict[int, str]:
     """Return the gaps that retention left between deliveries, by the offset after each."""
     jumps = [(before, after) for before, after in pairwise(offsets) if after > before + 1]
     if not jumps:
         return {}
     # RabbitMQ's own entries also use up offsets, for example at the start of a segment.
-    if not (oldest := await _peek(connection, "first")):
+    oldest = await _peek(connection, "first")
+    if not oldest:
         raise StreamTimeoutError(f"timed out reading the stream {AUDIT}")
     return {after: "retention" for before, after in jumps if before < (oldest[0].offset or 0)}

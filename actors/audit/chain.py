@@ -81,25 +81,33 @@ def append(connection: sa.Connection, new: Iterable[Record]) -> int:
     seq = start
     encoded = ({**record, "body": pydantic_core.to_json(record["body"])} for record in new)
     while batch := list(islice(encoded, BATCH_SIZE)):
-        unique: dict[str, Record] = {}
-        for record in batch:
-            unique.setdefault(record["id"], record)
-        for id_ in connection.scalars(sa.select(records.c.id).where(records.c.id.in_(unique))):
-            del unique[id_]
-        refs = _register_players(connection, unique.values())
+        unstored = _drop_duplicates(connection, batch)
+        refs = _register_players(connection, unstored)
         rows = []
-        for entry in unique.values():
+        for entry in unstored:
             seq += 1
             row = {**_EMPTY_ROW, **entry, "seq": seq, "prev_hash": head}
-            if (player := row.pop("player_id", None)) is not None:
+            player = row.pop("player_id", None)
+            if player is not None:
                 row["player_ref"] = refs[player]
             row["body"] = zlib.compress(_replace_players(entry["body"], refs))
-            row["hash"] = head = record_hash(row)
+            head = record_hash(row)
+            row["hash"] = head
             rows.append(row)
         if rows:
             connection.execute(records.insert(), rows)
     connection.execute(state.update().values(head_seq=seq, head_hash=head))
     return int(seq - start)
+
+
+def _drop_duplicates(connection: sa.Connection, batch: Iterable[Record]) -> list[Record]:
+    """Return the first record with each id, unless that id is already stored."""
+    unique: dict[str, Record] = {}
+    for record in batch:
+        unique.setdefault(record["id"], record)
+    for id_ in connection.scalars(sa.select(records.c.id).where(records.c.id.in_(unique))):
+        del unique[id_]
+    return list(unique.values())
 
 
 def decompress(body: bytes) -> bytes:
@@ -113,20 +121,22 @@ def decompress(body: bytes) -> bytes:
 
 def load_bodies(connection: sa.Connection, bodies: Iterable[bytes]) -> list[Any]:
     """Decode checked values of `body`, restoring each player id or replacing it with `ERASED`."""
-    texts = [*map(decompress, bodies)]
-    refs = {ref for text in texts for ref in find_players(text)}
+    texts = [decompress(body) for body in bodies]
+    refs: set[str] = set()
+    for text in texts:
+        refs.update(find_players(text))
     ids = dict[str, str](look_up(connection, refs, players.c.ref, players.c.player_id))
     return [pydantic_core.from_json(_replace_players(text, ids)) for text in texts]
 
 
 def _register_players(connection: sa.Connection, batch: Iterable[Record]) -> dict[str, str]:
     """Return the references of all players in the records, creating the missing ones."""
-    ids = {
-        id_
-        for record in batch
-        for id_ in (record.get("player_id"), *find_players(record["body"]))
-        if id_ is not None
-    }
+    ids: set[str] = set()
+    for record in batch:
+        ids.update(find_players(record["body"]))
+        if record.get("player_id") is not None:
+            ids.add(record["player_id"])
+
     refs = dict[str, str](look_up(connection, ids, players.c.player_id, players.c.ref))
     rows = []
     for id_ in ids - refs.keys():
@@ -144,7 +154,8 @@ def find_players(body: bytes) -> list[str]:
 
 
 def _replace_players(body: bytes, names: Mapping[str, str]) -> bytes:
-    return _PLAYER_ID.sub(
-        lambda match: pydantic_core.to_json(names.get(pydantic_core.from_json(match[0]), ERASED)),
-        body,
-    )
+    def replace(match: re.Match[bytes]) -> bytes:
+        old_name = pydantic_core.from_json(match[0])
+        return pydantic_core.to_json(names.get(old_name, ERASED))
+
+    return _PLAYER_ID.sub(replace, body)

@@ -78,22 +78,27 @@ class Archive:
     @contextmanager
     def read(self) -> Iterator[sa.Connection]:
         """Provide a transaction that sees one snapshot. Database errors become `ArchiveError`."""
-        with self.transaction(
-            "BEGIN" if self.path else "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY"
-        ) as connection:
+        if self.path:
+            begin = "BEGIN"
+        else:
+            begin = "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY"
+        with self.transaction(begin) as connection:
             yield connection
 
     @contextmanager
     def write(self) -> Iterator[sa.Connection]:
         """Provide a transaction that excludes all other writers. Errors are as for `read`."""
-        # The idle timeout releases the lock of a writer whose host has frozen or disappeared.
-        lock = (
-            "SET TRANSACTION ISOLATION LEVEL READ COMMITTED",
-            f"SET LOCAL lock_timeout = '{TIMEOUT_SECONDS}s'",
-            "SET LOCAL idle_in_transaction_session_timeout = '60s'",
-            f"SELECT pg_advisory_xact_lock({_ADVISORY_LOCK})",
-        )
-        with self.transaction(*(("BEGIN IMMEDIATE",) if self.path else lock)) as connection:
+        if self.path:
+            statements = ["BEGIN IMMEDIATE"]
+        else:
+            statements = [
+                "SET TRANSACTION ISOLATION LEVEL READ COMMITTED",
+                f"SET LOCAL lock_timeout = '{TIMEOUT_SECONDS}s'",
+                # This releases the lock of a writer whose host has frozen or disappeared.
+                "SET LOCAL idle_in_transaction_session_timeout = '60s'",
+                f"SELECT pg_advisory_xact_lock({_ADVISORY_LOCK})",
+            ]
+        with self.transaction(*statements) as connection:
             yield connection
 
     def check(self) -> None:
@@ -207,7 +212,8 @@ def _parse_url(text: str) -> sa.URL:
 
 def _sqlite_engine(path: Path, *, writable: bool) -> sa.Engine:
     def connect() -> sqlite3.Connection:
-        uri = f"{path.as_uri()}?mode={'rwc' if writable else 'ro'}"
+        mode = "rwc" if writable else "ro"
+        uri = f"{path.as_uri()}?mode={mode}"
         connection = sqlite3.connect(
             uri, timeout=TIMEOUT_SECONDS, uri=True, isolation_level=None, check_same_thread=False
         )

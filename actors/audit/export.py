@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import csv
 import json
+from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from typing import Any, BinaryIO
 
@@ -42,38 +43,51 @@ def export(
     writer = csv.writer(out, quoting=csv.QUOTE_NONNUMERIC)
     if format_ is Format.CSV:
         writer.writerow(_FIELDS)
+
     count = 0
     with chain.scan(db, *where) as rows:
         for batch in rows.partitions():
-            for row, body in load_records(db, batch):
-                try:
-                    fields = _to_fields(db, row, body)
-                except MALFORMED as error:
-                    skip(db, row, invalid_record(row, error))
-                    continue
+            for fields in _read_batch(db, batch):
                 if format_ is Format.CSV:
-                    writer.writerow(map(_to_cell, fields.values()))
+                    writer.writerow(_to_cell(value) for value in fields.values())
                 else:
                     out.write(json.dumps(fields) + "\n")
                 count += 1
     return count
 
 
+def _read_batch(db: sa.Connection, rows: Iterable[Row]) -> Iterator[dict[str, Any]]:
+    for row, body in load_records(db, rows):
+        try:
+            fields = _to_fields(db, row, body)
+        except MALFORMED as error:
+            skip(db, row, invalid_record(row, error))
+        else:
+            yield fields
+
+
 def _to_fields(db: sa.Connection, row: Row, body: dict[str, Any]) -> dict[str, Any]:
-    hide_cards(db, body.get("data", {}))
-    return {
-        **{name: row.get(name) for name in _FIELDS},
-        **{name: to_rfc3339(row[name]) for name in _TIMES if row[name] is not None},
-        "player_id": body.get("data", {}).get("player_id"),
-        "body": body,
-        "hash": row["hash"].hex(),
-    }
+    data = body.get("data", {})
+    hide_cards(db, data)
+
+    fields = {name: row.get(name) for name in _FIELDS}
+    for name in _TIMES:
+        if row[name] is not None:
+            fields[name] = to_rfc3339(row[name])
+    fields["player_id"] = data.get("player_id")
+    fields["body"] = body
+    fields["hash"] = row["hash"].hex()
+    return fields
 
 
 def _to_cell(value: object) -> object:
     """Convert a value so that a spreadsheet cannot run it as a formula."""
-    if isinstance(value, str) and (
-        not value[:1].isprintable() or value.lstrip().startswith(_FORMULA_PREFIXES)
-    ):
+    if isinstance(value, dict):
+        return json.dumps(value)
+    if isinstance(value, str) and _resembles_formula(value):
         return f"'{value}"
-    return json.dumps(value) if isinstance(value, dict) else value
+    return value
+
+
+def _resembles_formula(text: str) -> bool:
+    return not text[:1].isprintable() or text.lstrip().startswith(_FORMULA_PREFIXES)

@@ -76,17 +76,27 @@ class TurnFilter:
 
     def conditions(self) -> list[Condition]:
         """Return the filter as conditions on the `records` table."""
-        player = sa.select(players.c.ref).where(players.c.player_id == self.player)
-        conditions: list[Condition] = []
-        for column, value in (
+        player_ref = None
+        if self.player is not None:
+            player = sa.select(players.c.ref).where(players.c.player_id == self.player)
+            player_ref = player.scalar_subquery()
+        most_selective_first = (
             (records.c.hand_id, self.hand),
             (records.c.turn_id, self.turn),
-            (records.c.player_ref, None if self.player is None else player.scalar_subquery()),
+            (records.c.player_ref, player_ref),
             (records.c.table_id, self.table),
-        ):
-            if value is not None:
-                # SQLite would pick any of the indexes, so hide all but the most selective.
-                conditions.append((sa.func.coalesce(column, "") if conditions else column) == value)
+        )
+
+        conditions: list[Condition] = []
+        for column, value in most_selective_first:
+            if value is None:
+                continue
+            if conditions:
+                # SQLite would pick any of the indexes, so hide all but the first in an expression.
+                conditions.append(sa.func.coalesce(column, "") == value)
+            else:
+                conditions.append(column == value)
+
         if self.since is not None:
             conditions.append(records.c.time >= self.since)
         if self.until is not None:
@@ -121,17 +131,17 @@ class Coverage(NamedTuple):
 
     def describe_period(self) -> str:
         """State the period covered and anything that is missing from it."""
-        sentences = [
-            "The archive covers no period yet."
-            if self.since is None or self.until is None
-            else f"The archive covers {to_rfc3339(self.since)} to {to_rfc3339(self.until)}."
-        ]
+        if self.since is None or self.until is None:
+            sentences = ["The archive covers no period yet."]
+        else:
+            period = f"{to_rfc3339(self.since)} to {to_rfc3339(self.until)}"
+            sentences = [f"The archive covers {period}."]
         if self.pruned_before is not None:
             sentences.append(f"Records dated before {to_rfc3339(self.pruned_before)} were pruned.")
-        sentences += (
-            f"It has a gap from {gap['since'] or 'its start'} to {gap['until']} ({gap['reason']})."
-            for gap in self.gaps[:_MAX_GAPS_SHOWN]
-        )
+
+        for gap in self.gaps[:_MAX_GAPS_SHOWN]:
+            since = gap["since"] or "its start"
+            sentences.append(f"It has a gap from {since} to {gap['until']} ({gap['reason']}).")
         if earlier := self.gaps[_MAX_GAPS_SHOWN:]:
             sentences.append(f"Earlier gaps: {len(earlier)}.")
         if self.unreadable:
@@ -180,18 +190,21 @@ def find_turns(
     query = _select(Kind.TURN).where(_represents_turn(turns))
     if before is not None:
         query = query.where(sa.tuple_(records.c.time, records.c.seq) < tuple(before))
-    found = {
-        Cursor(row["time"], row["seq"]): row
-        for alternative in _assign_ids(turns)
-        for row in _fetch(db, query.where(*alternative.conditions()).limit(limit + 1))
-    }
+    found = {}
+    for alternative in _assign_ids(turns):
+        for row in _fetch(db, query.where(*alternative.conditions()).limit(limit + 1)):
+            found[Cursor(row["time"], row["seq"])] = row
     page = sorted(found, reverse=True)[:limit]
-    rows = [row for row, _ in load_records(db, map(found.__getitem__, page))]
-    loaded = load_turns(db, {row["turn_key"] for row in rows})
-    combined = [turn for row in rows if (turn := loaded[row["turn_key"]].get(row["started_at"]))]
-    for turn in combined:
-        hide_cards(db, turn["data"])
-    return Page(combined, page[-1] if len(found) > limit else None)
+    next_cursor = page[-1] if len(found) > limit else None
+
+    stored = load_records(db, [found[cursor] for cursor in page])
+    loaded = load_turns(db, {row["turn_key"] for row, _ in stored})
+    combined = []
+    for row, _ in stored:
+        if turn := loaded[row["turn_key"]].get(row["started_at"]):
+            hide_cards(db, turn["data"])
+            combined.append(turn)
+    return Page(combined, next_cursor)
 
 
 def _represents_turn(turns: TurnFilter) -> Condition:
@@ -199,10 +212,11 @@ def _represents_turn(turns: TurnFilter) -> Condition:
 
     A later record must not date a turn that has ended, nor link it to an erased or another player.
     """
-    since, until, time = turns.since, turns.until, _other.c.time
-    is_in_range = sa.and_(
-        sa.true() if since is None else time >= since, sa.true() if until is None else time < until
-    )
+    is_in_range: Condition = sa.true()
+    if turns.since is not None:
+        is_in_range &= _other.c.time >= turns.since
+    if turns.until is not None:
+        is_in_range &= _other.c.time < turns.until
     is_final = _other.c.ended_by.is_not(None) | (_other.c.player_ref != records.c.player_ref)
     return ~sa.exists().where(_EARLIER_SIBLING, is_in_range | is_final)
 
@@ -260,16 +274,20 @@ def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> li
 def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
     """Describe the latest refused events. A refused start has no timeline until its turn ends."""
     query = _select(Kind.REFUSAL).limit(_MAX_EVENTS_SHOWN)
-    found = {
-        Cursor(row["time"], row["seq"]): event
-        for ids in _assign_ids(turns)
-        for row, event in _read(db, query.where(*ids.conditions()))
-    }
-    line = "An event for turn {turn_id} was refused at {0} ({code}): {detail}."
-    return [
-        escape_unprintable(line.format(event["time"], **event["data"]))
-        for _, event in sorted(found.items())[-_MAX_EVENTS_SHOWN:]
-    ]
+    found = {}
+    for alternative in _assign_ids(turns):
+        for row, event in _read(db, query.where(*alternative.conditions())):
+            found[Cursor(row["time"], row["seq"])] = event
+    latest = sorted(found)[-_MAX_EVENTS_SHOWN:]
+    return [_describe_refusal(found[cursor]) for cursor in latest]
+
+
+def _describe_refusal(event: Event) -> str:
+    data = event["data"]
+    return escape_unprintable(
+        f"An event for turn {data['turn_id']} was refused at {event['time']} ({data['code']}):"
+        f" {data['detail']}."
+    )
 
 
 def policy_text(db: sa.Connection, digest: str) -> str | None:
@@ -292,7 +310,8 @@ def coverage(db: sa.Connection) -> Coverage:
 
 @_repeat_after_skips
 def _load(db: sa.Connection, kind: Kind, *where: Condition, limit: int | None = None) -> list[Any]:
-    return [body for _, body in _read(db, _select(kind).where(*where).limit(limit))]
+    query = _select(kind).where(*where).limit(limit)
+    return [body for _, body in _read(db, query)]
 
 
 def _read(db: sa.Connection, query: sa.Select[*tuple[Any, ...]]) -> list[tuple[Row, Any]]:
@@ -310,7 +329,7 @@ def _read(db: sa.Connection, query: sa.Select[*tuple[Any, ...]]) -> list[tuple[R
 
 def _fetch(db: sa.Connection, query: sa.Select[*tuple[Any, ...]]) -> list[Row]:
     skipped = [0, *skipped_records(db)]  # An empty list would become a subquery.
-    return [*db.execute(query, {_SKIPPED.key: skipped}).mappings()]
+    return list(db.execute(query, {_SKIPPED.key: skipped}).mappings())
 
 
 def _select(kind: Kind) -> sa.Select[*tuple[Any, ...]]:

@@ -94,7 +94,8 @@ _INTEGER_BITS = {
     for column in records.c
     if isinstance(column.type, sa.Integer)
 }
-_DERIVED = [name for name in records.c.keys() if name not in {"seq", "body", "prev_hash", "hash"}]  # noqa: SIM118 - a column collection iterates over its values
+_CHAIN_COLUMNS = {"seq", "body", "prev_hash", "hash"}
+_DERIVED = [column.name for column in records.c if column.name not in _CHAIN_COLUMNS]
 MALFORMED = (ArithmeticError, AttributeError, LookupError, TypeError, ValueError)
 """The errors that reading a malformed CloudEvent can raise."""
 
@@ -119,35 +120,53 @@ def to_record(event: Event, now: int = 0) -> Record | None:
     """
     if event["type"] not in _KINDS:
         raise ValueError("unknown type; upgrade the archiver before the workers")
-    kind, data = _KINDS[event["type"]], event["data"]
-    if (
-        kind is None
-        or (kind is Kind.MOVED_DEADLINE and data["trigger"] != Trigger.OUTAGE)
-        or (kind is Kind.REFUSAL and not data.get("turn_id"))
-    ):
+    kind = _KINDS[event["type"]]
+    data = event["data"]
+    if kind is None or not _is_kept(kind, data):
         return None
     _check_fields(kind, data)
+
     time = now if kind is Kind.POLICY else from_rfc3339(event["time"])
     row: dict[str, Any] = {"id": event["id"], "time": time}
     if kind is Kind.HAND_END:
         row |= {name: data.get(name) for name in _IDS}
     elif "turn_id" in _REQUIRED[kind]:
-        row |= {name: data.get(name) for name in _IDS} | extract_facts(event)
+        row |= {name: data.get(name) for name in _IDS}
+        row |= extract_facts(event)
         row["turn_key"] = turn_key(data)
     row |= _own_columns(kind, data)
-    pydantic_core.from_json(text := pydantic_core.to_json(event), allow_inf_nan=False)
-    players = [("player_id", id_) for id_ in find_players(text)]
-    for name, value in (*row.items(), *players):
+    _check_storable(row, event)
+
+    body = event
+    if kind is Kind.GAP:  # It is stored like the gaps that the archiver finds.
+        row["time"] = from_rfc3339(data["until"])
+        body = data
+    return {**row, "kind": kind.value, "body": body}
+
+
+def _is_kept(kind: Kind, data: Event) -> bool:
+    if kind is Kind.MOVED_DEADLINE:
+        return bool(data["trigger"] == Trigger.OUTAGE)
+    if kind is Kind.REFUSAL:
+        return bool(data.get("turn_id"))
+    return True
+
+
+def _check_storable(row: Row, event: Event) -> None:
+    """Raise `ValueError` unless a database would store a record and readers could parse it."""
+    text = pydantic_core.to_json(event)
+    pydantic_core.from_json(text, allow_inf_nan=False)
+    for name, value in row.items():
         if value is not None or name == "id":
             _check_value(name, value)
-    if kind is Kind.GAP:  # It is stored like the gaps that the archiver finds.
-        row["time"], event = from_rfc3339(data["until"]), data
-    return {**row, "kind": kind.value, "body": event}
+    for player_id in find_players(text):
+        _check_value("player_id", player_id)
 
 
 def turn_key(data: Event) -> str:
     """Return the `turn_key` column for a record's data."""
-    return digest128(*map(data.get, ("table_id", "seat", "hand_id", "turn_id")))
+    ids = [data.get(name) for name in ("table_id", "seat", "hand_id", "turn_id")]
+    return digest128(*ids)
 
 
 def notice_id(kind: Kind, body: Event, content: bytes) -> str:
@@ -181,7 +200,9 @@ def check_record(row: Row) -> Any:  # noqa: ANN401 - JSON
         expected = _derive_columns(row, body)
     except (zlib.error, *MALFORMED) as error:
         raise invalid_record(row, error) from error
-    if names := ", ".join(name for name in _DERIVED if row[name] != expected.get(name)):
+    differing = [name for name in _DERIVED if row[name] != expected.get(name)]
+    if differing:
+        names = ", ".join(differing)
         raise VerificationError("record_invalid", row["seq"], f"contradicts its body in {names}")
     return body
 
@@ -202,7 +223,8 @@ def load_records(db: sa.Connection, rows: Iterable[Row]) -> list[tuple[Row, Any]
             skip(db, row, error)
         else:
             valid.append(row)
-    return [*zip(valid, load_bodies(db, (row["body"] for row in valid)), strict=True)]
+    bodies = load_bodies(db, (row["body"] for row in valid))
+    return list(zip(valid, bodies, strict=True))
 
 
 def skip(db: sa.Connection, row: Row, error: VerificationError) -> None:
@@ -212,9 +234,11 @@ def skip(db: sa.Connection, row: Row, error: VerificationError) -> None:
 
 def describe_skipped(db: sa.Connection) -> list[str]:
     """Return warnings about the records that this transaction has skipped, if any."""
-    warnings = [*skipped_records(db).values()]
+    warnings = list(skipped_records(db).values())
+    if not warnings:
+        return []
     advice = f"Records skipped: {len(warnings)}. Run `seatwarden archive verify`."
-    return [*warnings[:_MAX_WARNINGS], advice] if warnings else []
+    return [*warnings[:_MAX_WARNINGS], advice]
 
 
 def _derive_columns(row: Row, body: Event) -> Record:
@@ -227,8 +251,12 @@ def _derive_columns(row: Row, body: Event) -> Record:
         return {**given, own: row[own]}
     if kind in {Kind.GAP, Kind.UNREADABLE}:
         _check_fields(kind, body)
-        return {**given, "time": from_rfc3339(body["until"])} if kind is Kind.GAP else given
-    if (record := to_record(body, row["time"])) is None:
+        if kind is Kind.GAP:
+            given["time"] = from_rfc3339(body["until"])
+        return given
+
+    record = to_record(body, row["time"])
+    if record is None:
         raise ValueError("the archive does not keep such events")
     return {**record, "player_ref": record.get("player_id")}
 
@@ -305,7 +333,8 @@ def _parse_pot(big_blinds: str | None) -> int | None:
 def _check_value(name: str, value: object) -> None:
     """Reject a value that a database would reject, or would convert and so break the hash."""
     if bits := _INTEGER_BITS.get(name):
-        low, high = BOUNDS.get(name, (1 - (1 << bits - 1), (1 << bits - 1) - 1))
+        largest = 2 ** (bits - 1) - 1
+        low, high = BOUNDS.get(name, (-largest, largest))
         if type(value) is not int or not low <= value <= high:
             raise ValueError(f"{name} must be an integer from {low} to {high}")
     elif not isinstance(value, str) or len(value) > MAX_STRING_LENGTH:

@@ -15,6 +15,7 @@ from actors.audit.ending import REPLACED
 from actors.audit.queries import IS_BEST_RECORD, Condition, TurnFilter, coverage
 from actors.audit.schema import Kind, players, records
 from actors.timeline.shadow import ComparisonResult
+from actors.timeline.timeline import optional_time
 from statecharts.base.money import in_big_blinds
 from statecharts.base.time import SECOND, to_rfc3339
 
@@ -27,9 +28,8 @@ _WITH_PLAYERS = records.outerjoin(players, players.c.ref == _COLUMN.player_ref)
 _IS_LIVE = (_COLUMN.kind == Kind.TURN) & (_COLUMN.shadow == 0)
 _IS_SHADOW = (_COLUMN.kind == Kind.TURN) & (_COLUMN.shadow > 0)
 _IS_UNCOVERED = _COLUMN.uncovered.is_not(None)
-_IS_FALLBACK = (_COLUMN.ended_by == "fallback") & sa.func.coalesce(_COLUMN.uncovered, "").not_in(
-    NOT_COVERED
-)
+_IS_COVERED = sa.func.coalesce(_COLUMN.uncovered, "").not_in(NOT_COVERED)
+_IS_FALLBACK = (_COLUMN.ended_by == "fallback") & _IS_COVERED
 """A client also reports a fallback for every timeout of a turn that the policy does not cover."""
 _IS_TIMEOUT = _COLUMN.kind == Kind.COMPARISON
 _IS_AUTOMATIC = _COLUMN.rule.is_not(None) & sa.func.coalesce(_COLUMN.ended_by, "").not_in(REPLACED)
@@ -179,8 +179,8 @@ def build_report(
     has_extra = _IS_LIVE & (_COLUMN.extra_ms > 0)
     has_free = _IS_LIVE & (_COLUMN.free_ms > 0)
     return Report(
-        since=None if since is None else to_rfc3339(since),
-        until=None if until is None else to_rfc3339(until),
+        since=optional_time(since),
+        until=optional_time(until),
         coverage=coverage(db).describe_period(),
         turns=sum(row["turns"] for row in days),
         disconnects=sum(row["disconnects"] for row in days),
@@ -198,13 +198,18 @@ def build_report(
 
 
 def _compare_timeouts(period: _Period, top: int) -> ShadowReport | None:
-    if not (turns := period.count(_IS_SHADOW)):
+    turns = period.count(_IS_SHADOW)
+    if not turns:
         return None
     uncovered = period.count(_IS_SHADOW & _IS_UNCOVERED)
-    keys = _COLUMN.comparison, _COLUMN.engine_action, _COLUMN.action, _COLUMN.rule
-    actions, results = period.count_by(_IS_TIMEOUT, *keys), Counter[str]()
+
+    actions = period.count_by(
+        _IS_TIMEOUT, _COLUMN.comparison, _COLUMN.engine_action, _COLUMN.action, _COLUMN.rule
+    )
+    results = Counter[str]()
     for row in actions:
         results[row["comparison"]] += row["count"]
+
     is_back = _IS_TIMEOUT & (_COLUMN.returned > 0)
     pots, largest_pot = period.sum_and_max(is_back, _COLUMN.pot)
     wait_ms, longest_wait_ms = period.sum_and_max(_IS_TIMEOUT, _COLUMN.wait_ms)
@@ -223,10 +228,10 @@ def _compare_timeouts(period: _Period, top: int) -> ShadowReport | None:
         wait_ms=wait_ms,
         longest_wait_ms=longest_wait_ms,
         acted_late=period.count(acted_late),
-        examples=[*_find_examples(period, top)],
+        examples=list(_find_examples(period, top)),
         actions=actions,
     )
-    return replace(report, summary=[*_summarize(report)])
+    return replace(report, summary=list(_summarize(report)))
 
 
 def _find_examples(period: _Period, top: int) -> Iterator[dict[str, Any]]:
@@ -241,13 +246,15 @@ def _find_examples(period: _Period, top: int) -> Iterator[dict[str, Any]]:
         .order_by(_COLUMN.returned.desc(), _COLUMN.pot.desc().nulls_last(), _COLUMN.seq)
     )
     for row in period.fetch(query.limit(top)):
-        dates = {time.name: row[time.name] and to_rfc3339(row[time.name]) for time in times}
+        dates = {time.name: optional_time(row[time.name]) for time in times}
         yield {**row, **dates, "pot": _format_pot(row["pot"]), "returned": bool(row["returned"])}
 
 
 def _summarize(shadow: ShadowReport) -> Iterator[str]:
     """Answer whether to switch to the policy: what players would gain, and what it would cost."""
-    turns, timeouts, cut_off = shadow.turns, shadow.timeouts, shadow.cut_off
+    turns = shadow.turns
+    timeouts = shadow.timeouts
+    cut_off = shadow.cut_off
     if turns:
         yield f"Your own timers ended {_format_share(timeouts, turns)} shadow turns."
     if timeouts:

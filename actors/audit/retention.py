@@ -49,17 +49,20 @@ class PrunePlan(NamedTuple):
 
 def plan_prune(db: sa.Connection, before: int, now: int) -> PrunePlan:
     """Find what a prune at the time `now` would delete. It stops at the first newer record."""
-    seq, is_dated = records.c.seq, records.c.kind.in_(set(Kind) - {Kind.POLICY})
+    seq = records.c.seq
+    is_dated = records.c.kind.in_(set(Kind) - {Kind.POLICY})
     is_old = is_dated & (records.c.time < before)
     # A record dated in the future by a wrong clock must not hold up pruning until that day.
     is_new = is_dated & records.c.time.between(before, now)
     first_new = db.scalar(sa.select(seq).where(is_new).order_by(seq).limit(1))
-    is_at_start = sa.true() if first_new is None else seq < first_new
-    through = db.scalar(sa.select(sa.func.max(seq)).where(is_old, is_at_start)) or 0
-    removed, spared = (
-        db.execute(sa.select(sa.func.count()).where(condition)).scalar_one()
-        for condition in (is_dated & (seq <= through), is_old & (seq > through))
-    )
+
+    last_old = sa.select(sa.func.max(seq)).where(is_old)
+    if first_new is not None:
+        last_old = last_old.where(seq < first_new)
+    through = db.scalar(last_old) or 0
+
+    removed = _count(db, is_dated & (seq <= through))
+    spared = _count(db, is_old & (seq > through))
     return PrunePlan(before, through, removed, spared)
 
 
@@ -125,7 +128,8 @@ def erase(archive: Archive, player_id: str, now: int, by: Attribution) -> bool:
             _clear_copies(db, table)
     if archive.path:
         with archive.transaction() as db:
-            if db.exec_driver_sql("PRAGMA wal_checkpoint(TRUNCATE)").scalar():
+            is_busy = db.exec_driver_sql("PRAGMA wal_checkpoint(TRUNCATE)").scalar()
+            if is_busy:
                 raise ArchiveError(
                     "erase_incomplete",
                     "the id is deleted, but stays in the files while another process is reading"
@@ -136,17 +140,22 @@ def erase(archive: Archive, player_id: str, now: int, by: Attribution) -> bool:
 
 def _delete_batch(db: sa.Connection, plan: PrunePlan, now: int, by: Attribution) -> bool:
     """Delete the first records and move their policy texts to the end. Return whether any were."""
-    column, before = records.c, plan.before
+    column = records.c
+    before = plan.before
     query = sa.select(column.seq, column.kind, column.hash).where(column.seq <= plan.through)
-    if not (rows := db.execute(query.order_by(column.seq).limit(BATCH_SIZE)).all()):
+    rows = db.execute(query.order_by(column.seq).limit(BATCH_SIZE)).all()
+    if not rows:
         return False
+
     is_deleted = column.seq <= rows[-1].seq
     is_policy = column.kind == Kind.POLICY
     policies = db.execute(records.select().where(is_deleted, is_policy)).mappings().all()
     notices = sa.select(column.id).where(is_deleted, column.kind == Kind.UNREADABLE)
     db.execute(unreadable.delete().where(unreadable.c.id.in_(notices)))
     db.execute(records.delete().where(is_deleted))
-    chain.append(db, ({**row, "body": body} for row, body in load_records(db, policies)))
+    kept = [{**row, "body": body} for row, body in load_records(db, policies)]
+    chain.append(db, kept)
+
     removed = Counter(row.kind for row in rows if row.kind != Kind.POLICY)
     data = PruneData(
         **_requester(db, by), removed=removed, through=rows[-1].seq, hash=rows[-1].hash.hex()
@@ -183,12 +192,14 @@ def _discard_referenced(db: sa.Connection, refs: set[str], *where: sa.ColumnElem
 def _may_contain(content: bytes, player_id: str) -> bool:
     """Search unreadable content for an id. Content that does not yield text may contain any."""
     try:
-        is_compressed = content.startswith(zstandard.FRAME_HEADER)
-        text = (decompress(content) if is_compressed else content).decode()
+        if content.startswith(zstandard.FRAME_HEADER):
+            content = decompress(content)
+        text = content.decode()
     except ValueError:
         return True
-    escaped = (json.dumps(player_id, ensure_ascii=flag)[1:-1] for flag in (True, False))
-    return any(form in text for form in (player_id, *escaped))
+    in_ascii_json = json.dumps(player_id)[1:-1]
+    in_unicode_json = json.dumps(player_id, ensure_ascii=False)[1:-1]
+    return any(form in text for form in (player_id, in_ascii_json, in_unicode_json))
 
 
 def _clear_copies(db: sa.Connection, table: sa.Table) -> None:
@@ -201,7 +212,8 @@ def _clear_copies(db: sa.Connection, table: sa.Table) -> None:
         db.exec_driver_sql("DELETE FROM sqlite_stat4")
     # `secure_delete` misses copies left by page splits. Emptying the table zeroes all its pages,
     # without rewriting the whole archive as VACUUM would.
-    copy = sa.table("remaining", *map(sa.column, table.c.keys()))
+    columns = [sa.column(column.name, column.type) for column in table.c]
+    copy = sa.table("remaining", *columns)
     db.exec_driver_sql(f"CREATE TEMPORARY TABLE remaining AS {table.select()}")
     db.execute(table.delete())
     db.execute(table.insert().from_select(table.c.keys(), copy.select()))

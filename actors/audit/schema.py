@@ -37,10 +37,14 @@ class EscapedText(sa.TypeDecorator[str]):
     cache_ok = True
 
     def process_bind_param(self, value: str | None, _dialect: sa.Dialect) -> str | None:
-        return value and value.replace("\1", "\1\3").replace("\0", "\1\2")
+        if value is None:
+            return None
+        return value.replace("\1", "\1\3").replace("\0", "\1\2")
 
     def process_result_value(self, value: object, _dialect: sa.Dialect) -> str | None:
-        return None if value is None else str(value).replace("\1\2", "\0").replace("\1\3", "\1")
+        if value is None:
+            return None
+        return str(value).replace("\1\2", "\0").replace("\1\3", "\1")
 
 
 _TIMES = 0, 221_845_392_000_000_000  # the years 1970 to 8999

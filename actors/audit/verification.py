@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from functools import lru_cache, partial
-from itertools import filterfalse
 from typing import Any, NamedTuple
 
 import sqlalchemy as sa
@@ -62,26 +61,34 @@ def verify(
         VerificationError: For the first fault found.
     """
     start = find_pruned(db)
-    first, last = (db.scalar(sa.select(end(records.c.seq))) for end in (sa.func.min, sa.func.max))
+    first = db.scalar(sa.select(sa.func.min(records.c.seq)))
+    last = db.scalar(sa.select(sa.func.max(records.c.seq))) or 0
     if first is not None:
         _follow(start, _read(db, first))
     if saved:
-        _check_saved(db, saved, start, last or 0)
-        start = start if full else saved
-    head = check_records(db, start, last or 0, progress)
+        _check_saved(db, saved, start, last)
+        if not full:
+            start = saved
+
+    head = check_records(db, start, last, progress)
     _check_players(db)
     _check_contents(db)
+    _check_state(db, head)
+    return head
+
+
+def _check_state(db: sa.Connection, head: Head) -> None:
+    """Check that the table `state` names the chain's head, and a period that can be covered."""
     stored = db.execute(sa.select(state.c.head_seq, state.c.head_hash)).first()
     if db.scalar(sa.select(state.c.head_seq > head.seq)):
         raise _truncated(head.seq)
     if stored is None or Head(*stored) != head:
         raise VerificationError("record_altered", head.seq, "is not the last one that was written")
-    if (until := db.scalar(sa.select(state.c.covered_until))) and (
-        until > SystemClock().now() + _CLOCK_MARGIN
-    ):
+
+    until = db.scalar(sa.select(state.c.covered_until))
+    if until and until > SystemClock().now() + _CLOCK_MARGIN:
         problem = f"the archive claims to cover the future, until {to_rfc3339(until)}"
         raise VerificationError("coverage_altered", None, problem)
-    return head
 
 
 def check_records(
@@ -92,7 +99,8 @@ def check_records(
     Raises:
         VerificationError: For the first record that is altered, invalid or missing.
     """
-    head, find_limit = start, lru_cache(_CACHED_PLAYERS)(partial(_find_player_limit, db))
+    head = start
+    find_limit = lru_cache(_CACHED_PLAYERS)(partial(_find_player_limit, db))
     with chain.scan(db, records.c.seq > start.seq, records.c.seq <= last) as rows:
         for batch in rows.partitions():
             for row in batch:
@@ -115,15 +123,18 @@ def summarize(db: sa.Connection) -> str:
     kind = records.c.kind
     erasures = db.scalar(sa.select(sa.func.count()).where(kind == Kind.ERASURE))
     oldest = db.scalar(sa.select(sa.func.min(records.c.time)).where(kind == Kind.TURN))
-    turn = "" if oldest is None else f" Oldest turn: {to_rfc3339(oldest)}."
-    return f"Erasures: {erasures}.{turn}"
+    summary = f"Erasures: {erasures}."
+    if oldest is not None:
+        summary += f" Oldest turn: {to_rfc3339(oldest)}."
+    return summary
 
 
 def describe_unread(db: sa.Connection, saved: Head) -> str | None:
     """Name the records that a check from a saved head leaves out, if there are any."""
     seq = records.c.seq
     query = sa.select(seq, records.c.time).where(seq < saved.seq)
-    if (first := db.execute(query.order_by(seq).limit(1)).first()) is None:
+    first = db.execute(query.order_by(seq).limit(1)).first()
+    if first is None:
         return None
     last = db.execute(query.order_by(seq.desc()).limit(1)).one()
     return (
@@ -167,7 +178,8 @@ def _check_saved(db: sa.Connection, saved: Head, pruned: Head, last: int) -> Non
         )
     actual = pruned.hash
     if saved.seq > pruned.seq:
-        check_hash(row := _read(db, saved.seq))
+        row = _read(db, saved.seq)
+        check_hash(row)
         actual = row["hash"]
     if actual != saved.hash:
         raise VerificationError(
@@ -217,7 +229,9 @@ def _check_players(db: sa.Connection) -> None:
     if seq := db.scalar(erasures.join(players, players.c.ref == records.c.player_ref).limit(1)):
         raise VerificationError("player_altered", seq, "erased a player id, which was replaced")
     with db.execute(players.select().execution_options(yield_per=chain.BATCH_SIZE)) as rows:
-        if player := next(filterfalse(_is_intact, rows), None):
+        for player in rows:
+            if _is_intact(player):
+                continue
             problem = f"the player id with the reference {player.ref!r} was changed or inserted"
             raise VerificationError("player_altered", None, problem)
 

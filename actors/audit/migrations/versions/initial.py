@@ -133,7 +133,8 @@ def upgrade() -> None:
     )
     op.bulk_insert(state, [{"id": 1, "head_seq": 0, "head_hash": bytes(32)}])
     is_postgresql = op.get_bind().dialect.name == "postgresql"
-    for statement in (_APPEND_ONLY, _EXTEND_ONLY) if is_postgresql else _STATISTICS:
+    statements = (_APPEND_ONLY, _EXTEND_ONLY) if is_postgresql else _STATISTICS
+    for statement in statements:
         op.execute(statement)
 
 
