@@ -40,7 +40,7 @@ class Proxy(NamedTuple):
 
     def allows(self, user: str) -> bool:
         """Return whether a user may view the console."""
-        return bool({user, EVERYONE} & self.viewers)
+        return user in self.viewers or EVERYONE in self.viewers
 
 
 class Access:
@@ -81,9 +81,11 @@ class Access:
             return True
         try:
             parts = urlsplit(f"//{header}")
-            name, _ = parts.hostname or "", parts.port
+            _ = parts.port  # Reading the port validates it.
         except ValueError:
             return False
+
+        name = parts.hostname
         if not name or parts.netloc != header or "@" in header or parts.path:
             return False
         if is_loopback(name):
@@ -119,7 +121,8 @@ class Access:
 
     def is_valid_session(self, cookie: str) -> bool:
         """Return whether a cookie belongs to a session that has neither ended nor expired."""
-        return monotonic() <= self._sessions.get(_digest(cookie), float("-inf"))
+        expiry = self._sessions.get(_digest(cookie))
+        return expiry is not None and monotonic() <= expiry
 
     def end_session(self, cookie: str) -> None:
         """End a session, if it exists."""
@@ -150,7 +153,8 @@ class RateLimiter:
         if len(self._failures) > MAX_ADDRESSES:
             self._failures.popitem(last=False)
         event = "console_rate_limited" if self.retry_after(address) else "console_token_rejected"
-        if now - failures.last_logged.get(event, float("-inf")) >= FAILURE_WINDOW_SECONDS:
+        last_logged = failures.last_logged.get(event)
+        if last_logged is None or now - last_logged >= FAILURE_WINDOW_SECONDS:
             failures.last_logged[event] = now
             self._log.warning(event, address=address)
 

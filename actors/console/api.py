@@ -124,7 +124,8 @@ class Api:
         return JSONResponse(views.seats_in_state(self._monitor, State(state), limit))
 
     async def _turns(self, request: Request) -> Response:
-        match, before = _parse_filter(request), _parse_cursor(request)
+        match = _parse_filter(request)
+        before = _parse_cursor(request)
         limit = _parse_limit(request, default=50, maximum=200)
         page = await turns.find_turns(self._monitor, match, limit, before)
         if not page["turns"] and len(match.any_ids) > 1:  # The text may be one id with spaces.
@@ -134,8 +135,10 @@ class Api:
 
     async def _turn(self, request: Request) -> Response:
         match = _parse_filter(request)
-        if not (match.table and match.turn):
-            raise _invalid("turn" if match.table else "table", "an id")
+        if not match.table:
+            raise _invalid("table", "an id")
+        if not match.turn:
+            raise _invalid("turn", "an id")
         if at := _parse_time(request, "at"):
             match = replace(match, since=at, until=at + 1)
         return JSONResponse(await turns.get_turn(self._monitor, match))
@@ -183,8 +186,8 @@ class Api:
             )
         headers = {"x-accel-buffering": "no"}
         cookie = request.cookies.get(COOKIE, "")
-        events = self._events(cookie if self._access.is_valid_session(cookie) else None)
-        return StreamingResponse(events, media_type=EVENT_STREAM, headers=headers)
+        session = cookie if self._access.is_valid_session(cookie) else None
+        return StreamingResponse(self._events(session), media_type=EVENT_STREAM, headers=headers)
 
     async def _events(self, session: str | None) -> AsyncIterator[str]:
         loop = asyncio.get_running_loop()
@@ -210,7 +213,8 @@ class Api:
 
 def _parse_filter(request: Request) -> TurnFilter:
     ids = {name: _parse_id(request, name) for name in ("turn", "hand", "table", "player")}
-    since, until = _parse_time(request, "since"), _parse_time(request, "until")
+    since = _parse_time(request, "since")
+    until = _parse_time(request, "until")
     if since is not None and until is not None and until <= since:
         raise _invalid("until", "later than since")
     words = (_parse_id(request, "q") or "").split()
@@ -218,16 +222,20 @@ def _parse_filter(request: Request) -> TurnFilter:
 
 
 def _parse_id(request: Request, name: str) -> str | None:
-    if len(value := request.query_params.get(name, "")) > MAX_ID_LENGTH:
+    value = request.query_params.get(name, "")
+    if len(value) > MAX_ID_LENGTH:
         raise _invalid(name, f"at most {MAX_ID_LENGTH} characters long")
     return value or None
 
 
 def _parse_time(request: Request, name: str) -> int | None:
     value = request.query_params.get(name)
+    if not value:
+        return None
+    # A form submits neither seconds nor an offset.
+    timestamp = re.sub(r"T\d\d:\d\d$", r"\g<0>:00Z", value)
     try:
-        # A form submits neither seconds nor an offset.
-        return from_rfc3339(re.sub(r"T\d\d:\d\d$", r"\g<0>:00Z", value)) if value else None
+        return from_rfc3339(timestamp)
     except ValueError:
         raise _invalid(name, "a time such as 2026-03-01T20:15:00Z") from None
 

@@ -36,7 +36,8 @@ async def serve_console(
     listener: socket.socket, access: Access, monitor: Monitor
 ) -> AsyncIterator[None]:
     """Run the monitor and serve the console until the context ends and closes the socket."""
-    api, log = Api(monitor, access), monitor.log
+    api = Api(monitor, access)
+    log = monitor.log
     app = create_app(api.routes(), Authenticator(access, log))
     host, port = listener.getsockname()[:2]
     log.info("console_listening", host=host, port=port)

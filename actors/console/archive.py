@@ -61,11 +61,15 @@ class Statistics:
 
 def read_statistics(db: sa.Connection, now: int) -> Statistics:
     """Return the statistics of the current minute and the 59 before it."""
-    covered, start = queries.coverage(db), now - now % MINUTE - 59 * MINUTE
+    covered = queries.coverage(db)
     if covered.until is None or covered.until < now - 2 * MINUTE:
         advice = "Check that `seatwarden archive run` is running."
         return Statistics(f"The archive is not up to date. {advice} {covered.describe_period()}")
+
+    start = now - now % MINUTE - 59 * MINUTE
     hour = queries.TurnFilter(since=start)
+    transitions = _count_transitions(db, hour)
+    moved = list(_find_moved_turns(db, hour))
     decisions = sa.select(
         (records.c.time // MINUTE).label("minute"),
         records.c.rule,
@@ -73,15 +77,7 @@ def read_statistics(db: sa.Connection, now: int) -> Statistics:
         sa.func.count().filter(records.c.late_ms > LATE_MS).label("late"),
         sa.func.max(records.c.late_ms).label("max_late_ms"),
     ).where(records.c.kind == Kind.DECISION, records.c.time >= start, queries.IS_LIVE)
-    transitions = defaultdict[str, Counter[str]](Counter)
-    for turn in queries.find_turns(db, hour, MAX_TURNS).turns:
-        for transition, late_ms in transitions_taken(turn["data"]):
-            transitions[transition].update(taken=1, late=int((late_ms or 0) > LATE_MS))
-    moved = [
-        (from_rfc3339(event["time"]), (data["table_id"], data["seat"], data["turn_id"]))
-        for event in queries.find_moved_deadlines(db, hour, MAX_MOVED)
-        if (data := event["data"])["until"]
-    ]
+
     problems = describe_skipped(db)
     if any(from_rfc3339(gap["until"]) > start for gap in covered.gaps):
         problems.append(covered.describe_period())
@@ -92,6 +88,27 @@ def read_statistics(db: sa.Connection, now: int) -> Statistics:
         transitions=transitions,
         moved=moved,
     )
+
+
+def _count_transitions(db: sa.Connection, period: queries.TurnFilter) -> dict[str, Counter[str]]:
+    """Count how often each transition was `taken` in the latest turns, and how often `late`."""
+    counts = defaultdict[str, Counter[str]](lambda: Counter(taken=0, late=0))
+    for turn in queries.find_turns(db, period, MAX_TURNS).turns:
+        for transition, late_ms in transitions_taken(turn["data"]):
+            counts[transition]["taken"] += 1
+            if late_ms is not None and late_ms > LATE_MS:
+                counts[transition]["late"] += 1
+    return counts
+
+
+def _find_moved_turns(
+    db: sa.Connection, period: queries.TurnFilter
+) -> Iterator[tuple[int, TurnKey]]:
+    for event in queries.find_moved_deadlines(db, period, MAX_MOVED):
+        data = event["data"]
+        if data["until"]:  # A paused turn has no deadline to move.
+            turn = (data["table_id"], data["seat"], data["turn_id"])
+            yield from_rfc3339(event["time"]), turn
 
 
 def transitions_taken(data: TurnData) -> Iterator[tuple[str, int | None]]:

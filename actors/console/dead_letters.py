@@ -63,7 +63,8 @@ class DeadLetters:
 
 async def _summarize(connection: Connection) -> Json:
     stats = await connection.queue_stats(DEAD_LETTERS)
-    if stats and (count := stats.messages) > MAX_DEAD_LETTERS:
+    if stats and stats.messages > MAX_DEAD_LETTERS:
+        count = stats.messages
         warning = (
             f"there are {count} dead letters, and the console reads at most {MAX_DEAD_LETTERS}."
             " Use `seatwarden dead-letters` instead."
@@ -103,4 +104,6 @@ def _describe_letter(letter: DeadLetter) -> Json:
 
 def _describe_body(text: str) -> str:
     """Withhold a body that may contain cards. It may be malformed, so they cannot be cut out."""
-    return WITHHELD if _MAY_HAVE_CARDS.search(text.replace("\0", "")) else text
+    if _MAY_HAVE_CARDS.search(text.replace("\0", "")):
+        return WITHHELD
+    return text

@@ -46,4 +46,5 @@ async def get_diagram(policy: Policy | None) -> Json:
 @lru_cache(CACHE_SIZE)
 def draw(policy: Policy | None) -> str:
     """Return a diagram as SVG. Blocks while Graphviz runs."""
-    return render_svg(to_dot(build_graph(policy, recovery=policy is None)))
+    graph = build_graph(policy, recovery=policy is None)
+    return render_svg(to_dot(graph))

@@ -13,6 +13,7 @@ from actors.console.views import Json
 from actors.contract.audit import LateRecord, TimelineRecord
 from actors.policy import PolicyError, documents, scenarios
 from actors.policy.scenarios import Scenario
+from actors.shard.result import ShardStep
 from actors.shard.shard import Shard
 from actors.timeline.late_reports import LateReport, merge
 from actors.timeline.recorder import AuditRecord, Recorder
@@ -87,10 +88,9 @@ class Form(_Model):
     def events(self) -> list[list[Any]]:
         """Return the form as a scenario's events, in time order."""
         events: list[list[Any]] = [[0, Trigger.TURN_STARTED.value, self._turn_data()]]
-        events += [
-            [_simplify(step.at), step.type, STEP_DEFAULTS.get(step.type, {}) | step.data]
-            for step in self.steps
-        ]
+        for step in self.steps:
+            data = STEP_DEFAULTS.get(step.type, {}) | step.data
+            events.append([_simplify(step.at), step.type, data])
         return sorted(events, key=lambda event: event[0])
 
     def _turn_data(self) -> Json:
@@ -102,11 +102,8 @@ class Form(_Model):
             "connected": self.connected,
         }
         if self.kind == "betting":
-            # The contract requires amounts to be all integers or all decimal strings.
-            amounts = (self.to_call, self.contributed, self.big_blind, *self.pots)
-            texts = [str(amount).strip() for amount in amounts]
-            are_integers = all(text.isascii() and text.isdecimal() for text in texts)
-            to_call, contributed, big_blind, *pots = map(int, texts) if are_integers else texts
+            amounts = [self.to_call, self.contributed, self.big_blind, *self.pots]
+            to_call, contributed, big_blind, *pots = _to_same_unit(amounts)
             data |= {
                 "to_call": to_call,
                 "contributed": contributed,
@@ -117,6 +114,14 @@ class Form(_Model):
         elif self.kind == "discard":
             data["cards"] = CARDS
         return {name: value for name, value in data.items() if value is not None}
+
+
+def _to_same_unit(amounts: list[Amount]) -> list[int | str]:
+    """Return amounts as all integers or all decimal strings, as the contract requires."""
+    texts = [str(amount).strip() for amount in amounts]
+    if all(text.isascii() and text.isdecimal() for text in texts):
+        return [int(text) for text in texts]
+    return list(texts)
 
 
 class _Request(_Model):
@@ -179,8 +184,9 @@ async def _run_file(text: str, policies: Policies, on_policy: Callable[[Policy],
         runs.append(run)
         if not scenario.has_expectations:
             document["scenarios"][index] |= scenarios.to_expectations(outputs)
-    is_unchanged = all(scenario.has_expectations for scenario in cases)
-    return {"errors": [], "runs": runs, "scenario": text if is_unchanged else _to_yaml(document)}
+    if not all(scenario.has_expectations for scenario in cases):
+        text = _to_yaml(document)
+    return {"errors": [], "runs": runs, "scenario": text}
 
 
 def _parse_file(text: str, policies: Policies) -> tuple[Policies, tuple[Scenario, ...], Json]:
@@ -209,30 +215,43 @@ def _with_default(policy: str | Policy, policies: Policies) -> Policies:
 
 
 def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Output]]:
-    results = [*scenarios.run_events(scenario, Shard(policies))]
-    outputs = [output for result in results for output in result.outputs]
-    recorded = Recorder(all_turns=True).record(step for result in results for step in result.steps)
+    outputs: list[Output] = []
+    steps: list[ShardStep] = []
+    for result in scenarios.run_events(scenario, Shard(policies)):
+        outputs += result.outputs
+        steps += result.steps
+    recorded = Recorder(all_turns=True).record(steps)
     if recorded.errors:
         raise recorded.errors[0]
-    decision = next((output for output in outputs if isinstance(output, DecisionMade)), None)
-    record = _select_record(recorded.records, decision.turn_id if decision else None)
+
     differences = scenarios.find_mismatches(scenario, outputs)
-    run = {
+    run: Json = {
         "name": scenario.name,
-        "passed": not differences if scenario.has_expectations else None,
+        "passed": None,
         "differences": [
             f"{difference.kind}: expected {difference.expected}, got {difference.actual}"
             for difference in differences
         ],
-        "decision": decision and {**decision.data(), "at_seconds": _elapsed(decision.at)},
+        "decision": None,
         "refusals": [
             {"at": _elapsed(output.at), "code": output.code.value, "detail": output.detail}
             for output in outputs
             if isinstance(output, EventRefused)
         ],
-        **(describe_record(record["data"]) if record else NO_RECORD),
-        "reply": None,  # No engine applies a simulated decision.
+        **NO_RECORD,
     }
+    if scenario.has_expectations:
+        run["passed"] = not differences
+
+    decisions = [output for output in outputs if isinstance(output, DecisionMade)]
+    turn_id = None
+    if decisions:
+        first = decisions[0]
+        turn_id = first.turn_id
+        run["decision"] = {**first.data(), "at_seconds": _elapsed(first.at)}
+    if record := _select_record(recorded.records, turn_id):
+        run |= describe_record(record["data"])
+        run["reply"] = None  # No engine applies a simulated decision.
     return run, outputs
 
 
@@ -278,6 +297,14 @@ _Dumper.add_representer(
 )
 
 
+def _with_rows_as_tuples(scenario: Json) -> Json:
+    result = dict(scenario)
+    for key, value in scenario.items():
+        if isinstance(value, list):
+            result[key] = [tuple(row) for row in value]
+    return result
+
+
 def _to_yaml(document: Json) -> str:
     """Format a scenario file with one event or expectation per line.
 
@@ -287,12 +314,6 @@ def _to_yaml(document: Json) -> str:
       events:
       - [0, turn.started, {}]
     """
-    cases = [
-        {
-            key: [tuple(row) for row in value] if isinstance(value, list) else value
-            for key, value in scenario.items()
-        }
-        for scenario in document["scenarios"]
-    ]
+    cases = [_with_rows_as_tuples(scenario) for scenario in document["scenarios"]]
     document = {**document, "scenarios": cases}
     return yaml.dump(document, Dumper=_Dumper, sort_keys=False, width=500, allow_unicode=True)

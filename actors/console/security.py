@@ -66,13 +66,16 @@ class Authenticator:
             return TOKEN_HOLDER
         scheme, _, token = request.headers.get("authorization", "").partition(" ")
         has_token = scheme.lower() == "bearer" and self._check_token(token, request)
-        if (proxy := self.access.proxy) is None:
+        proxy = self.access.proxy
+        if proxy is None:
             return TOKEN_HOLDER if has_token else None
+
         # A second header would be the client's own, which the proxy has failed to replace.
         names = [_decode(name).strip() for name in request.headers.getlist(proxy.header)]
         if not has_token or len(names) != 1 or not 0 < len(names[0]) <= MAX_USER_LENGTH:
             raise _proxy_required(proxy)
-        if not proxy.allows(user := names[0]):
+        user = names[0]
+        if not proxy.allows(user):
             self._log.warning("console_access_denied", user=user)
             advice = "Ask an administrator to add you to SEATWARDEN_CONSOLE_VIEWERS."
             raise ApiError(403, "forbidden", f"{user} may not view the console", advice)
@@ -84,13 +87,17 @@ class Authenticator:
             return RedirectResponse(HOME, HTTPStatus.SEE_OTHER)
         if self.access.proxy is not None:
             raise _proxy_required(self.access.proxy)
+
+        body = await read_body(request, MAX_FORM_BYTES)
         try:
-            form = parse_qs((await read_body(request, MAX_FORM_BYTES)).decode(), max_num_fields=8)
+            form = parse_qs(body.decode(), max_num_fields=8)
         except ValueError:
             form = {}
         target = _safe_target(form.get("next", [HOME])[-1])
-        if not self._check_token(form.get("token", [""])[-1], request):
+        token = form.get("token", [""])[-1]
+        if not self._check_token(token, request):
             return _redirect_to_sign_in(target, invalid="1")
+
         self._log.info("console_signed_in", address=client_address(request))
         response = RedirectResponse(target, HTTPStatus.SEE_OTHER)
         response.set_cookie(
@@ -259,13 +266,17 @@ def _safe_target(url: str) -> str:
     if path not in PAGES:
         return HOME
     is_safe = query.isascii() and query.isprintable() and len(query) <= MAX_QUERY_LENGTH
-    return f"{path}?{query}" if query and is_safe else path
+    if query and is_safe:
+        return f"{path}?{query}"
+    return path
 
 
 def _redirect_to_sign_in(target: str, **params: str) -> Response:
     if target != HOME:
         params["next"] = target
-    url = f"{SIGN_IN}?{urlencode(params)}" if params else SIGN_IN
+    url = SIGN_IN
+    if params:
+        url += f"?{urlencode(params)}"
     return RedirectResponse(url, HTTPStatus.SEE_OTHER)
 
 

@@ -48,22 +48,28 @@ async def find_turns(
         ApiError: If the archive is unavailable and no open turn matches.
     """
     await monitor.catch_up()
-    rows = [] if before else list(islice(_open_turns(monitor, match), limit))
-    warnings = [*monitor.errors, *monitor.loading] if monitor.transport else []
+    rows: list[Json] = []
+    if before is None:
+        rows += islice(_open_turns(monitor, match), limit)
+    warnings = []
+    if monitor.transport:
+        warnings = monitor.errors + monitor.loading
+
     try:
         page, coverage, skipped = await _search(monitor, match, limit, before)
         warnings += skipped
     except ApiError as error:
         if not rows:
             raise
-        page, coverage = queries.Page([], None), "Only open turns are shown."
+        page = queries.Page([], None)
+        coverage = "Only open turns are shown."
         warnings.append(str(error))
-    return {
-        "turns": [*rows, *map(summarize_record, page.turns)],
-        "warnings": warnings,
-        "coverage": coverage,
-        "next_cursor": page.next and f"{page.next.time}.{page.next.seq}",
-    }
+
+    rows += [summarize_record(record) for record in page.turns]
+    next_cursor = None
+    if page.next:
+        next_cursor = f"{page.next.time}.{page.next.seq}"
+    return {"turns": rows, "warnings": warnings, "coverage": coverage, "next_cursor": next_cursor}
 
 
 async def get_turn(monitor: Monitor, match: TurnFilter) -> Json:
@@ -84,7 +90,9 @@ async def get_turn(monitor: Monitor, match: TurnFilter) -> Json:
     # A copy that was appended with another seat or start must not take over a link to the original.
     while match.since is not None and page.next:
         older, coverage, warnings = await _search(monitor, match, _PAGE_SIZE, page.next)
-        page, skipped = queries.Page(older.turns or page.turns, older.next), warnings or skipped
+        page = queries.Page(older.turns or page.turns, older.next)
+        skipped = warnings or skipped
+
     if not page.turns:
         advice = " ".join([*skipped, coverage])
         raise ApiError(404, "unknown-turn", "this turn is not in the archive", advice)
@@ -142,13 +150,16 @@ def describe_record(data: TurnData) -> Json:
     path = [transition for transition, _ in transitions_taken(data)]
     description = {**NO_RECORD, "record": data, "path": path}
     try:
+        rule_source = None
+        if decision:
+            rule_source = describe_rule_source(decision["basis"], decision["clause"])
         return description | {
             "started_at": find_start(data),
             "ending": _describe_ending(data),
             "connection": [period._asdict() for period in find_periods(data)],
             "explanation": explain_sentences(data),
             "reply": write_reply(data),
-            "rule_source": decision and describe_rule_source(decision["basis"], decision["clause"]),
+            "rule_source": rule_source,
             "session_ids": session_ids(data),
         }
     except MALFORMED:
@@ -162,14 +173,18 @@ async def _search(
 
     def read(db: sa.Connection) -> tuple[queries.Page, str, list[str]]:
         page = queries.find_turns(db, match, limit, before)
-        refusals = [] if page.turns else queries.describe_refusals(db, match)
-        return page, " ".join([*refusals, queries.coverage(db).describe()]), describe_skipped(db)
+        sentences = []
+        if not page.turns:
+            sentences += queries.describe_refusals(db, match)
+        sentences.append(queries.coverage(db).describe())
+        return page, " ".join(sentences), describe_skipped(db)
 
     return await query(monitor.archive, read)
 
 
 def _open_turns(monitor: Monitor, match: TurnFilter) -> Iterator[Json]:
-    now, wanted = monitor.clock.now(), (match.turn, match.hand, match.table, match.player)
+    now = monitor.clock.now()
+    wanted = (match.turn, match.hand, match.table, match.player)
     if now < (match.since or 0) or (match.until is not None and match.until <= now):
         return
     for shard, seat in monitor.seats(*OPEN_STATES):

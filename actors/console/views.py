@@ -12,6 +12,7 @@ from actors.admin.formatting import format_slots
 from actors.console.archive import HOUR, MINUTE, Statistics, TurnKey
 from actors.console.projections.journal import JournalFollower, ShardState
 from actors.console.projections.monitor import Monitor
+from actors.timeline.timeline import optional_time
 from statecharts.base.money import in_big_blinds
 from statecharts.base.states import GRACE_STATES, State
 from statecharts.base.time import SECOND, to_rfc3339
@@ -33,13 +34,10 @@ PAST_TURN_TIME = (State.TIME_BANK, State.BUFFER, *GRACE_STATES)
 
 def overview(monitor: Monitor) -> Json:
     """Return the data of both pages, and how current and complete it is."""
-    now, stats = monitor.clock.now(), monitor.statistics
-    waiting = [
-        (shard, seat)
-        for shard, seat in monitor.seats(*PAST_TURN_TIME, *IN_TURN_TIME)
-        if seat.turn and not seat.turn.is_shadow
-        if seat.state in PAST_TURN_TIME or seat.presence() is not Presence.CONNECTED
-    ]
+    now = monitor.clock.now()
+    stats = monitor.statistics
+    open_seats = monitor.seats(*PAST_TURN_TIME, *IN_TURN_TIME)
+    waiting = [(shard, seat) for shard, seat in open_seats if _is_waiting(seat)]
     listed = nsmallest(MAX_SEATS, waiting, key=_urgency)
     shards = monitor.shard_states
     outages = {shard.number: shard.outages for shard in shards}
@@ -51,7 +49,7 @@ def overview(monitor: Monitor) -> Json:
         "loading": monitor.loading,
         "broker_unreachable": monitor.is_disconnected,
         "read_lag_seconds": monitor.read_lag,
-        "states": {state: sum(len(shard.by_state[state]) for shard in shards) for state in State},
+        "states": {state: _count_seats(shards, state) for state in State},
         "transitions": stats.transitions,
         "workers": monitor.workers,
         "dead_letters": monitor.dead_letters,
@@ -68,6 +66,17 @@ def overview(monitor: Monitor) -> Json:
     }
 
 
+def _is_waiting(seat: Seat) -> bool:
+    """Return whether a live turn is past its turn time, or its player is not connected."""
+    if seat.turn is None or seat.turn.is_shadow:
+        return False
+    return seat.state in PAST_TURN_TIME or seat.presence() is not Presence.CONNECTED
+
+
+def _count_seats(shards: Sequence[ShardState], state: State) -> int:
+    return sum(len(shard.by_state[state]) for shard in shards)
+
+
 def seats_in_state(monitor: Monitor, state: State, limit: int) -> Json:
     """Return up to `limit` seats in a state, earliest deadline first."""
     seats = list(monitor.seats(state))
@@ -80,7 +89,7 @@ def _describe_decisions(stats: Statistics, now: int) -> Json:
     for row in stats.decisions:
         by_minute[row.minute][row.rule] = row.total
     return {
-        "since": stats.since and to_rfc3339(stats.since),
+        "since": optional_time(stats.since),
         "is_full_hour": stats.since is not None and stats.since <= now - HOUR,
         "total": sum(row.total for row in stats.decisions),
         "late": sum(row.late for row in stats.decisions),
@@ -98,33 +107,53 @@ def _describe_decisions(stats: Statistics, now: int) -> Json:
 
 def describe_seat(shard: ShardState, seat: Seat) -> Json:
     """Return a seat, with the decision that follows if no further events arrive."""
-    turn, to_call = seat.turn, seat.turn and seat.turn.stakes.to_call
-    decision = turn and forecast_decision(seat, shard.context(seat.table_id))
-    return {
+    description: Json = {
         "table_id": seat.table_id,
         "seat": seat.number,
         "shard": shard.number,
         "state": seat.state.value,
-        "presence": turn and seat.presence().value,
-        "until": seat.deadline and to_rfc3339(seat.deadline),
-        "player_id": turn and turn.player_id,
-        "hand_id": turn and turn.hand_id,
-        "turn_id": turn and turn.turn_id,
-        "policy": turn and turn.policy.name,
-        "since": turn and to_rfc3339(turn.clock.started),
-        "pot_big_blinds": turn and in_big_blinds(turn.stakes.pot, turn.stakes.big_blind),
-        "to_call": None if to_call is None else str(to_call),
-        "pending": decision and _describe_forecast(decision),
-        "paused": turn is not None and turn.clock.paused_at is not None,
-        "shadow": turn is not None and turn.is_shadow,
+        "presence": None,
+        "until": optional_time(seat.deadline),
+        "player_id": None,
+        "hand_id": None,
+        "turn_id": None,
+        "policy": None,
+        "since": None,
+        "pot_big_blinds": None,
+        "to_call": None,
+        "pending": None,
+        "paused": False,
+        "shadow": False,
     }
+    turn = seat.turn
+    if turn is None:
+        return description
+
+    description |= {
+        "presence": seat.presence().value,
+        "player_id": turn.player_id,
+        "hand_id": turn.hand_id,
+        "turn_id": turn.turn_id,
+        "policy": turn.policy.name,
+        "since": to_rfc3339(turn.clock.started),
+        "pot_big_blinds": in_big_blinds(turn.stakes.pot, turn.stakes.big_blind),
+        "paused": turn.clock.paused_at is not None,
+        "shadow": turn.is_shadow,
+    }
+    if turn.stakes.to_call is not None:
+        description["to_call"] = str(turn.stakes.to_call)
+    if decision := forecast_decision(seat, shard.context(seat.table_id)):
+        description["pending"] = _describe_forecast(decision)
+    return description
 
 
 def describe_rule_source(basis: str, clause: str | None = None) -> str:
     """Return a label for a rule's origin."""
-    if basis == Basis.PUBLISHED:
-        return f"Published policy, clause {clause}" if clause else "Published policy"
-    return "Assumption (not in the published policy)"
+    if basis != Basis.PUBLISHED:
+        return "Assumption (not in the published policy)"
+    if clause:
+        return f"Published policy, clause {clause}"
+    return "Published policy"
 
 
 def _describe_forecast(decision: DecisionMade) -> Json:
@@ -181,19 +210,18 @@ def describe_outages(
         moved: The turns whose deadline an outage moved, each with the time of that step.
         now: The current time in microseconds.
     """
-    intervals = sorted(
-        (start, end, shard)
-        for shard, outages in by_shard.items()
-        for start, end in outages
-        if end > now - HOUR
-    )
+    intervals = []
+    for shard, outages in by_shard.items():
+        intervals += [(start, end, shard) for start, end in outages if end > now - HOUR]
+
     merged: list[_Outage] = []
-    for start, end, shard in intervals:
+    for start, end, shard in sorted(intervals):
         if merged and start <= merged[-1].end:
             merged[-1].end = max(merged[-1].end, end)
         else:
             merged.append(_Outage(start, end))
         merged[-1].shards.add(shard)
+
     for time, turn in moved:
         # A worker applies an outage when it ends, and so before the next one starts.
         if index := bisect_right(merged, time, key=lambda outage: outage.start):

@@ -70,13 +70,16 @@ class ShardState:
 
     def load(self, restored: RestoredState) -> None:
         """Fill an empty state with the result of a restore."""
-        record, snapshot = restored.record, restored.record.changes
+        record = restored.record
+        snapshot = record.changes
         for key, entry in snapshot.seats.items():
             if entry:
                 self.by_state[entry.value.state][key] = entry.value
         self.tables = {key: table.value for key, table in snapshot.tables.items() if table}
-        self.owner, self.last_tick = record.owner, record.last_tick
-        self.policies, self._metadata = restored.policies, snapshot
+        self.owner = record.owner
+        self.last_tick = record.last_tick
+        self.policies = restored.policies
+        self._metadata = snapshot
 
     def apply(self, record: Mapping[str, Any]) -> None:
         """Apply the next parsed journal record.
@@ -86,6 +89,7 @@ class ShardState:
         """
         if record["policies"].keys() - self.policies.keys():
             self.policies |= records.load_policies(record["policies"], self._local_policies)
+
         for row in record["seats"]:
             seat = snapshots.load_seat(row, self.policies).value
             self._remove_seat(seat.table_id, seat.number)
@@ -96,6 +100,7 @@ class ShardState:
             self.tables[table_id] = snapshots.load_table(table).value
         for table_id in record["removed_tables"]:
             self.tables.pop(table_id, None)
+
         metadata = snapshots.dump_metadata(self._metadata, None)
         snapshots.merge_metadata(metadata, record["metadata"])
         self._metadata = snapshots.load_metadata(metadata, {}, {})
@@ -141,8 +146,11 @@ class JournalFollower:
 
     def owner_lag(self, now: int) -> float | None:
         """Return the seconds since the owner's last tick, excluding the console's own lag."""
-        age, read_lag = self._tick_age(now), self.read_lag(now)
-        return None if age is None or read_lag is None else age - read_lag
+        age = self._tick_age(now)
+        read_lag = self.read_lag(now)
+        if age is None or read_lag is None:
+            return None
+        return age - read_lag
 
     async def run(self, connection: Connection) -> None:
         """Follow the journal until cancelled, retrying if it is unreadable.
@@ -172,9 +180,9 @@ class JournalFollower:
     async def _follow(self, connection: Connection) -> None:
         """Find a recent committed record, and tail the journal from there."""
         for seconds in LOOKBACK_SECONDS:
-            since: StreamPosition = (
-                to_datetime(self._clock.now() - seconds * SECOND) if seconds else "first"
-            )
+            since: StreamPosition = "first"
+            if seconds is not None:
+                since = to_datetime(self._clock.now() - seconds * SECOND)
             async with read_stream(connection, self._stream, since) as reader:
                 fence = FencingFilter()
                 while (delivery := await reader.next(IDLE_SECONDS)) is not None:
@@ -193,17 +201,25 @@ class JournalFollower:
         loop = asyncio.get_running_loop()
         deadline = loop.time() + MAX_LOAD_SECONDS
         state = ShardState(self.shard, self._policies)
-        state.load(await restore(connection, self._stream, committed.pop(0), self._policies))
+        first = committed.pop(0)
+        restored = await restore(connection, self._stream, first, self._policies)
+        state.load(restored)
+
         is_idle = False  # The journal of a shard without an owner is idle.
         while True:
             for record in committed:
                 state.apply(records.parse(record.body))
             is_current = self._clock.now() - (state.last_tick or 0) < CURRENT_SECONDS * SECOND
             if is_current or is_idle or loop.time() > deadline:
-                self.state, self.error, self._reader = state, None, reader
+                self.state = state
+                self.error = None
+                self._reader = reader
+
             is_shown = self.state is state
             delivery = await reader.next(RESUBSCRIBE_SECONDS if is_shown else IDLE_SECONDS)
             is_idle = delivery is None
             if is_idle and is_shown:
                 await reader.subscribe()
-            committed = [] if delivery is None else fence.feed(delivery)
+            committed = []
+            if delivery is not None:
+                committed = fence.feed(delivery)

@@ -90,7 +90,9 @@ class Monitor:
     def loading(self) -> list[str]:
         """A sentence for each source that is still being loaded."""
         shards = [str(journal.shard) for journal in self.journals if not journal.is_loaded]
-        return [f"Loading shard journals: {', '.join(shards)}."] if shards else []
+        if not shards:
+            return []
+        return [f"Loading shard journals: {', '.join(shards)}."]
 
     @property
     def read_lag(self) -> float | None:
@@ -129,7 +131,8 @@ class Monitor:
                 self._reset()
                 await self._requested.wait()
             try:
-                await self._follow(await self.transport.connect())
+                connection = await self.transport.connect()
+                await self._follow(connection)
             except (TransportError, LayoutError) as error:
                 delay = min(2 * delay, MAX_RETRY_SECONDS) if self._error else MIN_RETRY_SECONDS
                 self._record_error(error)
@@ -146,8 +149,12 @@ class Monitor:
         return self._active_until - asyncio.get_running_loop().time()
 
     def _reset(self) -> None:
-        self.journals, self.statistics = [], Statistics()
-        self.workers = self.dead_letters = self._error = self._disconnected_at = None
+        self.journals = []
+        self.statistics = Statistics()
+        self.workers = None
+        self.dead_letters = None
+        self._error = None
+        self._disconnected_at = None
         self._requested.clear()
 
     def _record_error(self, error: TransportError | LayoutError) -> None:
@@ -165,8 +172,11 @@ class Monitor:
         self.log.info("console_readers_started")
         try:
             async with asyncio.TaskGroup() as group:
-                followers = (self._follow_journals(connection), self._poll_queues(connection))
-                tasks = [group.create_task(task) for task in (*followers, self._poll_archive())]
+                tasks = [
+                    group.create_task(self._follow_journals(connection)),
+                    group.create_task(self._poll_queues(connection)),
+                    group.create_task(self._poll_archive()),
+                ]
                 await self._wait_until_idle(connection)
                 for task in tasks:
                     task.cancel()
@@ -185,7 +195,8 @@ class Monitor:
     async def _follow_journals(self, connection: Connection) -> None:
         """Follow every journal. Recreating them closes the connection, so the layout is fixed."""
         layout = await require(connection)
-        self._error = self._disconnected_at = None
+        self._error = None
+        self._disconnected_at = None
         # After a reconnect the old followers keep their state until they have reloaded.
         if not self.journals or self.journals[0].layout != layout:
             self.journals = [

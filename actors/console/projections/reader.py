@@ -41,7 +41,9 @@ class StreamReader:
     def backlog_seconds(self) -> float:
         """The time since the reader last had nothing to read."""
         now = monotonic()
-        return 0.0 if now - self._waiting_since >= CAUGHT_UP_SECONDS else now - self._caught_up_at
+        if now - self._waiting_since >= CAUGHT_UP_SECONDS:
+            return 0.0
+        return now - self._caught_up_at
 
     async def subscribe(self) -> None:
         """Subscribe from the first unread message, in place of any earlier subscription.
@@ -59,14 +61,16 @@ class StreamReader:
         Raises:
             ConnectionLostError: If the connection closes.
         """
-        delivery = None
         self._waiting_since = monotonic()
+        delivery = None
         seconds = idle_seconds / WAIT_SLICES
         for _ in range(WAIT_SLICES):
             with suppress(StreamTimeoutError):
                 delivery = await self._subscription.next(seconds)
                 self._position = (delivery.offset or 0) + 1
                 break
+
+        # `backlog_seconds` depends on how long this wait took, so read it before ending the wait.
         self._caught_up_at = monotonic() - self.backlog_seconds
         self._waiting_since = math.inf
         return delivery
