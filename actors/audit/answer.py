@@ -489,7 +489,8 @@ def _describe_other_sessions(data: TurnData, sessions: list[Session]) -> Iterato
 
 def session_ids(data: TurnData) -> dict[str, str]:
     """Map digests to session ids. An id is known only if an event in the turn contains it."""
-    ids = (event["payload"].get("session_id") for event in select_events(data["entries"]))
+    payloads = (event.get("payload", {}) for event in select_events(data["entries"]))
+    ids = (payload.get("session_id") for payload in payloads)
     return {session_digest(digest64(id_)): id_ for id_ in ids if id_}
 
 

@@ -25,7 +25,7 @@ def select_transitions(entries: Sequence[Entry]) -> list[TransitionEntry]:
 def list_deadlines(entries: Sequence[Entry]) -> list[str | None]:
     """Return each deadline that was set, with None where the timer stopped."""
     return [
-        entry["until"]
+        entry.get("until")
         for entry in entries
         if entry["kind"] == "transition" or entry["kind"] == "outage"
     ]

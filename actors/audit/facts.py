@@ -65,10 +65,12 @@ def find_time(data: TurnData) -> str:
     The record's own time is when the service learned of that, which can be an outage later.
     """
     ending = find_ending(data["entries"])
-    time = ending.at
-    if not time and ending.decision:
-        time = ending.decision["deadline"]
-    return max(time, find_start(data))
+    start = find_start(data)
+    if ending.at:
+        return max(start, ending.at)
+    if ending.decision:
+        return max(start, ending.decision["deadline"])
+    return start
 
 
 def find_earlier_disconnect(data: TurnData, ending: Ending) -> str | None:

@@ -125,7 +125,7 @@ def _summary_fields(data: TurnData, *, verbose: bool) -> Iterator[tuple[str, str
     yield "Turn", f"{data['turn_id']} of hand {data['hand_id']}, {find_time(data)[:10]}"
     if digest := data["policy"]["digest"]:  # A turn whose start was refused or lost has none.
         if verbose:
-            policy += f" (digest {digest})"
+            policy = f"{policy} (digest {digest})"
         yield "Policy", policy
     if decision := find_ending(data["entries"]).awaited_decision:
         yield "Rule", _format_rule(decision)

@@ -330,7 +330,7 @@ def _find_recorded_timeout(data: audit.TurnData) -> tuple[str, bool] | None:
 
     events = (entry for entry in data["entries"] if entry["kind"] == "event")
     for event in events:
-        if event["payload"].get("by") in BY_ENGINE and event["verdict"] == "applied":
+        if event.get("payload", {}).get("by") in BY_ENGINE and event["verdict"] == "applied":
             facts = data["facts"]
             is_connected = facts is not None and facts["presence"] == Presence.CONNECTED
             return event["effective_time"], is_connected
