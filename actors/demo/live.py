@@ -39,7 +39,6 @@ from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
 from statecharts.messages.batches import load_all
 from statecharts.messages.outputs import DecisionMade, EventRefused
 from statecharts.policies.policy import Policies
-from statecharts.policies.rules import Rule
 
 PREFETCH = 1000
 RETRY_SECONDS = 0.2
@@ -239,7 +238,6 @@ class RunRecorder:
     decisions: dict[str, Mapping[str, Any]] = field(default_factory=dict)
     refusals: list[Mapping[str, Any]] = field(default_factory=list)
     """The data of each `event.refused`. There should be none."""
-    by_rule: Counter[Rule] = field(default_factory=Counter)
     turns: int = 0
     hands: set[str] = field(default_factory=set)
     _acted_turns: set[str] = field(default_factory=set)
@@ -274,7 +272,6 @@ class RunRecorder:
             self.refusals.append(data)
         elif name == DecisionMade.name and data["turn_id"] not in self.decisions:
             self.decisions[data["turn_id"]] = data
-            self.by_rule[Rule(data["rule"])] += 1
 
     @property
     def player_actions(self) -> int:

@@ -19,6 +19,7 @@ from actors.broker.transport import Connection
 from actors.demo import game, hand_history, script
 from actors.demo.engine import Engine, run_in_virtual_time
 from actors.demo.events import InputEvent
+from actors.demo.examples import find_examples
 from actors.demo.game import Deals
 from actors.demo.hand_history import HandHistoryError
 from actors.demo.live import (
@@ -29,7 +30,7 @@ from actors.demo.live import (
     ScaledClock,
     run_embedded_worker,
 )
-from actors.demo.view import LiveView, PlainView, print_summary
+from actors.demo.view import LiveView, PlainView, print_examples, print_summary
 from actors.policy import load_bundled
 from actors.shard.shard import Shard
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
@@ -125,7 +126,10 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
             hold(None)
             comparison = recorder.compare(policies)
             print_summary(console, recorder, comparison, time.monotonic() - started_at)
-        return not comparison.differences and not recorder.refusals
+            if comparison.differences or recorder.refusals:
+                return False
+            print_examples(console, find_examples(recorder.events, policies))
+            return True
 
     succeeded = asyncio.run(play())
     if options.record:

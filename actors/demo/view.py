@@ -1,8 +1,11 @@
 """The demo's output: a live terminal view, a plain-text alternative and the final summary."""
 
-from collections import deque
+import shutil
+import sys
+from collections import Counter, deque
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 
 from rich.box import SIMPLE_HEAD
@@ -11,9 +14,12 @@ from rich.progress_bar import ProgressBar
 from rich.table import Table
 from rich.text import Text
 
+from actors.audit.formatting import format_short_turn
 from actors.broker.clock import Clock
 from actors.demo.events import InputEvent, TableSnapshot, event_name
+from actors.demo.examples import Example
 from actors.demo.live import Comparison, RunRecorder
+from actors.policy import DEFAULT
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
 from statecharts.messages.outputs import DecisionMade, SeatChanged
@@ -234,9 +240,16 @@ def _describe_decision(event: Mapping[str, Any], table: TableSnapshot) -> dict[s
         "player": name,
         "decision": f"{data['action']} {data.get('card', '')}".rstrip(),
         "rule": rule,
-        "clause": ASSUMPTION if data.get("basis") == Basis.ASSUMED else RATIONALES[rule].source,
+        "clause": _clause(data),
         "reason": RULE_SUMMARIES.get(rule, ""),
     }
+
+
+def _clause(decision: Mapping[str, Any]) -> str:
+    """Return the clause of the published policy that a decision follows, or `ASSUMPTION`."""
+    if decision.get("basis") == Basis.ASSUMED:
+        return ASSUMPTION
+    return RATIONALES[Rule(decision["rule"])].source
 
 
 def _seat_key(event: Mapping[str, Any]) -> tuple[str, int]:
@@ -273,16 +286,20 @@ class PlainView:
 def print_summary(
     console: Console, recorder: RunRecorder, comparison: Comparison, seconds: float
 ) -> None:
-    """Print the decisions by rule, the totals, and any mismatches and refusals."""
+    """Print the decisions by rule and clause, the totals, and any mismatches and refusals."""
     table = Table(box=SIMPLE_HEAD, pad_edge=False, show_edge=False)
     table.add_column("rule", no_wrap=True)
     table.add_column("count", justify="right")
     table.add_column("clause", no_wrap=True)
-    table.add_column("message to the player")
-    for rule, rationale in RATIONALES.items():
-        if recorder.by_rule[rule]:
-            table.add_row(rule, str(recorder.by_rule[rule]), rationale.source, rationale.sentence)
+    table.add_column("reason")
+    counts = Counter((_clause(each), Rule(each["rule"])) for each in recorder.decisions.values())
+    rules = list(Rule)
+    for clause, rule in sorted(counts, key=lambda row: (row[0] == ASSUMPTION, rules.index(row[1]))):
+        table.add_row(rule, str(counts[clause, rule]), clause, RULE_SUMMARIES.get(rule, ""))
     console.print("", table, "")
+    console.out(
+        f'"{ASSUMPTION}" is our own rule, for a case that the published policy leaves open.\n'
+    )
     console.out(
         f"Hands: {len(recorder.hands)}, turns: {recorder.turns}, duration: {seconds:.0f} s\n"
         f"Player actions: {recorder.player_actions}, "
@@ -294,6 +311,23 @@ def print_summary(
         console.out(f"  {difference}")
     for refusal in recorder.refusals[:MAX_PROBLEMS_SHOWN]:
         console.out(f"  refused: {refusal}")
+
+
+def print_examples(console: Console, examples: Sequence[Example]) -> None:
+    """Print each example's timeline as `explain` does, and then the command to try next."""
+    for title, turn in examples:
+        console.out(f"\n{title} ({turn['player_id']}):")
+        for line in format_short_turn(turn):
+            console.print(Text(line.text, style=line.style), soft_wrap=True)
+    console.out("\nNext, read the policy's rules and assumptions:")
+    console.out(f"  {_program()} policy explain {DEFAULT}")
+
+
+def _program() -> str:
+    """Return how to run this program. `make demo` installs it without adding it to `PATH`."""
+    if shutil.which("seatwarden") or Path(sys.argv[0]).name != "seatwarden":
+        return "seatwarden"
+    return sys.argv[0]
 
 
 def _time_of_day(timestamp: str) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections import Counter, defaultdict
+from dataclasses import replace
 
 import pytest
 
@@ -11,16 +12,17 @@ from actors import policy as policies
 from actors.demo import game, hand_history, script
 from actors.demo.engine import Engine, run_in_virtual_time
 from actors.demo.events import InputEvent
+from actors.demo.examples import find_examples
 from actors.demo.live import RunRecorder
 from actors.demo.runner import LAST_START, START, TABLES
 from actors.demo.script import PLANS, Plan, Timing
 from actors.shard.result import Disposition
 from actors.shard.shard import Shard
-from statecharts.base.states import Trigger
+from statecharts.base.states import State, Trigger
 from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
-from statecharts.policies.rules import Rule
+from statecharts.policies.rules import RATIONALES, Rule
 from tests.support.clock import VirtualClock
 from tests.support.policy_files import possible_rules
 
@@ -101,11 +103,36 @@ def test_events_depend_only_on_the_seed(default_run: RunRecorder) -> None:
 @pytest.mark.parametrize("seed", [7, 8, 9])
 def test_covers_every_rule_and_matches_simulate(seed: int) -> None:
     recorder, outputs = play(create_engine(seed))
-    assert set(recorder.by_rule) == DEFAULT_POLICY_RULES
+    assert {each["rule"] for each in recorder.decisions.values()} == DEFAULT_POLICY_RULES
     assert not recorder.refusals
     assert recorder.compare(POLICIES).differences == []
     decided = [output for output in outputs if isinstance(output, DecisionMade)]
     assert len(decided) == len(recorder.decisions)
+
+
+def test_default_seed_shows_the_published_policy() -> None:
+    recorder, outputs = play(create_engine(7))
+    published = {
+        turn_id: RATIONALES[decision["rule"]].source
+        for turn_id, decision in recorder.decisions.items()
+        if decision["basis"] == "published"
+    }
+    assert set(published.values()) == {"I.i", "I.ii.A", "I.ii.B", "D6a", "D6b"}
+    assert len(published) > 0.9 * len(recorder.decisions)
+
+    grace_periods = set()
+    for output in outputs:
+        is_grace = output.data().get("to") == State.DISCONNECTION_GRACE
+        if isinstance(output, SeatChanged) and is_grace and output.turn_id in published:
+            grace_periods.add((output.until or 0) - output.at)
+    assert {15 * SECOND, 25 * SECOND} <= grace_periods
+
+
+def test_examples_are_turns_of_the_run(default_run: RunRecorder) -> None:
+    folded, returned = find_examples(default_run.events, POLICIES)
+    assert default_run.decisions[folded.turn["turn_id"]]["rule"] == Rule.GRACE_EXPIRED
+    assert returned.turn["turn_id"] not in default_run.decisions
+    assert find_examples([], POLICIES) == []
 
 
 def test_no_event_is_refused() -> None:
@@ -129,6 +156,7 @@ def test_plans_lead_to_the_expected_rules(monkeypatch: pytest.MonkeyPatch) -> No
         return chosen[-1]
 
     monkeypatch.setattr(script, "choose_plan", record_plan)
+    monkeypatch.setattr(script, "PLANS", [replace(plan, weight=1) for plan in PLANS])
     seen = Counter[str]()
     pineapple = [record for record in HANDS if record.variant == hand_history.CRAZY_PINEAPPLE]
     for seed in range(13):  # With a single table, plans are chosen in turn order.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import random
+import re
 import sys
 from functools import partial
 from pathlib import Path
@@ -153,6 +154,11 @@ def test_summary_and_recording_match_simulate(tmp_path: Path) -> None:
     types = [json.loads(line)["type"] for line in simulated.output.splitlines()]
     decisions = types.count("seatwarden.decision.made.v1")
     assert f"decisions: {decisions}\n" in result.output
+    assumed = re.findall(r"^\S+ +(\d+) +assumption ", result.output, re.MULTILINE)
+    assert sum(map(int, assumed)) == simulated.output.count('"basis":"assumed"')
+    assert result.output.count("TIME (UTC)") == 2
+    _, *suggested = result.output.splitlines()[-1].split()
+    assert invoke(*suggested).exit_code == 0
 
 
 def test_custom_hand_file(tmp_path: Path) -> None:

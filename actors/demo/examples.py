@@ -1,0 +1,72 @@
+"""Choosing the two turns whose timelines end the demo."""
+
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from actors.audit.ending import find_ending
+from actors.contract.audit import TurnData
+from actors.demo.events import InputEvent
+from actors.shard.shard import Shard
+from actors.timeline.recorder import Recorder
+from actors.timeline.timeline import Timeline
+from statecharts.base.states import State, Trigger
+from statecharts.messages.events import decode
+from statecharts.policies.policy import Policies
+from statecharts.policies.rules import Basis, Rule
+
+
+class Example(NamedTuple):
+    """A turn's timeline, and what it shows."""
+
+    title: str
+    turn: TurnData
+
+
+def find_examples(events: Iterable[InputEvent], policies: Policies) -> list[Example]:
+    """Return a run's simplest turn of each of two kinds. A short run may have neither."""
+    kinds = {
+        "A player who does not return within the grace period": _is_folded_after_grace,
+        "A player who returns and acts": _returns_and_acts,
+    }
+    turns = [turn for turn in _replay(events, policies) if _shows_a_disconnect(turn)]
+    examples = []
+    for title, is_example in kinds.items():
+        candidates = [turn for turn in turns if is_example(turn)]
+        if candidates:
+            shortest = min(candidates, key=lambda turn: len(turn["entries"]))
+            examples.append(Example(title, shortest))
+    return examples
+
+
+def _replay(events: Iterable[InputEvent], policies: Policies) -> Iterator[TurnData]:
+    """Yield the timelines that a worker records for these events. The demo has no archive."""
+    shard = Shard(policies)
+    recorder = Recorder(all_turns=False)
+    for event in sorted(events, key=lambda event: event.arrival):
+        fired = shard.fire(event.arrival)
+        applied = shard.apply(decode(event.message.body), event.arrival)
+        recorded = recorder.record([*fired.steps, *applied.steps])
+        for record in recorded.records:
+            if isinstance(record, Timeline):
+                yield record.as_json()["data"]
+
+
+def _shows_a_disconnect(turn: TurnData) -> bool:
+    """Return whether the player's socket closed during the turn, and was reported at once."""
+    for entry in turn["entries"]:
+        if entry["kind"] == "event" and entry["type"] == Trigger.PLAYER_DISCONNECTED:
+            return entry["time"] == entry["arrival"]
+    return False
+
+
+def _is_folded_after_grace(turn: TurnData) -> bool:
+    ending = find_ending(turn["entries"])
+    decision = ending.decision
+    if decision is None or ending.by != "decision":
+        return False
+    return decision["rule"] == Rule.GRACE_EXPIRED and decision["basis"] == Basis.PUBLISHED
+
+
+def _returns_and_acts(turn: TurnData) -> bool:
+    states = [entry["to"] for entry in turn["entries"] if entry["kind"] == "transition"]
+    return State.DISCONNECTION_GRACE in states and find_ending(turn["entries"]).by == "player"
