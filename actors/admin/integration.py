@@ -123,7 +123,8 @@ class Traffic:
 
     def add_record(self, record: Event) -> None:
         """Add a refusal, late disconnect or timeline from the audit stream."""
-        data, at = record["data"], from_rfc3339(record["time"])
+        data = record["data"]
+        at = from_rfc3339(record["time"])
         if at < self.since:
             return  # A stream cannot be read from an exact time.
         if record["type"] == _REFUSAL:
@@ -139,41 +140,53 @@ class Traffic:
     def add_shard(self, state: Record) -> None:
         """Add a shard's committed state."""
         entries = [entry for entry in state.changes.seats.values() if entry]
-        for seat in (entry.value for entry in entries):
-            due, table = find_due_time(seat, state), state.changes.tables.get(seat.table_id)
-            is_overdue = due is not None and (state.last_tick or 0) - due >= ENGINE_TIMEOUT
-            is_held = table is not None and table.value.paused_at is not None
-            if seat.turn and is_overdue and not is_held:
-                self.stuck[process_name(seat.turn.engine)].append(_subject(seat))
-        if state.owner and not state.owner.reads_heartbeats:
-            self.unchecked.add("a worker cannot read the gateways' heartbeats")
-        else:
-            changes, resets = state.changes, state.changes.resets_by_gateway()
-            sessions = (session for entry in entries for session in entry.value.sessions)
-            self.without_heartbeats += find_without_heartbeats(
-                sessions, changes.gateways, resets, changes.outages, state.last_tick or 0
-            )
-        active = [entry for entry in entries if entry.last_arrival >= self.since]
-        self.tables += len({entry.value.table_id for entry in active})
-        for entry in active:
-            self._add_seat(entry.value)
-            recording = state.recordings.seats.get((entry.value.table_id, entry.value.number))
-            for event in recording.timeline.entries if recording and recording.timeline else ():
-                if isinstance(event, EventEntry) and event.name and event.timestamp:
-                    self._add_event(event.name, event.source, event.timestamp, event.arrival)
+        seats = [entry.value for entry in entries]
+        self._add_stuck_decisions(seats, state)
+        self._add_missing_heartbeats(seats, state)
+
+        active = [entry.value for entry in entries if entry.last_arrival >= self.since]
+        self.tables += len({seat.table_id for seat in active})
+        for seat in active:
+            self._add_seat(seat, state)
+
         for gateway in state.changes.gateways:
             if gateway.status is GatewayStatus.LIVE and gateway.published:
                 ttl_start = gateway.expires_at - gateway.ttl  # No later than the arrival.
                 self._add_delay(gateway.source, gateway.published, ttl_start)
 
-    def _add_seat(self, seat: Seat) -> None:
+    def _add_stuck_decisions(self, seats: Iterable[Seat], state: Record) -> None:
+        for seat in seats:
+            due = find_due_time(seat, state)
+            is_overdue = due is not None and (state.last_tick or 0) - due >= ENGINE_TIMEOUT
+            table = state.changes.tables.get(seat.table_id)
+            is_held = table is not None and table.value.paused_at is not None
+            if seat.turn and is_overdue and not is_held:
+                self.stuck[process_name(seat.turn.engine)].append(_subject(seat))
+
+    def _add_missing_heartbeats(self, seats: Iterable[Seat], state: Record) -> None:
+        if state.owner and not state.owner.reads_heartbeats:
+            self.unchecked.add("a worker cannot read the gateways' heartbeats")
+            return
+        shard = state.changes
+        sessions = (session for seat in seats for session in seat.sessions)
+        self.without_heartbeats += find_without_heartbeats(
+            sessions, shard.gateways, shard.resets_by_gateway(), shard.outages, state.last_tick or 0
+        )
+
+    def _add_seat(self, seat: Seat, state: Record) -> None:
         if _lacks_session(seat):
             self.sessionless.add(_subject(seat))
         if turn := seat.turn:
             self.policies[turn.policy.digest] = turn.policy
+        recording = state.recordings.seats.get((seat.table_id, seat.number))
+        if recording and recording.timeline:
+            for event in recording.timeline.entries:
+                if isinstance(event, EventEntry) and event.name and event.timestamp:
+                    self._add_event(event.name, event.source, event.timestamp, event.arrival)
 
     def _add_turn(self, seat: str, data: TurnData) -> None:
-        entries, policy = data["entries"], data["policy"]
+        entries = data["entries"]
+        policy = data["policy"]
         events = [entry for entry in entries if entry["kind"] == "event"]
         start = next((event for event in events if event["type"] == Trigger.TURN_STARTED), None)
         self.recorded_policies[policy["digest"]] = policy["name"]
@@ -184,7 +197,8 @@ class Traffic:
             return  # The turn is written again when it closes, or the service did not time it.
         for event in events:
             if event["type"] and event["time"]:  # An undecodable message has no type or time.
-                sent, arrival = from_rfc3339(event["time"]), from_rfc3339(event["arrival"])
+                sent = from_rfc3339(event["time"])
+                arrival = from_rfc3339(event["arrival"])
                 self._add_event(event["type"], event["source"], sent, arrival)
         if has_no_session(data):
             self.sessionless.add(seat)
@@ -198,9 +212,8 @@ class Traffic:
         may_hold = ending.by == "player" and any(event["type"] in _DELAYING for event in events)
         is_replaced = ending.by != "decision" and not (ending.is_shadow or may_hold)
         if ending.decision and start and is_replaced:
-            waited = from_rfc3339(ending.reported_at) - from_rfc3339(
-                ending.decision["processed_at"]
-            )
+            decided_at = from_rfc3339(ending.decision["processed_at"])
+            waited = from_rfc3339(ending.reported_at) - decided_at
             if waited > MAX_DELAY:
                 self.ignored[process_name(start["source"])].append(seat)
 
@@ -248,9 +261,11 @@ async def check_integration(connection: Connection, context: CheckContext) -> li
     if traffic.unchecked:
         message = f"not checked: {'; '.join(sorted(traffic.unchecked))}"
         findings.append(Finding("integration", Level.OK, message))
-    tables = traffic.tables
-    result = f"no mistakes at {pluralize(tables, 'table')}" if tables else "not checked: no turns"
-    findings = findings or [Finding("integration", Level.OK, f"{result} {RECENTLY}")]
+    if not findings:
+        result = "not checked: no turns"
+        if traffic.tables:
+            result = f"no mistakes at {pluralize(traffic.tables, 'table')}"
+        findings.append(Finding("integration", Level.OK, f"{result} {RECENTLY}"))
     return [*_find_other_policies(traffic, context.policies), *_limit(findings)]
 
 
@@ -260,8 +275,9 @@ async def _observe(connection: Connection, context: CheckContext) -> Traffic | N
     if active is None:
         return None
     now = context.clock.now()
-    traffic, states = Traffic(now - LOOKBACK_MINUTES * 60 * SECOND), []
-    journals = [*map(active.journal, range(active.shards))]
+    traffic = Traffic(now - LOOKBACK_MINUTES * 60 * SECOND)
+    states = []
+    journals = [active.journal(shard) for shard in range(active.shards)]
     if missing := await topology.find_missing(connection, [*journals, AUDIT]):
         traffic.unchecked.add(f"{', '.join(missing)} missing")
     for journal in journals:
@@ -299,8 +315,10 @@ def _limit(findings: Iterable[Finding]) -> Iterator[Finding]:
 
 def _format_seats(seats: Iterable[str]) -> str:
     unique = sorted(set(seats))
-    more = f" and {len(unique) - MAX_EXAMPLES} more" if unique[MAX_EXAMPLES:] else ""
-    return ", ".join(unique[:MAX_EXAMPLES]) + more
+    text = ", ".join(unique[:MAX_EXAMPLES])
+    if len(unique) > MAX_EXAMPLES:
+        text += f" and {len(unique) - MAX_EXAMPLES} more"
+    return text
 
 
 def _find_other_policies(traffic: Traffic, configured: Policies | None) -> Iterator[Finding]:
@@ -349,7 +367,8 @@ def _find_missing_sessions(traffic: Traffic) -> Iterator[Finding]:
             " clients),\nalso after a change of seat or table. Set `connected` in `turn.started`."
         )
         yield Finding("sessions", Level.WARNING, message, remedy)
-    if len(turns := traffic.acted_while_disconnected) >= MIN_OCCURRENCES:
+    turns = traffic.acted_while_disconnected
+    if len(turns) >= MIN_OCCURRENCES:
         message = (
             f"players acted in {len(turns)} turns while they counted as disconnected,"
             f" at {_format_seats(turns)}"
@@ -418,14 +437,15 @@ def _find_late_disconnects(traffic: Traffic) -> Iterator[Finding]:
 def _find_skewed_clocks(traffic: Traffic) -> Iterator[Finding]:
     for source, delays in sorted(traffic.delays.items()):
         # Transit only adds to a delay, so the smallest is the best estimate of the clock's offset.
-        offset = min(delays[-SKEW_SAMPLES:])
+        ahead = -min(delays[-SKEW_SAMPLES:])
+        behind = min(delays)
         remedy = "Synchronize its clock and the workers' with NTP, and check its UTC offset."
-        if offset < -MAX_SKEW:
-            message = f"the clock of {source} is {-offset / SECOND:.1f} s ahead of the workers'"
+        if ahead > MAX_SKEW:
+            message = f"the clock of {source} is {ahead / SECOND:.1f} s ahead of the workers'"
             yield Finding("clock skew", Level.WARNING, message, remedy)
-        elif (offset := min(delays)) > MAX_SKEW and len(delays) >= MIN_OCCURRENCES:
+        elif behind > MAX_SKEW and len(delays) >= MIN_OCCURRENCES:
             message = (
-                f"the clock of {source} is {offset / SECOND:.1f} s behind the workers',"
+                f"the clock of {source} is {behind / SECOND:.1f} s behind the workers',"
                 " or all its events are that late"
             )
             remedy += "\nPublish events at once, and check `seatwarden shards` for a backlog."

@@ -119,6 +119,13 @@ def format_turn(record: TimelineRecord, *, verbose: bool = False) -> Iterator[Li
         yield line._replace(text=escape_unprintable(line.text))
 
 
+def format_short_turn(data: TurnData) -> Iterator[Line]:
+    """Yield only a turn's headline and its timeline."""
+    headline, *_ = explain_sentences(data)
+    for line in (Line(headline, "bold"), *_format_timeline(data, verbose=False)):
+        yield line._replace(text=escape_unprintable(line.text))
+
+
 def _summary_fields(data: TurnData, *, verbose: bool) -> Iterator[tuple[str, str]]:
     policy = data["policy"]["name"]
     yield "Player", f"{data['player_id']} at table {data['table_id']}, seat {data['seat']}"

@@ -18,7 +18,7 @@ from actors.admin.findings import TIMEOUT_SECONDS, CheckContext, Finding, Level
 from actors.broker.clock import SystemClock
 from actors.broker.slots import SLOTS
 from actors.broker.topology import Layout
-from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, exit_with_error, format_cell
+from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, exit_with_error, flag, format_cell
 from actors.cli.connection import (
     AmqpOption,
     JsonOption,
@@ -66,7 +66,7 @@ def recreate(
     ] = None,
     *,
     force: Annotated[
-        bool, typer.Option("--force", help="Proceed even if turns are open or workers run.")
+        bool, flag("--force", help="Proceed even if turns are open or workers run.")
     ] = False,
 ) -> None:
     """Replace the shard queues and journals with empty ones, keeping the audit stream.

@@ -19,7 +19,7 @@ from pydantic import ValidationError
 from typer.core import TyperGroup
 
 from actors.broker.pamqp_patch import patch_pamqp
-from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, exit_with_error
+from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, exit_with_error, flag
 
 HELP_SECTIONS = {
     "Getting started": {
@@ -138,9 +138,7 @@ def _global_options(
     *,
     _: Annotated[
         bool,
-        typer.Option(
-            "--version", callback=_print_version, is_eager=True, help="Print the version."
-        ),
+        flag("--version", callback=_print_version, is_eager=True, help="Print the version."),
     ] = False,
 ) -> None:
     # This callback runs before every command, so none can read messages without the patch.

@@ -42,6 +42,7 @@ from actors.cli.common import (
     YesOption,
     confirm_or_exit,
     exit_with_error,
+    flag,
     format_cell,
     option_group,
     parse_range,
@@ -307,11 +308,11 @@ def run(
     url: ArchiveOption = None,
     amqp_url: AmqpOption = None,
     once: Annotated[
-        bool, typer.Option("--once", help="Stop at the end of the stream, and do not retry.")
+        bool, flag("--once", help="Stop at the end of the stream, and do not retry.")
     ] = False,
     new_broker: Annotated[
         bool,
-        typer.Option("--new-broker", help="Continue an archive from another broker's stream."),
+        flag("--new-broker", help="Continue an archive from another broker's stream."),
     ] = False,
 ) -> None:
     """Copy the audit stream into the archive until SIGTERM or Ctrl-C.
@@ -384,9 +385,7 @@ def verify(
         str | None,
         typer.Option(metavar="HASH", help="An earlier head hash, from which to check onward."),
     ] = None,
-    full: Annotated[
-        bool, typer.Option("--full", help="Also check the records before --head.")
-    ] = False,
+    full: Annotated[bool, flag("--full", help="Also check the records before --head.")] = False,
 ) -> None:
     """Check the records and their hash chain, and print a head hash to keep elsewhere.
 
@@ -452,7 +451,7 @@ def prune(
         str, typer.Option(metavar="TIME", help="The cutoff, such as 2016-01-01T00:00:00Z.")
     ],
     check: Annotated[
-        bool, typer.Option("--verify/--no-verify", help="Refuse to prune damaged records.")
+        bool, flag("--verify/--no-verify", help="Refuse to prune damaged records.")
     ] = True,
     reason: ReasonOption = None,
     user: UserOption = None,

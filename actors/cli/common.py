@@ -3,7 +3,7 @@
 import asyncio
 import signal
 from collections.abc import Callable
-from functools import wraps
+from functools import partial, wraps
 from inspect import Signature, signature
 from pathlib import Path
 from typing import Annotated, NoReturn
@@ -18,8 +18,11 @@ EXIT_FAILURE = 1
 EXIT_USAGE = 2
 """An argument, setting or input file is invalid."""
 
+flag = partial(typer.Option, metavar="")
+"""An option without a value. Typer's help would otherwise suggest that it takes a `<bool>`."""
+
 Command = Callable[..., None]
-YesOption = Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")]
+YesOption = Annotated[bool, flag("--yes", help="Do not ask for confirmation.")]
 PolicyOption = Annotated[
     str | None, typer.Option("--policy", metavar="NAME|FILE", help="Policy name or policy file.")
 ]

@@ -10,7 +10,7 @@ from actors import policy as policies
 from actors.admin.connection import with_connection
 from actors.broker.failover import NodeCheck, check_confirms, with_failover
 from actors.broker.transport import Connection, Transport
-from actors.cli.common import exit_with_error
+from actors.cli.common import exit_with_error, flag
 from actors.cli.settings import Settings
 from actors.policy import PolicyError
 from statecharts.policies.policy import Policies
@@ -24,7 +24,7 @@ AmqpOption = Annotated[
         "--amqp", metavar="URL", help="Comma-separated broker URLs. Overrides SEATWARDEN_AMQP_URL."
     ),
 ]
-JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.")]
+JsonOption = Annotated[bool, flag("--json", help="Print JSON.")]
 
 
 def require_policies(settings: Settings) -> Policies:

@@ -11,7 +11,7 @@ import typer
 
 from actors.admin import dead_letters
 from actors.admin.dead_letters import FetchResult, Filter
-from actors.cli.common import EXIT_FAILURE, exit_with_error, option_group, parse_range
+from actors.cli.common import EXIT_FAILURE, exit_with_error, flag, option_group, parse_range
 from actors.cli.connection import AmqpOption, JsonOption, run_on_broker
 from actors.cli.settings import Settings, load_settings
 from statecharts.base.formatting import pluralize
@@ -69,9 +69,7 @@ def _with_query(
     amqp_url: AmqpOption = None,
     assume_no_delivery_limit: Annotated[
         bool,
-        typer.Option(
-            "--assume-no-delivery-limit", help="A RabbitMQ policy has disabled that limit."
-        ),
+        flag("--assume-no-delivery-limit", help="A RabbitMQ policy has disabled that limit."),
     ] = False,
 ) -> Query:
     times = parse_range(since, until)

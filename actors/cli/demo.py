@@ -13,7 +13,7 @@ from rich.console import Console
 
 from actors.broker.clock import Clock
 from actors.broker.transport import ConnectionLostError, Transport
-from actors.cli.common import EXIT_FAILURE, exit_with_error, stop_on_signal
+from actors.cli.common import EXIT_FAILURE, exit_with_error, flag, stop_on_signal
 from actors.cli.console import listen_locally, require_console_packages, temporary_console
 from actors.worker.telemetry.logs import create_logger
 from statecharts.policies.policy import Policies
@@ -48,9 +48,7 @@ def demo(
     ] = None,
     every_turn: Annotated[
         bool,
-        typer.Option(
-            "--every-turn", help="Play every recorded turn in isolation, at its own table."
-        ),
+        flag("--every-turn", help="Play every recorded turn in isolation, at its own table."),
     ] = False,
     record: Annotated[
         typer.FileBinaryWrite | None,
@@ -58,7 +56,7 @@ def demo(
     ] = None,
     console: Annotated[
         bool,
-        typer.Option("--console", help="Play in real time and serve the web console until Ctrl-C."),
+        flag("--console", help="Play in real time and serve the web console until Ctrl-C."),
     ] = False,
 ) -> None:
     """Replay real poker hands with simulated disconnects.

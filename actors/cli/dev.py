@@ -21,7 +21,13 @@ from actors.broker.address import redact_url
 from actors.broker.clock import SystemClock
 from actors.broker.node import LOCALHOST, Node, find_installation
 from actors.broker.transport import Connection
-from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, PolicyOption, exit_with_error
+from actors.cli.common import (
+    EXIT_FAILURE,
+    PolicyDirectoryOption,
+    PolicyOption,
+    exit_with_error,
+    flag,
+)
 from actors.cli.connection import JsonOption, create_transport, require_policies
 from actors.cli.console import listen_locally, temporary_console
 from actors.cli.errors import FAILURES, INVALID_INPUT
@@ -82,7 +88,7 @@ def dev(
     as_json: JsonOption = False,
     stdin: Annotated[
         bool,
-        typer.Option(
+        flag(
             "--stdin", help="For test runners: restart for each JSON line of input, until it ends."
         ),
     ] = False,

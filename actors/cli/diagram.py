@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from actors import policy as policies
-from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, exit_with_error
+from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, exit_with_error, flag
 from actors.policy.diagrams import (
     BUNDLED_SVG,
     is_rendering_of,
@@ -46,9 +46,7 @@ def diagram(
     ] = None,
     everything: Annotated[
         bool,
-        typer.Option(
-            "--all", help="Include recovery paths and, without --policy, every optional feature."
-        ),
+        flag("--all", help="Include recovery paths and, without --policy, every optional feature."),
     ] = False,
     diff: Annotated[
         str | None,
@@ -70,10 +68,10 @@ def diagram(
         typer.Option("--output", "-o", metavar="FILE", help="Default: standard output."),
     ] = None,
     check: Annotated[
-        bool, typer.Option("--check", help="Check that the bundled diagram and table are current.")
+        bool, flag("--check", help="Check that the bundled diagram and table are current.")
     ] = False,
     write: Annotated[
-        bool, typer.Option("--write", help="Regenerate the bundled diagram and table.")
+        bool, flag("--write", help="Regenerate the bundled diagram and table.")
     ] = False,
 ) -> None:
     """Draw the statechart of a policy."""

@@ -16,14 +16,15 @@ from actors.audit.queries import TurnFilter
 from actors.audit.records import MALFORMED
 from actors.audit.reply import write_reply
 from actors.cli.archive import ArchiveOption, read_archive, with_turn_filter
-from actors.cli.common import EXIT_FAILURE, exit_with_error
+from actors.cli.common import EXIT_FAILURE, exit_with_error, flag
 from actors.cli.connection import AmqpOption
 from actors.contract.audit import TimelineRecord
 from statecharts.base.formatting import escape_unprintable
 
 T = TypeVar("T")
 
-TURN_LIMIT, LIST_LIMIT = 100, 10_000
+TURN_LIMIT = 100
+LIST_LIMIT = 10_000
 _MIN_WRAP_WIDTH = 15
 
 
@@ -41,24 +42,18 @@ def explain(
         ),
     ] = None,
     policy_text: Annotated[
-        bool, typer.Option("--policy-text", help="Print the policies that the turns used, as YAML.")
+        bool, flag("--policy-text", help="Print the policies that the turns used, as YAML.")
     ] = False,
     unapplied: Annotated[
         bool,
-        typer.Option("--unapplied", help="List only decisions that no engine has responded to."),
+        flag("--unapplied", help="List only decisions that no engine has responded to."),
     ] = False,
-    moved: Annotated[
-        bool, typer.Option("--moved", help="List the deadlines that outages moved.")
-    ] = False,
+    moved: Annotated[bool, flag("--moved", help="List the deadlines that outages moved.")] = False,
     verbose: Annotated[
         bool,
-        typer.Option(
-            "--verbose", "-v", help="Show a turn's ignored events, sessions and raw fields."
-        ),
+        flag("--verbose", "-v", help="Show a turn's ignored events, sessions and raw fields."),
     ] = False,
-    as_json: Annotated[
-        bool, typer.Option("--json", help="Print one JSON object per line.")
-    ] = False,
+    as_json: Annotated[bool, flag("--json", help="Print one JSON object per line.")] = False,
     archive: ArchiveOption = None,
     amqp_url: AmqpOption = None,
 ) -> None:
@@ -75,7 +70,7 @@ def explain(
             "select turns with --turn ID, --hand ID, --table ID or --player ID, or list decisions"
             " with --since TIME or --until TIME"
         )
-    if unapplied + moved + policy_text > 1:
+    if [unapplied, moved, policy_text].count(True) > 1:
         exit_with_error("give only one of --unapplied, --moved and --policy-text")
     given = {"turn": turns.turn, "table": turns.table, "hand": turns.hand, "player": turns.player}
     ids = ", ".join(f"{name} {value}" for name, value in given.items() if value is not None)
@@ -118,9 +113,13 @@ def _list_decisions(
     db: sa.Connection, turns: TurnFilter, limit: int, *, unapplied: bool, as_json: bool
 ) -> None:
     found = queries.find_decisions(db, turns, limit + 1, unapplied=unapplied)
-    found = _latest(db, found, limit, f"no {'unapplied ' if unapplied else ''}decisions found")
+    missing = "no unapplied decisions found" if unapplied else "no decisions found"
+    found = _latest(db, found, limit, missing)
     for decision in found:
-        typer.echo(json.dumps(decision.event) if as_json else formatting.format_decision(decision))
+        if as_json:
+            typer.echo(json.dumps(decision.event))
+        else:
+            typer.echo(formatting.format_decision(decision))
     typer.echo(formatting.summarize_decisions(found), err=True)
     typer.echo(queries.coverage(db).describe_period(), err=True)
 
@@ -129,7 +128,10 @@ def _list_moved(db: sa.Connection, turns: TurnFilter, limit: int, *, as_json: bo
     found = queries.find_moved_deadlines(db, turns, limit + 1)
     found = _latest(db, found, limit, "no moved deadlines found")
     for change in found:
-        typer.echo(json.dumps(change) if as_json else formatting.format_moved_deadline(change))
+        if as_json:
+            typer.echo(json.dumps(change))
+        else:
+            typer.echo(formatting.format_moved_deadline(change))
     typer.echo(formatting.summarize_moved_deadlines(found), err=True)
     typer.echo(queries.coverage(db).describe_period(), err=True)
 
@@ -148,16 +150,21 @@ def _print_policies(db: sa.Connection, found: list[TimelineRecord], *, as_json: 
         if not digest:
             typer.echo("A turn whose start was refused or lost has no policy.", err=True)
             continue
-        if (text := queries.policy_text(db, digest)) is None:
+        text = queries.policy_text(db, digest)
+        if text is None:
             exit_with_error(f"the archive has no text for the policy {digest!r}", EXIT_FAILURE)
-        lines = map(escape_unprintable, [f"--- # digest {digest}", *text.splitlines()])
-        typer.echo(json.dumps({"digest": digest, "text": text}) if as_json else "\n".join(lines))
+        if as_json:
+            typer.echo(json.dumps({"digest": digest, "text": text}))
+        else:
+            for line in (f"--- # digest {digest}", *text.splitlines()):
+                typer.echo(escape_unprintable(line))
 
 
 def _print_explanations(found: Sequence[TimelineRecord], *, verbose: bool, as_json: bool) -> None:
     if as_json:
         for record in found:
-            answer, reply = explain_outcome(record["data"]), write_reply(record["data"])
+            answer = explain_outcome(record["data"])
+            reply = write_reply(record["data"])
             typer.echo(json.dumps({"answer": answer, "reply": reply, "timeline": record}))
     else:
         print_turns(found, Console(highlight=False), verbose=verbose)

@@ -21,7 +21,13 @@ from actors.broker.address import redact_url
 from actors.broker.clock import SystemClock
 from actors.broker.failover import with_failover
 from actors.broker.rabbitmq import node_transports
-from actors.cli.common import PolicyDirectoryOption, PolicyOption, exit_with_error, stop_on_signal
+from actors.cli.common import (
+    PolicyDirectoryOption,
+    PolicyOption,
+    exit_with_error,
+    flag,
+    stop_on_signal,
+)
 from actors.cli.connection import AmqpOption, require_policies
 from actors.cli.settings import Settings, describe_unknown_variables, load_settings
 from actors.cli.watchdog import feed_watchdog
@@ -42,7 +48,7 @@ def run(
     policy_directory: PolicyDirectoryOption = None,
     all_changes: Annotated[
         bool | None,
-        typer.Option(
+        flag(
             "--all-changes",
             help="Also publish seat.changed when an ordinary turn starts or ends, or a decided one"
             " closes.",

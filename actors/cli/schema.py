@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from actors.cli.common import EXIT_FAILURE, exit_with_error
+from actors.cli.common import EXIT_FAILURE, exit_with_error, flag
 from actors.contract import audit, files
 from actors.contract.messages import DEAD_LETTER, NAMES, OUTPUTS
 from statecharts.messages.payloads import full_type
@@ -19,22 +19,18 @@ def schema(
         typer.Argument(metavar="TYPE", help="A message or record type, such as turn.started."),
     ] = None,
     *,
-    asyncapi: Annotated[
-        bool, typer.Option("--asyncapi", help="Print the AsyncAPI 3.0 document.")
-    ] = False,
+    asyncapi: Annotated[bool, flag("--asyncapi", help="Print the AsyncAPI 3.0 document.")] = False,
     check: Annotated[
-        bool, typer.Option("--check", help="Check that the bundled schema files are up to date.")
+        bool, flag("--check", help="Check that the bundled schema files are up to date.")
     ] = False,
-    write: Annotated[
-        bool, typer.Option("--write", help="Regenerate the bundled schema files.")
-    ] = False,
+    write: Annotated[bool, flag("--write", help="Regenerate the bundled schema files.")] = False,
 ) -> None:
     """List the message types and audit records, or print the JSON Schema of one.
 
     Exit status: 0 success, 1 files are out of date (--check), 2 invalid arguments.
     """
     modes = [type_ is not None, asyncapi, check, write]
-    if sum(modes) > 1:
+    if modes.count(True) > 1:
         exit_with_error("use only one of TYPE, --asyncapi, --check and --write")
     if write:
         files.write()
@@ -51,7 +47,8 @@ def schema(
 def _list() -> None:
     width = max(map(len, _SCHEMAS))
     for name in _SCHEMAS:
-        summary = json.loads(files.read(files.file_name(name)))["description"].partition(". ")[0]
+        document = json.loads(files.read(files.file_name(name)))
+        summary, _, _ = document["description"].partition(". ")
         typer.echo(f"{name:<{width}}  {_category(name):<5}  {summary.removesuffix('.')}")
 
 

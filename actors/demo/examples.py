@@ -68,5 +68,8 @@ def _is_folded_after_grace(turn: TurnData) -> bool:
 
 
 def _returns_and_acts(turn: TurnData) -> bool:
+    ending = find_ending(turn["entries"])
+    if ending.by != "player" or ending.action == "fold":  # A fold is the other example.
+        return False
     states = [entry["to"] for entry in turn["entries"] if entry["kind"] == "transition"]
-    return State.DISCONNECTION_GRACE in states and find_ending(turn["entries"]).by == "player"
+    return State.DISCONNECTION_GRACE in states

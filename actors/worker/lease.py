@@ -6,7 +6,7 @@ The loop applies deliveries to the shard in queue order, in batches. That change
 1. **Commit.** Write the changed state, the outputs and the deliveries' keys as one journal record,
    and read it back. That fails if another worker has taken the shard over.
 2. **Publish.** Release the outputs and the replies, which are sent in the background.
-3. **Acknowledge** the deliveries.
+3. **Acknowledge** the deliveries, except the latest. Its redelivery wakes the next owner.
 
 The worker may crash at any point, because the next owner restores the shard from the journal.
 Before step 1, nothing has been seen outside, and it processes the redeliveries afresh. After it, it
@@ -304,7 +304,7 @@ class Lease:
                 deduplicator.register(retained)
 
         if not messages and all(is_probe(each) for each in deliveries):
-            await self._acknowledge(deliveries)  # Probes have no effect that could be lost.
+            await self._acknowledge(deliveries)  # Probes are empty, and only test the queue.
         else:
             ticks = [each for each in deliveries if is_tick(each)]
             size = self._processor.event_count + len(ticks)
@@ -405,7 +405,7 @@ class Lease:
         """Return whether deliveries without outputs may wait for the commit of the next tick."""
         if self._processor.has_replies or any(is_tick(each) for each in self._uncommitted):
             return False
-        has_room = len(self._uncommitted) < self._context.options.max_retained
+        has_room = len(self._uncommitted) < self._context.options.max_deferred
         return has_room and not self._is_batch_full(started)
 
     # -- Poison messages, which crash every worker that applies them

@@ -18,7 +18,7 @@ class Mailbox:
         """Set on every delivery and cleared by the consumer."""
         self.urgent = asyncio.Event()
         """Set by a tick or a full batch, neither of which waits for the commit interval."""
-        self._full_batch = min(options.commit_batch_size, options.prefetch - options.max_retained)
+        self._full_batch = min(options.commit_batch_size, options.prefetch - options.max_deferred)
         self.last_tag = 0
         """The tag of the latest delivery."""
         self._service_user = service_user

@@ -34,7 +34,7 @@ class Options:
     reconnect_timeout_seconds: float = 300.0
 
     @property
-    def max_retained(self) -> int:
+    def max_deferred(self) -> int:
         """The most processed deliveries that stay unacknowledged between batches."""
         if not self.commit_interval_seconds:
             return 1

@@ -8,12 +8,12 @@ receives signals that concern its current turn. An input has one of four results
 - It is *recorded*, because it matters later: a session, a card choice or a pause.
 - It becomes a *signal* for the chart, and may be recorded too.
 
-Admission never changes the seat's state or produces a message. It works on the step's copy of the
+Admission never changes the chart's state or produces a message. It works on the step's copy of the
 seat, which `machine.step` discards if the input is refused or ignored.
 
 `results` lists every result, and `_HANDLERS` below leads to the module for each event type. In
-those modules, a `_classify` function chooses the result and changes nothing. The `admit` function
-that calls it makes the changes to the seat.
+those modules, a `_classify` function judges the input and changes nothing. The `admit` function
+that calls it records the input in the seat, and returns the final result.
 
 The clocks of different sources may disagree, so dates are compared within one source unless a
 function says otherwise. The terms for time are defined in actors/README.md, under "Time".

@@ -37,7 +37,7 @@ class Copy:
     sent_at: float = math.inf
     """When it was first sent, or last moved up in its channel."""
     position: int = 0
-    """Its place among the messages that the worker has sent."""
+    """Its place among all shards' messages, which shows what is ahead of it in a shared channel."""
     failures: int = 0
     was_returned: bool = False
     """Whether the last attempt found no queue. It is then kept until the worker has restored it."""

@@ -282,6 +282,7 @@ class Outbox:
         is_check_due = self._stalls.count_tick(self._clock.now())
         if is_check_due:
             self._check_lanes()
+        # This replaces a lost connection, or one whose stalled channel may never answer again.
         self._publisher.connect(renew=self._stalls.is_isolating or bool(self.stalled))
 
     def _check_lanes(self) -> None:
@@ -300,7 +301,7 @@ class Outbox:
                 self._stalls.isolate()
             if lane.is_stalled and lane.name not in LOSSLESS_LANES:
                 self._drop_oldest(lane)
-            if not lane:
+            if len(lane) == 0:
                 del self._lanes[lane.name]
         self._progress.set()
 

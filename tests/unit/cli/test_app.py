@@ -179,4 +179,6 @@ def command_lines(command: object, *path: str) -> Iterator[tuple[str, ...]]:
 def test_help_names_the_value_of_each_option(path: tuple[str, ...]) -> None:
     output = invoke(*path, "--help", COLUMNS="200").stdout
     assert "--help" in output
-    assert re.findall(r"-\w+ +<(?:str|int|float|list|path)|\[default: \(", output) == []
+    assert (
+        re.findall(r"-(?!help)\w+ +<(?:bool|str|int|float|list|path)|\[default: \(", output) == []
+    )
