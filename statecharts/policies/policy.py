@@ -177,7 +177,7 @@ class Policy(Section):
     """Whether a player who disconnects before the turn and stays disconnected gets the `same` grace
     period as one who disconnects during it, or `no_grace`. A gateway dates a disconnect at the last
     contact, which must be at least one second before the turn. The engine's `connected: false`
-    needs no such margin."""
+    needs no such margin, but a gateway's date takes precedence."""
 
     advice: tuple[Advice, ...] = ()
     """When to advise the engine to sit out or remove a player who times out."""
