@@ -25,7 +25,17 @@ from actors.broker.transport import (
     Topology,
     TransportError,
 )
-from seatwarden_client import _connection, _countdown, _publisher, _turns, client, engine, gateway
+from seatwarden_client import (
+    _choices,
+    _connection,
+    _countdown,
+    _lag,
+    _publisher,
+    _turns,
+    client,
+    engine,
+    gateway,
+)
 from tests.simulation.loop import PROCESS, SimLoop
 from tests.simulation.network import SimConnection, SimTransport
 
@@ -134,7 +144,7 @@ def simulated_clients(loop: SimLoop, transports: Mapping[str, SimTransport]) -> 
         return PikaConnection(connection, f"amq.reply-{next(connections)}")
 
     with pytest.MonkeyPatch.context() as patch:
-        for module in (_countdown, _turns, client, engine, gateway):
+        for module in (_choices, _countdown, _lag, _turns, client, engine, gateway):
             patch.setattr(module, "monotonic", monotonic)
         for module in (_countdown, _turns, _publisher):
             patch.setattr(module, "datetime", VirtualDatetime)

@@ -16,7 +16,9 @@ from seatwarden_client import (
     Outcome,
     TableState,
     UnavailableError,
+    _choices,
     _countdown,
+    _lag,
     _turns,
     events,
     outputs,
@@ -45,9 +47,10 @@ def loop(monkeypatch: pytest.MonkeyPatch) -> Iterator[SimLoop]:
     """Provide a loop whose virtual time is also the client's monotonic and wall clock."""
     ticks = count()
     with closing(SimLoop(random.Random(0), fifo=True, max_steps=100_000)) as loop:
-        for module in (_countdown, _turns):
+        for module in (_choices, _countdown, _lag, _turns):
             # A real clock has always passed a timer's time when it fires.
             monkeypatch.setattr(module, "monotonic", lambda: loop.time() + next(ticks) * 1e-7)
+        for module in (_countdown, _turns):
             monkeypatch.setattr(module, "datetime", Mock(now=lambda _: START + timedelta(0, now())))
         yield loop
         assert loop.problems == []

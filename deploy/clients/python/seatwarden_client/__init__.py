@@ -1,6 +1,6 @@
 """Publish events to seatwarden and consume its decisions."""
 
-from seatwarden_client._turns import Outcome
+from seatwarden_client._outcome import Outcome
 from seatwarden_client.client import Options
 from seatwarden_client.engine import Engine, Turn
 from seatwarden_client.errors import (

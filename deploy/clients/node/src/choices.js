@@ -1,0 +1,55 @@
+// The cards that players have chosen through this engine, to be discarded if their time runs out.
+//
+// The service knows them too. The engine needs its own copy for a fallback, and for a decision that
+// was made while a choice was still on its way.
+import { now } from './countdown.js';
+
+/** The latest choice at each seat of one table. A player may choose before their turn. */
+export class CardChoices {
+  #bySeat = new Map();
+
+  get size() {
+    return this.#bySeat.size;
+  }
+
+  /** Remember a choice and when the broker confirms it, unless it does not fit the seat's open discard. */
+  record(fields, confirmed, openTurn) {
+    if (openTurn?.kind === 'discard') {
+      const isForTurn = !fields.turn_id || fields.turn_id === openTurn.turn_id;
+      if (!isForTurn || !fits(fields, openTurn)) return;
+    }
+    const choice = { ...fields, confirmedAt: Infinity };
+    this.#bySeat.set(fields.seat, choice);
+    const confirm = () => {
+      choice.confirmedAt = now();
+    };
+    confirmed.then(confirm, () => {}); // A dropped event has been logged.
+  }
+
+  forgetHand(handId) {
+    for (const [seat, choice] of this.#bySeat) {
+      if (choice.hand_id === handId) this.#bySeat.delete(seat);
+    }
+  }
+
+  /** Return the latest choice for a turn, unless it was for another hand or other cards. */
+  find(turn) {
+    const choice = this.#bySeat.get(turn.seat);
+    if (choice && fits(choice, turn)) return choice;
+    return undefined;
+  }
+
+  /** Return the chosen card, or else the rightmost one. */
+  cardToDiscard(turn) {
+    const choice = this.find(turn);
+    const card = choice ? choice.card : turn.chosen;
+    if (turn.cards.includes(card)) return card;
+    return turn.cards.at(-1);
+  }
+}
+
+/** Return whether a choice is for a discard's hand, and names one of its cards or none. */
+function fits(choice, turn) {
+  if (turn.kind !== 'discard' || choice.hand_id !== turn.hand_id) return false;
+  return !choice.card || turn.cards.includes(choice.card);
+}

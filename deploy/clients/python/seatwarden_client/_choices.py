@@ -1,0 +1,83 @@
+"""The cards that players have chosen through this engine, to be discarded if their time runs out.
+
+The service knows them too. The engine needs its own copy for a fallback, and for a decision that
+was made while a choice was still on its way.
+"""
+
+import asyncio
+import math
+from dataclasses import dataclass
+from time import monotonic
+
+from seatwarden_client import events
+
+
+@dataclass
+class _Choice:
+    """A `card.chosen`, and when the broker confirmed it."""
+
+    event: events.CardChosen
+    confirmed_at: float = math.inf
+
+    def confirm(self, confirmation: asyncio.Future[str]) -> None:
+        if not confirmation.cancelled() and not confirmation.exception():
+            self.confirmed_at = monotonic()
+
+
+class CardChoices:
+    """The latest choice at each seat of one table. A player may choose before their turn."""
+
+    def __init__(self) -> None:
+        self._by_seat: dict[int, _Choice] = {}
+
+    def __len__(self) -> int:
+        return len(self._by_seat)
+
+    def record(
+        self,
+        event: events.CardChosen,
+        confirmation: asyncio.Future[str],
+        open_turn: events.TurnStarted | None,
+    ) -> None:
+        """Remember a choice, unless it does not fit the seat's open discard."""
+        if isinstance(open_turn, events.DiscardTurn):
+            is_for_turn = event.turn_id in (None, open_turn.turn_id)
+            if not (is_for_turn and _fits(event, open_turn)):
+                return
+        choice = _Choice(event)
+        self._by_seat[event.seat] = choice
+        confirmation.add_done_callback(choice.confirm)
+
+    def forget_hand(self, hand_id: str) -> None:
+        """Forget the choices of a hand that has ended."""
+        for seat, choice in list(self._by_seat.items()):
+            if choice.event.hand_id == hand_id:
+                del self._by_seat[seat]
+
+    def card_to_discard(self, turn: events.DiscardTurn) -> str:
+        """Return the chosen card, or else the rightmost one."""
+        card = turn.chosen
+        if choice := self._find(turn):
+            card = choice.event.card
+        if card and card in turn.cards:
+            return card
+        return turn.cards[-1]
+
+    def confirmed_at(self, turn: events.DiscardTurn) -> float | None:
+        """Return when a turn's choice was confirmed: infinity if not yet, or None without one."""
+        if choice := self._find(turn):
+            return choice.confirmed_at
+        return None
+
+    def _find(self, turn: events.DiscardTurn) -> _Choice | None:
+        choice = self._by_seat.get(turn.seat)
+        if choice and _fits(choice.event, turn):
+            return choice
+        return None
+
+
+def _fits(choice: events.CardChosen, turn: events.DiscardTurn) -> bool:
+    """Return whether a choice is for the turn's hand, and names one of its cards or none."""
+    if choice.hand_id != turn.hand_id:
+        return False
+    return not choice.card or choice.card in turn.cards

@@ -1,0 +1,53 @@
+"""How long the client allows for a decision, and what it does if none comes."""
+
+from seatwarden_client import events, outputs
+from seatwarden_client._choices import CardChoices
+from seatwarden_client._outcome import Outcome, Reason
+
+
+class Allowances:
+    """The most that each policy can add after a turn and its time bank."""
+
+    def __init__(self, default_seconds: float) -> None:
+        self._default_seconds = default_seconds
+        self._reply: outputs.TableState | None = None
+
+    @property
+    def are_known(self) -> bool:
+        """Whether the service has listed its policies."""
+        return self._reply is not None
+
+    def learn(self, reply: outputs.TableState) -> None:
+        """Use the policies that the reply to a query lists."""
+        self._reply = reply
+
+    def seconds(self, turn: events.TurnStarted, *, is_refused: bool = False) -> float:
+        """Return a turn's allowance."""
+        if self._reply is None:
+            return self._default_seconds
+
+        by_policy = {allowance.policy: allowance for allowance in self._reply.allowances}
+        policy = turn.policy or self._reply.default_policy
+        # Until the turn is refused, its worker may have a policy that the probed one lacks.
+        if is_refused and policy not in by_policy:
+            policy = self._reply.default_policy
+
+        if allowance := by_policy.get(policy):
+            return allowance.seconds + allowance.turn_time_factor * turn.turn_seconds
+        return self._default_seconds
+
+
+def fallback_outcome(turn: events.TurnStarted, choices: CardChoices, reason: Reason) -> Outcome:
+    """Return the outcome of a turn that the service has not decided."""
+    card = None
+    match turn:
+        case events.BettingTurn():
+            action = "fold" if float(turn.to_call) else "check"
+        case events.DiscardTurn():
+            action = "discard"
+            card = choices.card_to_discard(turn)
+        case events.BringInTurn():
+            action = "post"
+        case _:
+            action = "stand_pat"
+    return Outcome("fallback", action, card, reason=reason)

@@ -1,0 +1,76 @@
+"""The backend's own stalls, during which it neither prompts players nor reads actions.
+
+After a stall, the backend *catches up*: it must run for as long as it has stalled. A stall from
+19 s to 25 s has been caught up at 31 s.
+"""
+
+import asyncio
+import math
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from time import monotonic
+
+SAMPLE_SECONDS = 0.1
+MIN_LAG_SECONDS = 0.05
+"""A healthy event loop's timers can be this late."""
+STALL_SECONDS = 0.5
+"""A longer lag is a stall."""
+MAX_CATCH_UP_SECONDS = 15
+
+
+class LoopLag:
+    """Measures how long the backend has failed to run, while `is_needed` returns true.
+
+    Under gevent, a blocking call stalls the backend but not this event loop, which has its own
+    thread. Each sample therefore also waits for the backend.
+    """
+
+    def __init__(
+        self, is_needed: Callable[[], bool], wait_until_running: Callable[[], Awaitable[None]]
+    ) -> None:
+        self._is_needed = is_needed
+        self._wait_until_running = wait_until_running
+        self._due = math.inf
+        """When the next sample should be taken, or infinity while nothing is measured."""
+        self._caught_up_at = -math.inf
+        self._sampler: asyncio.Task[None] | None = None
+
+    def start(self) -> None:
+        """Start measuring, unless that is under way."""
+        if self._due == math.inf:
+            self._due = monotonic() + SAMPLE_SECONDS
+            self._sampler = asyncio.create_task(self._sample())
+
+    def stop(self) -> None:
+        """Stop measuring for good."""
+        if self._sampler:
+            self._sampler.cancel()
+
+    def is_lagging(self) -> bool:
+        """Return whether the backend is late now, or is catching up after a stall."""
+        return monotonic() - self._due > MIN_LAG_SECONDS or self.catch_up_seconds() > 0
+
+    def catch_up_seconds(self) -> float:
+        """Return how much longer the backend must run to have run for as long as it has stalled."""
+        # After a stall, a turn's timer may run before the sample's, and must already see the lag.
+        lag = monotonic() - self._due
+        if lag > STALL_SECONDS:
+            earlier = max(0, self._caught_up_at - self._due)
+            return min(earlier + lag, MAX_CATCH_UP_SECONDS)
+        return max(0, self._caught_up_at - monotonic())
+
+    async def wait_until_running(self, timeout_seconds: float) -> None:
+        """Wait for the end of the backend's stall, up to a limit."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout_seconds):
+                await self._wait_until_running()
+
+    async def _sample(self) -> None:
+        while self._due < math.inf:
+            await asyncio.sleep(self._due - monotonic())
+            await self._wait_until_running()
+            self._caught_up_at = monotonic() + self.catch_up_seconds()
+            if self._is_needed():
+                self._due = monotonic() + SAMPLE_SECONDS
+            else:
+                self._due = math.inf
