@@ -27,7 +27,9 @@ export class Client {
   #backlogs = new Map(); // Unhandled outputs by table.
   #seenIds = new Set();
   #queries = new Map();
-  #settled = deferred(); // Start-up has succeeded, or has met a failure that may last.
+  // Start-up has succeeded, or has met any failure but a denial. Waiting for each silent node in turn
+  // would keep a gateway's players out.
+  #startupEnded = deferred();
   #opened = deferred(); // The next connection has opened.
   #hasStarted = false;
   #urls;
@@ -47,30 +49,36 @@ export class Client {
     setMaxListeners(0, this.#stop.signal);
     this.#stop.signal.addEventListener('abort', () => {
       this._isClosing = true;
-      for (const { reject } of [this.#settled, this.#opened]) reject(this.#stop.signal.reason);
+      this.#startupEnded.reject(this.#stop.signal.reason);
+      this.#opened.reject(this.#stop.signal.reason);
     });
   }
 
   start() {
-    return (this.#starting ??= this.#start());
+    this.#starting ??= this.#start();
+    return this.#starting;
   }
 
   close() {
-    return (this.#closing ??= this.#close());
+    this.#closing ??= this.#close();
+    return this.#closing;
   }
 
   publish(type, fields, options) {
     this._checkStarted();
     const events = EVENTS[this._options.role];
     if (!Object.hasOwn(events, type)) refuse('publish', `the type must be one of ${Object.keys(events).join(', ')}`);
-    const [checked, { time }] = [check(type, fields, events[type]), checkCall('publish', {}, options)];
-    return this._queue(type, checked, { time, force: type === 'table.resumed' }).confirmed;
+    const checked = check(type, fields, events[type]);
+    const { time } = checkCall('publish', {}, options);
+    const event = this._queue(type, checked, { time, force: type === 'table.resumed' });
+    return event.confirmed;
   }
 
   async query(table_id, options) {
     this._checkStarted();
     const { timeoutMs } = checkCall('query', { table_id }, options);
-    return (await this._query(table_id, timeoutMs)).data;
+    const reply = await this._query(table_id, timeoutMs);
+    return reply.data;
   }
 
   /** Throw unless the client has started. Handlers may still publish while it is closing. */
@@ -94,29 +102,41 @@ export class Client {
     const event = { ...encode(this._options, type, fields, attributes), confirmed, resolve, reject };
     event.settled = confirmed.catch(() => {});
     if (this.#pending >= this._options.maxPending && !force) {
-      const problem = `Dropped ${type} because ${this.#pending} events are unconfirmed`;
-      const fix = 'check the broker or raise maxPending';
-      const error = new ClientError('buffer-full', `${problem}: ${fix}`, this.#lastError);
-      if (this.#dropped++ % DROPS_PER_LOG_LINE === 0) {
-        this._log('error', `${error.message}; ${this.#dropped} dropped so far`);
-      }
-      reject(error);
-      return { ...event, isDropped: true };
+      this.#drop(type, event);
+      return event;
     }
+
     this.#pending++;
-    if (this.#outgoing.has(event.group)) this.#outgoing.get(event.group).push(event);
-    else this.#sendGroup(event.group, [event]);
+    if (this.#outgoing.has(event.group)) {
+      this.#outgoing.get(event.group).push(event);
+    } else {
+      this.#sendGroup(event.group, [event]);
+    }
     return event;
+  }
+
+  #drop(type, event) {
+    const problem = `Dropped ${type} because ${this.#pending} events are unconfirmed`;
+    const fix = 'check the broker or raise maxPending';
+    const error = new ClientError('buffer-full', `${problem}: ${fix}`, this.#lastError);
+    this.#dropped++;
+    if (this.#dropped % DROPS_PER_LOG_LINE === 1) {
+      this._log('error', `${error.message}; ${this.#dropped} dropped so far`);
+    }
+    event.isDropped = true;
+    event.reject(error);
   }
 
   /** Wait for the events that are buffered now, but not for later ones. */
   async _flush() {
-    await Promise.all([...this.#outgoing.values()].map((events) => events.at(-1)?.settled));
+    const lastEvents = Array.from(this.#outgoing.values(), (events) => events.at(-1));
+    await Promise.all(lastEvents.map((event) => event?.settled));
   }
 
   /** Publish without buffering or retries, and return whether the broker confirmed the event. */
   async _publishOnce(type, fields, { correlationId, routingKey } = {}) {
-    const event = { ...encode(this._options, type, fields), ...(routingKey && { routingKey }) };
+    const event = encode(this._options, type, fields);
+    if (routingKey) event.routingKey = routingKey;
     if (!this.#connection.isOpen) return false;
     try {
       await this.#connection.send(event, correlationId);
@@ -138,7 +158,8 @@ export class Client {
     const reply = new Promise((resolve) => this.#queries.set(id, resolve));
     try {
       const problem = `No state received for table ${table_id}: check that a worker is running`;
-      const event = await this.#limit(Promise.race([reply, this.#ask(table_id, id)]), problem, timeoutMs);
+      const asking = this.#ask(table_id, id);
+      const event = await this.#limit(Promise.race([reply, asking]), problem, timeoutMs);
       if (event.type === 'event.refused') refuse('query', event.data.detail);
       return event;
     } finally {
@@ -169,21 +190,26 @@ export class Client {
   async #start() {
     this.#stayConnected();
     this._run().catch(this.#ignoreStop);
-    await this.#settled.promise;
+    await this.#startupEnded.promise;
     this.#hasStarted = true;
     return this;
   }
 
+  /** Wait for the running handlers, and then for every event, including those that they publish. */
+  async #drain() {
+    while (this.#backlogs.size && !this.#stop.signal.aborted) {
+      const [backlog] = this.#backlogs.values();
+      await backlog.handled;
+    }
+    while (this.#outgoing.size) await this._flush();
+  }
+
   async #close() {
-    const drain = async () => {
-      while (this.#backlogs.size && !this.#stop.signal.aborted) await [...this.#backlogs.values()][0].handled;
-      while (this.#outgoing.size) await this._flush();
-    };
     this._isClosing = true;
     try {
       if (!this.#hasStarted) return;
       this._onClose();
-      await this.#limit(drain(), 'Closed with unconfirmed events or running handlers');
+      await this.#limit(this.#drain(), 'Closed with unconfirmed events or running handlers');
     } finally {
       this.#stop.abort(new ClientError('closed', 'The client is closed: create a new one'));
       await Promise.all([this.#connection?.close(), this.#outputs?.close()]);
@@ -196,30 +222,44 @@ export class Client {
    */
   async #stayConnected() {
     const denials = [];
-    for (let attempt = 0, failures = 0; !this.#stop.signal.aborted; attempt++) {
+    let failures = 0;
+    for (let attempt = 0; !this.#stop.signal.aborted; attempt++) {
       const url = this.#urls[attempt % this.#urls.length];
-      const connection = (this.#connection = new Connection(url, this._options));
+      const connection = new Connection(url, this._options);
+      this.#connection = connection;
       await connection.open(
         (reply) => this.#receive(reply),
         () => new Promise((allowPublishing) => this.#consume(url, connection, allowPublishing)),
       );
-      if (connection.isOpen && !this.#stop.signal.aborted) {
-        this.#opened.resolve();
-        [this.#opened, this.#lastError] = [deferred(), undefined];
-        if (!this.#hasStarted) this._probe().then(() => connection.isOpen && this.#settled.resolve());
-      }
+      if (connection.isOpen && !this.#stop.signal.aborted) this.#onOpen(connection);
+
       const error = await connection.ended;
       if (this.#stop.signal.aborted) return;
       // The consumer moves too. An isolated node would keep it connected and deliver nothing, which
       // only a missing confirm reveals.
       this.#outputs?.destroy();
-      if (this.#settleUnlessDenied(error) && denials.push(denial(error)) === this.#urls.length) {
-        this.#stop.abort(denials[0]);
+      const denied = denial(error);
+      if (!denied) {
+        this.#startupEnded.resolve();
+      } else if (!this.#hasStarted) {
+        denials.push(denied);
+        if (denials.length === this.#urls.length) this.#stop.abort(denials[0]);
       }
+
       if (connection.hasWorked) failures = 0;
       this.#warn(`The connection to ${url.host} failed, reconnecting`, error);
-      await this.#backOff(failures++);
+      await this.#backOff(failures);
+      failures++;
     }
+  }
+
+  async #onOpen(connection) {
+    this.#opened.resolve();
+    this.#opened = deferred();
+    this.#lastError = undefined;
+    if (this.#hasStarted) return;
+    await this._probe();
+    if (connection.isOpen) this.#startupEnded.resolve();
   }
 
   /**
@@ -231,32 +271,32 @@ export class Client {
     if (this.#wasBound) allowPublishing();
     publishing.ended.then(allowPublishing);
     const isNeeded = () => !publishing.hasEnded && !this.#stop.signal.aborted;
-    for (let failures = 0, lastCause; isNeeded(); failures++) {
-      const outputs = (this.#outputs = new Connection(url, this._options));
+
+    let lastCause;
+    for (let failures = 0; isNeeded(); failures++) {
+      const outputs = new Connection(url, this._options);
+      this.#outputs = outputs;
       await outputs.openForOutputs((message) => this.#receive(message));
-      this.#wasBound ||= outputs.hasBound;
+      if (outputs.hasBound) this.#wasBound = true;
       if (outputs.isOpen) {
-        [failures, lastCause] = [0, undefined];
+        failures = 0;
+        lastCause = undefined;
         allowPublishing();
       }
+
       const error = await outputs.ended;
       if (!isNeeded()) return;
-      if (this.#settleUnlessDenied(error)) publishing.destroy(error);
-      else if (describe(error) !== lastCause) this._log('warn', `No outputs, reconnecting: ${describe(error)}`);
-      lastCause = describe(error);
+      const cause = describe(error);
+      if (denial(error) && !this.#hasStarted) {
+        publishing.destroy(error);
+      } else {
+        this.#startupEnded.resolve();
+        if (cause !== lastCause) this._log('warn', `No outputs, reconnecting: ${cause}`);
+      }
+      lastCause = cause;
       allowPublishing();
       await this.#backOff(failures);
     }
-  }
-
-  /**
-   * Return whether a failure is a node's denial during start-up. Any other failure ends start-up,
-   * because waiting for each silent node in turn would keep a gateway's players out.
-   */
-  #settleUnlessDenied(error) {
-    if (denial(error)) return !this.#hasStarted;
-    this.#settled.resolve();
-    return false;
   }
 
   /** Keep one message in flight, so that retries cannot reorder. Waiting events form a batch. */
@@ -267,7 +307,8 @@ export class Client {
         const count = await this.#retry('Publishing', async (failures) => {
           const connection = await this._connected();
           // A single event's confirm proves that the group is bound to all of its shards.
-          const message = isFirst || failures ? events[0] : encodeBatch(events);
+          const goesAlone = isFirst || failures > 0;
+          const message = goesAlone ? events[0] : encodeBatch(events);
           await connection.send(message);
           return message.count;
         });
@@ -282,12 +323,16 @@ export class Client {
 
   /** Send a query after the table's earlier events, and repeat it, because a reply can be lost. */
   async #ask(table_id, correlationId) {
-    await this.#outgoing.get(groupKey(table_id))?.at(-1)?.settled;
-    for (let delay = QUERY_RETRY_MS; ; delay = Math.min(2 * delay, MAX_QUERY_RETRY_MS)) {
+    const lastEvent = this.#outgoing.get(groupKey(table_id))?.at(-1);
+    await lastEvent?.settled;
+
+    let delay = QUERY_RETRY_MS;
+    while (true) {
       await this._connected();
       if (!this.#queries.has(correlationId)) return;
       await this._publishOnce('table.query', { table_id }, { correlationId });
       await this._sleep(delay);
+      delay = Math.min(2 * delay, MAX_QUERY_RETRY_MS);
     }
   }
 
@@ -305,18 +350,28 @@ export class Client {
       this._log('error', `Discarding a malformed message: ${error.message}`);
     }
     for (const event of events) {
-      if (!correlationId && (this._isClosing || this.#seenIds.has(event.id))) continue;
-      this._observe(event);
-      if (correlationId) this.#queries.get(correlationId)?.(event);
-      else this.#enqueue(event);
+      if (correlationId) {
+        this._observe(event);
+        const resolveQuery = this.#queries.get(correlationId);
+        resolveQuery?.(event);
+      } else if (!this._isClosing && !this.#seenIds.has(event.id)) {
+        this._observe(event);
+        this.#remember(event.id);
+        this.#enqueue(event);
+      }
     }
   }
 
-  /** Remember an output, and pass it to the backend's handler after its table's earlier ones. */
-  #enqueue(event) {
-    if (this.#seenIds.add(event.id).size >= 2 * REMEMBERED_IDS) {
-      this.#seenIds = new Set([...this.#seenIds].slice(-REMEMBERED_IDS));
+  #remember(id) {
+    this.#seenIds.add(id);
+    if (this.#seenIds.size >= 2 * REMEMBERED_IDS) {
+      const newest = Array.from(this.#seenIds).slice(-REMEMBERED_IDS);
+      this.#seenIds = new Set(newest);
     }
+  }
+
+  /** Pass an output to the backend's handler, after its table's earlier ones. */
+  #enqueue(event) {
     if (!this._options.onEvent) return;
     const { table_id } = event.data;
     const backlog = this.#backlogs.get(table_id);
@@ -324,7 +379,11 @@ export class Client {
       const events = [event];
       const handled = this.#handleTable(table_id, events);
       this.#backlogs.set(table_id, { events, handled });
-    } else if (backlog.events.push(event) > MAX_BACKLOG) {
+      return;
+    }
+
+    backlog.events.push(event);
+    if (backlog.events.length > MAX_BACKLOG) {
       const dropped = JSON.stringify(backlog.events.shift());
       this._log('error', `onEvent is stuck at table ${table_id}: dropping ${dropped}`);
     }
@@ -353,7 +412,9 @@ export class Client {
   }
 
   #backOff(failures) {
-    return this._sleep(Math.min(100 * 2 ** failures, 2000) * (0.5 + Math.random() / 2));
+    const longestMs = Math.min(100 * 2 ** failures, 2000);
+    const jitter = 0.5 + Math.random() / 2;
+    return this._sleep(longestMs * jitter);
   }
 
   #ignoreStop = (error) => {

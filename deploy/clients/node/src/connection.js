@@ -7,6 +7,8 @@ import { refuse } from './validation.js';
 
 export const OUTPUTS = 'seatwarden.decisions';
 const REPLIES = 'amq.rabbitmq.reply-to';
+const CONTENT_TYPE = 'application/cloudevents+json';
+const BATCH_CONTENT_TYPE = 'application/cloudevents-batch+json';
 const QUEUE_ARGUMENTS = { 'x-queue-type': 'quorum', 'x-expires': 300_000 };
 const REFUSED_HOST = "Check that the URL's virtual host exists, is running, admits this user and is not full";
 const START_A_WORKER = 'start a worker on this virtual host with `seatwarden run`';
@@ -18,11 +20,15 @@ const DENIALS = [
   [/user_id property/, 'permission', 'Set userId to the authenticated user'],
 ];
 
+function isValidUrl(text) {
+  if (!/^amqps?:\/\/[^/?#]/.test(text) || !URL.canParse(text)) return false;
+  return new URL(text).port !== '0';
+}
+
 /** Return the broker's URLs, with a default heartbeat. The error omits them, to hide the password. */
 export function parseUrls(role, url) {
   const texts = [url].flat();
-  const isValid = (text) => /^amqps?:\/\/[^/?#]/.test(text) && URL.canParse(text) && new URL(text).port !== '0';
-  if (!texts.length || !texts.every(isValid)) {
+  if (!texts.length || !texts.every(isValidUrl)) {
     refuse(role, 'the first argument must be amqp[s]://user:password@host/vhost, or an array of such URLs');
   }
   return texts.map((text) => {
@@ -37,8 +43,10 @@ export function parseUrls(role, url) {
 
 /** Return a ClientError if an AMQP error means that the broker denied access, or else undefined. */
 export function denial(error) {
-  const [, code, fix] = DENIALS.find(([pattern]) => pattern.test(error.message)) ?? [];
-  return code && new ClientError(code, fix, error);
+  for (const [pattern, code, fix] of DENIALS) {
+    if (pattern.test(error.message)) return new ClientError(code, fix, error);
+  }
+  return undefined;
 }
 
 /** Return the error that ended a connection, with the fix if it is a common mistake. */
@@ -95,16 +103,21 @@ export class Connection {
       persistent: true,
       mandatory: true,
       messageId: id,
-      contentType: `application/cloudevents${count > 1 ? '-batch' : ''}+json`,
+      contentType: count > 1 ? BATCH_CONTENT_TYPE : CONTENT_TYPE,
       userId: this.#options.userId,
-      ...(correlationId && { correlationId, replyTo: REPLIES }),
     };
+    if (correlationId) {
+      properties.correlationId = correlationId;
+      properties.replyTo = REPLIES;
+    }
+
     const confirmed = new Promise((resolve) => {
       this.#publisher.publish(`seatwarden.events.${this.#options.role}`, routingKey, body, properties, resolve);
     });
     const error = await this.#guard(confirmed, 'publisher confirm');
     // The broker also confirms an unroutable message, after returning it.
-    if (this.#returned.delete(id)) throw new Error(`Unroutable: ${START_A_WORKER}`);
+    const wasReturned = this.#returned.delete(id);
+    if (wasReturned) throw new Error(`Unroutable: ${START_A_WORKER}`);
     if (error) throw error;
     this.hasWorked = true;
   }
@@ -112,7 +125,8 @@ export class Connection {
   async close() {
     if (this.isOpen) {
       this.isOpen = false;
-      await this.#guard(Promise.race([this.#model.close(), this.ended]), 'shutdown').catch(this.destroy);
+      const closed = Promise.race([this.#model.close(), this.ended]);
+      await this.#guard(closed, 'shutdown').catch(this.destroy);
     }
     this.destroy();
   }
@@ -151,14 +165,18 @@ export class Connection {
       checkServerIdentity,
       signal: this.#abort.signal,
     });
-    this.#model.on('error', this.destroy).on('close', this.destroy);
+    this.#model.on('error', this.destroy);
+    this.#model.on('close', this.destroy);
   }
 
   async #createPublisher(onReply) {
     this.#publisher = await this.#model.createConfirmChannel();
     this.#publisher.on('error', this.destroy);
     this.#publisher.on('return', (message) => this.#returned.add(message.properties.messageId));
-    await this.#publisher.consume(REPLIES, (reply) => reply && onReply(reply), { noAck: true });
+    const receive = (reply) => {
+      if (reply) onReply(reply);
+    };
+    await this.#publisher.consume(REPLIES, receive, { noAck: true });
   }
 
   /** Declare the queue every time, because it expires during a long disconnection. */
@@ -168,17 +186,22 @@ export class Connection {
     const channel = await this.#model.createChannel();
     channel.on('error', this.destroy);
     await channel.assertQueue(queue, { arguments: QUEUE_ARGUMENTS });
-    await channel.bindQueue(queue, OUTPUTS, `${role === 'engine' ? '*.*.*.*' : 'gateway'}.${tokenOf(source)}`);
+    const prefix = role === 'engine' ? '*.*.*.*' : 'gateway';
+    await channel.bindQueue(queue, OUTPUTS, `${prefix}.${tokenOf(source)}`);
     this.hasBound = true;
+
     await channel.prefetch(PREFETCH);
     const receive = (message) => {
-      if (!message) return this.destroy(new Error(`The broker cancelled the consumer of ${queue}`));
+      if (!message) {
+        this.destroy(new Error(`The broker cancelled the consumer of ${queue}`));
+        return;
+      }
       onMessage(message);
       try {
         // No other process will read this queue, so there is no reason to wait for the handler.
-        return channel.ack(message);
+        channel.ack(message);
       } catch (error) {
-        return this.destroy(error); // The redelivery will be recognized as a duplicate.
+        this.destroy(error); // The redelivery will be recognized as a duplicate.
       }
     };
     // A lost node keeps its consumers until it times out, so the newest one must outrank them.

@@ -3,7 +3,11 @@ export class ClientError extends Error {
   name = 'ClientError';
 
   constructor(code, message, cause) {
-    super(cause ? `${message} (${describe(cause)})` : message, cause && { cause });
+    if (cause) {
+      super(`${message} (${describe(cause)})`, { cause });
+    } else {
+      super(message);
+    }
     this.code = code;
   }
 }
@@ -14,7 +18,10 @@ export const describe = (error) => error?.message || error?.code || String(error
 /** Return a promise with its `resolve` and `reject`. Awaiting it is optional. */
 export function deferred() {
   const result = {};
-  result.promise = new Promise((resolve, reject) => Object.assign(result, { resolve, reject }));
+  result.promise = new Promise((resolve, reject) => {
+    result.resolve = resolve;
+    result.reject = reject;
+  });
   result.promise.catch(() => {});
   return result;
 }

@@ -37,25 +37,33 @@ export class Gateway extends Client {
   /** Send heartbeats. They share the event loop with the pings, so a stall stops both. */
   async _run() {
     const ttlMs = TTL_INTERVALS * this.#intervalMs;
-    let connection, confirmedAt, routingKey;
+    let previousConnection;
+    let confirmedAt;
+    let routingKey;
     const hasGap = () => performance.now() - confirmedAt > ttlMs;
+
     while (true) {
-      await this._flush(); // A heartbeat keeps sessions open, so it must not overtake a disconnect.
-      const current = await this._connected();
+      // A heartbeat keeps sessions open. If it overtook a disconnect, that player would be folded as connected.
+      await this._flush();
+      const connection = await this._connected();
       if (this._isClosing) return;
-      if (current !== connection || hasGap()) {
+
+      if (connection !== previousConnection || hasGap()) {
         await this.#restate();
         if (this._isClosing) return;
-        // The first heartbeat waits in every shard's queue, even if no worker is running.
-        [connection, confirmedAt, routingKey] = [current, performance.now(), 'all'];
+        previousConnection = connection;
+        confirmedAt = performance.now();
+        // With this key, the heartbeat waits in every shard's queue. A worker that starts later might
+        // otherwise read the sessions but no heartbeat, and would never notice that this gateway has crashed.
+        routingKey = 'all';
       }
+
       const sentAt = performance.now();
       const isConfirmed = await this._publishOnce('gateway.heartbeat', { ttl_seconds: ttlMs / 1000 }, { routingKey });
       if (isConfirmed && !hasGap()) {
-        [confirmedAt, routingKey] = [performance.now(), 'heartbeat'];
-        for (const session of this.#sessions) {
-          if (session._closedAt + SYNC_MS < confirmedAt) this.#sessions.delete(session);
-        }
+        confirmedAt = performance.now();
+        routingKey = 'heartbeat';
+        this.#forgetSessionsClosedBefore(confirmedAt - SYNC_MS);
       }
       await this._sleep(sentAt + this.#intervalMs - performance.now());
     }
@@ -72,6 +80,12 @@ export class Gateway extends Client {
     this.#reset();
     for (const session of this.#sessions) session._restate();
     await this._flush();
+  }
+
+  #forgetSessionsClosedBefore(time) {
+    for (const session of this.#sessions) {
+      if (session._closedAt < time) this.#sessions.delete(session);
+    }
   }
 
   #reset() {

@@ -12,8 +12,10 @@ const ESCAPES = { '%': '%25', '.': '%2E', '*': '%2A', '#': '%23' };
 
 let lastMicroseconds = 0;
 
+const defaultName = () => hostname().replace(/[^\w.-]/g, '-').slice(0, 64);
+
 /** Return a source that no other process has. */
-export function newSource(role, name = hostname().replace(/[^\w.-]/g, '-').slice(0, 64)) {
+export function newSource(role, name = defaultName()) {
   return `/${role}s/${name}@${randomBytes(6).toString('hex')}`;
 }
 
@@ -29,14 +31,16 @@ export function groupKey(tableId) {
 export function tokenOf(text) {
   const escaped = text.replace(/[%.*#]/g, (character) => ESCAPES[character]);
   if (Buffer.byteLength(escaped) <= MAX_TOKEN_BYTES) return escaped;
-  return `%%${createHash('sha256').update(text).digest('hex').slice(0, 32)}`;
+  const digest = createHash('sha256').update(text).digest('hex');
+  return `%%${digest.slice(0, 32)}`;
 }
 
 /** Return a strictly increasing timestamp, because the service orders events by their time. */
 function timestamp() {
   lastMicroseconds = Math.max(Date.now() * 1000, lastMicroseconds + 1);
   const fraction = String(lastMicroseconds % 1000).padStart(3, '0');
-  return new Date(Math.floor(lastMicroseconds / 1000)).toISOString().replace('Z', `${fraction}Z`);
+  const date = new Date(Math.floor(lastMicroseconds / 1000));
+  return date.toISOString().replace('Z', `${fraction}Z`);
 }
 
 /** Encode an event once, so that every retry has the same id, time and content. */
@@ -74,8 +78,10 @@ export function encodeBatch(events) {
 
 /** Decode an output or a batch into an array, shortening each type to a name such as `decision.made`. */
 export function decode(body) {
-  return [JSON.parse(body)].flat().map(({ id, type, time, data }) => {
+  const events = [JSON.parse(body)].flat();
+  return events.map(({ id, type, time, data }) => {
     if (!id || !type || !data) throw new Error('id, type or data is missing');
-    return { id, type: type.replace(/^seatwarden\.|\.v1$/g, ''), time, data };
+    const name = type.replace(/^seatwarden\.|\.v1$/g, '');
+    return { id, type: name, time, data };
   });
 }

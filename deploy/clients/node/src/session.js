@@ -4,37 +4,66 @@ import { checkCall, refuse } from './validation.js';
 
 // In ping intervals. The second wait lets a process that stalled during the first read its pongs.
 const PONG_TIMEOUTS = [1.4, 0.1];
-const [WS_OPEN, ENGINE_IO_PROTOCOL] = [1, 4];
+const WS_OPEN = 1;
+const ENGINE_IO_PROTOCOL = 4;
 const SERVER_RESTART = 'server-restart';
 const IGNORED_RESTART =
   "ignoring the reason server-restart, which is the text of the player's close frame. Players echo your own " +
   'text, so in a shutdown call session.close before you close the socket';
 
 /** Return how to `ping` a connection, the events to listen to, and whether it `isClosed` already. */
-function adapt(target, { pong, close, closeSoon }) {
+function adapt(target, handlers) {
   if (typeof target === 'function') return { ping: target, listeners: [] };
-  if (typeof target?.ping === 'function' && target.on && typeof target.readyState === 'number') {
-    return {
-      ping: () => target.readyState === WS_OPEN && target.ping(),
-      // ws does not record who began to close, and a player can send 1001 or 1012 too.
-      listeners: [[target, 'pong', pong], [target, 'close', (code, text) => closeSoon(String(text))]],
-      isClosed: target.readyState > WS_OPEN,
-    };
-  }
-  // Every socket.io client answers the pings of its Engine.IO connection, over any transport. The
-  // server's own come every 25 seconds, and it has no public method to send more.
-  const { conn } = target ?? {};
-  if (conn?.protocol === ENGINE_IO_PROTOCOL && typeof conn.sendPacket === 'function') {
-    const ifConnected = (action) => () => target.connected && action();
-    // Only `io.close()` gives this cause. A player can provoke `forced close` with an invalid packet.
-    const end = (cause) => (cause === 'server shutting down' ? close(SERVER_RESTART) : closeSoon());
-    return {
-      ping: ifConnected(() => conn.sendPacket('ping')),
-      listeners: [[conn, 'heartbeat', ifConnected(pong)], [target, 'disconnect', end], [conn, 'close', end]],
-      isClosed: conn.readyState !== 'open',
-    };
-  }
+
+  const isWs = typeof target?.ping === 'function' && target.on && typeof target.readyState === 'number';
+  if (isWs) return adaptWs(target, handlers);
+
+  const isSocketIo = target?.conn?.protocol === ENGINE_IO_PROTOCOL && typeof target.conn.sendPacket === 'function';
+  if (isSocketIo) return adaptSocketIo(target, handlers);
+
   return refuse('watch', 'pass a ws socket, the socket of a socket.io 3 or 4 client, or a function that sends a ping');
+}
+
+function adaptWs(socket, { pong, closeSoon }) {
+  return {
+    ping() {
+      if (socket.readyState === WS_OPEN) socket.ping();
+    },
+    listeners: [
+      [socket, 'pong', pong],
+      // ws does not record who began to close, and a player can send 1001 or 1012 too.
+      [socket, 'close', (code, text) => closeSoon(String(text))],
+    ],
+    isClosed: socket.readyState > WS_OPEN,
+  };
+}
+
+function adaptSocketIo(socket, { pong, close, closeSoon }) {
+  const { conn } = socket;
+  const onHeartbeat = () => {
+    if (socket.connected) pong();
+  };
+  const onEnd = (cause) => {
+    // Only `io.close()` gives this cause. A player can provoke `forced close` with an invalid packet.
+    if (cause === 'server shutting down') {
+      close(SERVER_RESTART);
+    } else {
+      closeSoon();
+    }
+  };
+  return {
+    // Every socket.io client answers the pings of its Engine.IO connection, over any transport. The
+    // server's own come every 25 seconds, and it has no public method to send more.
+    ping() {
+      if (socket.connected) conn.sendPacket('ping');
+    },
+    listeners: [
+      [conn, 'heartbeat', onHeartbeat],
+      [socket, 'disconnect', onEnd],
+      [conn, 'close', onEnd],
+    ],
+    isClosed: conn.readyState !== 'open',
+  };
 }
 
 /** One connection of one player, who may be seated at several tables. It is alive while pongs arrive. */
@@ -85,31 +114,41 @@ export class Session {
     if (!this.#transport) return;
     this.#gateway._onPing(true);
     clearTimeout(this.#timeout);
-    [this.#timeout, this.#lastPong, this.isAlive] = [undefined, new Date(), true];
+    this.#timeout = undefined;
+    this.#lastPong = new Date();
+    this.isAlive = true;
     for (const [tableId, { ids, isOpen }] of this.#seats) {
       if (!isOpen) this.#connect(tableId, ids.seat);
     }
   };
 
   close(reason) {
-    const checked = checkCall('close', { reason }).reason;
+    let checked = checkCall('close', { reason }).reason;
     // A backend may pass on the player's text. They would get free time and protection in every turn.
-    const isPlayersText = checked === SERVER_RESTART && checked === this.#closeText;
-    if (isPlayersText && this.isAlive) this.#gateway._log('warn', `${this.#playerId}: ${IGNORED_RESTART}`);
-    this.#lose(isPlayersText ? undefined : checked);
-    for (const [emitter, event, listener] of this.#transport?.listeners ?? []) emitter.off(event, listener);
+    if (checked === SERVER_RESTART && checked === this.#closeText) {
+      if (this.isAlive) this.#gateway._log('warn', `${this.#playerId}: ${IGNORED_RESTART}`);
+      checked = undefined;
+    }
+    this.#lose(checked);
+    if (!this.#transport) return;
+
+    for (const [emitter, event, listener] of this.#transport.listeners) emitter.off(event, listener);
     clearInterval(this.#pings);
     clearTimeout(this.#timeout);
     // The gateway keeps a closed session for a while, but must not keep its socket.
-    this.#transport = this.#timeout = undefined;
-    this._closedAt ??= performance.now();
+    this.#transport = undefined;
+    this.#timeout = undefined;
+    this._closedAt = performance.now();
   }
 
   /** Repeat what the service should know, after a reset. It would assume an unknown player present. */
   _restate() {
     for (const [tableId, { ids, end }] of this.#seats) {
-      if (this.isAlive) this.#connect(tableId, ids.seat, { force: true });
-      else if (end) this.#report(...end);
+      if (this.isAlive) {
+        this.#connect(tableId, ids.seat, { force: true });
+      } else if (end) {
+        this.#reportEnd(ids, end);
+      }
     }
   }
 
@@ -131,15 +170,20 @@ export class Session {
       this.#lose('ping-timeout');
       return;
     }
-    // After a stall, timers run before the sockets are read, and setImmediate after.
-    const next = () => this.#timeout === timeout && this.#awaitPong(rest);
+    const next = () => {
+      const isUnanswered = this.#timeout === timeout;
+      if (isUnanswered) this.#awaitPong(rest);
+    };
+    // After a stall, timers run before the sockets are read. Without setImmediate, which runs after
+    // that, a pong that is waiting in the socket would count as missing.
     const timeout = setTimeout(() => setImmediate(next), intervals * this.#intervalMs);
     this.#timeout = timeout;
   }
 
   #lose(reason) {
     if (!this.isAlive) return;
-    [this.isAlive, this.#reason] = [false, reason];
+    this.isAlive = false;
+    this.#reason = reason;
     for (const tableId of this.#seats.keys()) this.#disconnect(tableId, this.#lastPong, reason);
   }
 
@@ -147,19 +191,26 @@ export class Session {
     // Each connect has a new session id, so no disconnect can be confused with an earlier one.
     const ids = { table_id, seat, player_id: this.#playerId, session_id: randomUUID() };
     // If the buffer is full, the next pong tries again.
-    this.#seats.set(table_id, { ids, isOpen: this.#report('player.connected', { ...ids, sole }, { force }) });
+    const isOpen = this.#report('player.connected', { ...ids, sole }, { force });
+    this.#seats.set(table_id, { ids, isOpen });
   }
 
   #disconnect(tableId, time, reason) {
     const { ids, isOpen } = this.#seats.get(tableId) ?? {};
     if (!isOpen) return;
-    const end = ['player.disconnected', { ...ids, reason }, { time, force: true }];
+    const end = { time, reason };
     this.#seats.set(tableId, { ids, end });
-    this.#report(...end);
+    this.#reportEnd(ids, end);
+  }
+
+  #reportEnd(ids, { time, reason }) {
+    this.#report('player.disconnected', { ...ids, reason }, { time, force: true });
   }
 
   /** Buffer an event and return true, unless it was dropped or the gateway's reset has ended all sessions. */
-  #report(...event) {
-    return !this.#gateway._isClosing && !this.#gateway._queue(...event).isDropped;
+  #report(type, fields, options) {
+    if (this.#gateway._isClosing) return false;
+    const event = this.#gateway._queue(type, fields, options);
+    return !event.isDropped;
   }
 }

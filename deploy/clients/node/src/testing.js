@@ -13,6 +13,7 @@ export async function startSeatwarden(options) {
   // The shell's settings may describe a real broker.
   const inherited = Object.entries(process.env).filter(([name]) => !/^(SEATWARDEN_|PYTHONPATH$)/.test(name));
   const env = { ...Object.fromEntries(inherited), ...SETTINGS, ...environment };
+
   // It exits when its input closes, so it does not outlive a test runner that is killed.
   const child = spawn(command, ['dev', '--json', '--stdin'], { env, stdio: ['pipe', 'pipe', 'inherit'] });
   const exited = new Promise((resolve) => child.on('close', resolve));
@@ -33,7 +34,8 @@ export async function startSeatwarden(options) {
   return {
     async newService(overrides) {
       const { policy, timeScale = 20 } = { ...defaults, ...checkCall('newService', {}, overrides) };
-      child.stdin.write(`${JSON.stringify({ policy, time_scale: timeScale })}\n`);
+      const request = JSON.stringify({ policy, time_scale: timeScale });
+      child.stdin.write(`${request}\n`);
       const reply = await readReply();
       return { amqpUrl: reply.amqp_url, consoleUrl: reply.console_url, archiveUrl: reply.archive_url, timeScale };
     },

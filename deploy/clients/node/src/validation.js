@@ -4,28 +4,34 @@ import * as z from 'zod';
 import { ClientError } from './errors.js';
 
 const DECIMAL = /^(?:\+?(?=\.?\d)(\d*)\.?(\d*)|-0(?:\.0*)?)(?:e([+-]?\d{1,4}))?$/i;
-const [MAX_LENGTH, MAX_DIGITS, MAX_PLACES] = [256, 38, 256];
+const MAX_LENGTH = 256;
+const MAX_DIGITS = 38;
+const MAX_PLACES = 256;
 const AMOUNT = 'must be an integer from 0 to 2**53 - 1, or a decimal string such as "0.50"';
 const TRACEPARENT = /^00-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}$/;
 
 /** An object with only these fields, so that a misspelt one is not ignored. A blank option is absent. */
 function fields(required, optional = {}, blanks = [null]) {
   const dropBlank = (value) => (blanks.includes(value) ? undefined : value);
-  const orAbsent = ([key, schema]) => [key, z.preprocess(dropBlank, schema.optional()).optional()];
-  return z.strictObject({ ...required, ...Object.fromEntries(Object.entries(optional).map(orAbsent)) });
+  const shape = { ...required };
+  for (const [key, schema] of Object.entries(optional)) {
+    shape[key] = z.preprocess(dropBlank, schema.optional()).optional();
+  }
+  return z.strictObject(shape);
 }
 
 /** In an event, the service takes an empty string for absent too. */
 const payload = (required, optional) => fields(required, optional, [null, '']);
 
 const text = (max) => z.string().regex(RegExp(`^\\P{Cs}{1,${max}}$`, 'u'), `must have 1 to ${max} characters`);
-const [id, card, flag] = [text(MAX_LENGTH), text(8), z.boolean()];
+const id = text(MAX_LENGTH);
+const card = text(8);
+const flag = z.boolean();
 const callback = z.custom((value) => typeof value === 'function', 'must be a function');
 const positive = z.number().positive().lt(2 ** 31);
 const seconds = z.number().positive().max(600, 'must be in seconds, and at most 600');
 const time_bank_seconds = z.number().min(0).max(3600, 'must be in seconds, and at most 3600');
-// The service could not detect an integer that JavaScript has already rounded.
-const amount = z.custom((it) => (typeof it === 'string' || Number.isSafeInteger(it)) && toExact(it) !== undefined, AMOUNT);
+const amount = z.custom(isAmount, AMOUNT);
 
 const table = { table_id: text(64).regex(/^[^/\p{Cc}]*$/u, 'must not contain "/" or control characters') };
 const seat = { ...table, seat: z.int().min(0).max(10) };
@@ -55,7 +61,9 @@ export const TURN = z.discriminatedUnion('kind', [
   turn(z.enum(['bring_in', 'draw']), {}, { time_bank_seconds }),
 ]);
 
-const choice = payload({ ...seat, hand_id: id, card: z.preprocess((it) => (it === '' ? null : it), card.nullable()) }, { turn_id: id });
+const cardOrNone = z.preprocess((value) => (value === '' ? null : value), card.nullable());
+const choice = payload({ ...seat, hand_id: id, card: cardOrNone }, { turn_id: id });
+
 /** The events that each role may pass to `publish`. Turns and sessions have their own methods. */
 export const EVENTS = {
   gateway: { 'card.chosen': choice },
@@ -94,7 +102,7 @@ const CALLS = {
   join: fields(seat, { sole: flag }),
   leave: fields(table),
   // A long reason is shortened, because a refusal would leave the session open.
-  close: payload({}, { reason: z.string().transform((it) => [...it].slice(0, MAX_LENGTH).join('')).pipe(id) }),
+  close: payload({}, { reason: z.string().transform(shorten).pipe(id) }),
   startSeatwarden: fields({}, { ...service, command: z.string(), environment: z.looseObject({}) }),
   newService: fields({}, service),
 };
@@ -107,33 +115,52 @@ export function refuse(name, problem) {
 export function check(name, value, schema) {
   const { data, error } = schema.safeParse(value);
   if (error) refuse(name, z.prettifyError(error));
-  return Object.fromEntries(Object.entries(data).filter(([, item]) => item !== undefined));
+  const present = Object.entries(data).filter(([, item]) => item !== undefined);
+  return Object.fromEntries(present);
 }
 
 /** Check a call's arguments and options, and return them as one object. */
 export function checkCall(name, named, options = {}) {
-  return check(name, typeof options === 'object' ? { ...options, ...named } : options, CALLS[name]);
+  // Spreading a number or a function would hide the mistake, so let the schema refuse it.
+  if (typeof options !== 'object') return check(name, options, CALLS[name]);
+  return check(name, { ...options, ...named }, CALLS[name]);
+}
+
+function shorten(value) {
+  const characters = Array.from(value);
+  return characters.slice(0, MAX_LENGTH).join('');
+}
+
+function isAmount(value) {
+  // The service could not detect an integer that JavaScript has already rounded.
+  if (typeof value !== 'string' && !Number.isSafeInteger(value)) return false;
+  return toExact(value) !== undefined;
 }
 
 function hasOneUnit({ to_call, contributed, pots, big_blind, stack, contributed_voluntarily }) {
   const amounts = [to_call, contributed, ...pots, big_blind, stack, contributed_voluntarily];
-  return new Set(amounts.filter(Boolean).map((value) => typeof value)).size < 2;
+  const types = amounts.filter(Boolean).map((value) => typeof value); // 0 is the same in either unit.
+  return new Set(types).size < 2;
 }
 
 /** Return an amount as a multiple of the smallest unit, or undefined if the service would refuse it. */
 function toExact(value) {
-  const match = String(value).length <= MAX_LENGTH && DECIMAL.exec(value);
+  if (String(value).length > MAX_LENGTH) return undefined;
+  const match = DECIMAL.exec(value);
   if (!match) return undefined;
+
   const [, whole = '', fraction = '', exponent = 0] = match;
   const digits = (whole + fraction).replace(/^0+/, '');
   const significant = digits.replace(/0+$/, '');
   if (!significant) return 0n;
-  const shift = Number(exponent) - fraction.length + digits.length - significant.length;
+
+  const trailingZeros = digits.length - significant.length;
+  const shift = Number(exponent) - fraction.length + trailingZeros;
   if (significant.length + Math.max(0, shift) > MAX_DIGITS || shift < -MAX_PLACES) return undefined;
   return BigInt(significant) * 10n ** BigInt(MAX_PLACES + shift);
 }
 
 function coversContribution({ contributed, pots }) {
-  const [own, ...all] = [contributed, ...pots].map(toExact);
-  return own <= all.reduce((sum, pot) => sum + pot, 0n);
+  const total = pots.reduce((sum, pot) => sum + toExact(pot), 0n);
+  return toExact(contributed) <= total;
 }
