@@ -21,7 +21,8 @@ from seatwarden_client import BettingTurn, ClientClosedError, HandEnded, TableRe
 
 TURN_SECONDS = float(os.environ.get("TURN_SECONDS", "6"))
 BIG_BLIND = 100
-MAX_LINE_LENGTH, MAX_LINES_PER_SECOND = 4096, 100
+MAX_LINE_LENGTH = 4096
+MAX_LINES_PER_SECOND = 100
 
 
 def send(connection: socket.socket, line: str) -> None:
@@ -32,7 +33,10 @@ def send(connection: socket.socket, line: str) -> None:
 
 def read_lines(file: TextIO) -> Iterator[str]:
     """Yield lines until one is too long, and slowly enough that a flood cannot stall the server."""
-    while (line := file.readline(MAX_LINE_LENGTH)).endswith("\n"):
+    while True:
+        line = file.readline(MAX_LINE_LENGTH)
+        if not line.endswith("\n"):
+            return
         yield line.strip()
         time.sleep(1 / MAX_LINES_PER_SECOND)
 
@@ -57,17 +61,24 @@ class Table:
         """Play hands until the server stops."""
         with suppress(ClientClosedError):
             # Cancels any turn that an earlier process left open, and reports a pause.
-            if self.engine.recover(self.id):
+            is_paused = self.engine.recover(self.id)
+            if is_paused:
                 self.engine.publish(TableResumed(table_id=self.id))
             for button in count():
-                hand_id, bets = uuid4().hex, [BIG_BLIND // 2, BIG_BLIND]
-                for position in (0, 1):
-                    seat = (button + position) % 2
-                    action = seat in self.seats and self.play_turn(hand_id, seat, bets, position)
-                    if action in {"fold", "protect"}:  # Neither adds chips, so the betting ends.
-                        break
-                    bets[position] = BIG_BLIND
-                self.engine.publish(HandEnded(table_id=self.id, hand_id=hand_id))
+                self.play_hand(button)
+
+    def play_hand(self, button: int) -> None:
+        """Give each seat a turn, starting with the small blind."""
+        hand_id = uuid4().hex
+        bets = [BIG_BLIND // 2, BIG_BLIND]
+        for position in (0, 1):
+            seat = (button + position) % 2
+            if seat in self.seats:
+                action = self.play_turn(hand_id, seat, bets, position)
+                if action in {"fold", "protect"}:  # Neither adds chips, so the betting ends.
+                    break
+            bets[position] = BIG_BLIND
+        self.engine.publish(HandEnded(table_id=self.id, hand_id=hand_id))
 
     def play_turn(self, hand_id: str, seat: int, bets: list[int], position: int) -> str | None:
         """Return the action of the player, of the service or of the client's fallback."""
@@ -84,8 +95,9 @@ class Table:
 
     def show(self, *words: object) -> None:
         """Send a line to the table's players."""
+        line = " ".join(str(word) for word in words)
         for connection in list(self.seats.values()):
-            send(connection, " ".join(map(str, words)))
+            send(connection, line)
 
 
 def serve(url: str, listener: socket.socket) -> None:
@@ -118,10 +130,12 @@ def serve(url: str, listener: socket.socket) -> None:
         sys.stdout.write(f"{engine.source} is listening on port {listener.getsockname()[1]}\n")
         sys.stdout.flush()
         while True:
-            Thread(target=handle, args=[listener.accept()[0]], daemon=True).start()
+            connection, _ = listener.accept()
+            Thread(target=handle, args=[connection], daemon=True).start()
 
 
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # So that the clients are closed.
+    address = ("127.0.0.1", int(sys.argv[2]))
     with suppress(KeyboardInterrupt):
-        serve(sys.argv[1], socket.create_server(("127.0.0.1", int(sys.argv[2]))))
+        serve(sys.argv[1], socket.create_server(address))

@@ -6,7 +6,9 @@ from uuid import uuid4
 
 import seatwarden_client as sw
 
-TABLE, SEAT, PLAYER = "example-python", 1, "p9"
+TABLE = "example-python"
+SEAT = 1
+PLAYER = "p9"
 
 
 async def main(url: str) -> None:

@@ -31,7 +31,8 @@ from seatwarden_client import (
 TURN_SECONDS = float(os.environ.get("TURN_SECONDS", "6"))
 MAX_BYTES_PER_SECOND = 16_384
 
-engine, gateway = Engine(sys.argv[1]), Gateway(sys.argv[1])
+engine = Engine(sys.argv[1])
+gateway = Gateway(sys.argv[1])
 sockets: defaultdict[str, set[WebSocket]] = defaultdict(set)
 dealers: dict[str, asyncio.Task[None]] = {}
 turns: dict[str, Turn] = {}
@@ -72,14 +73,16 @@ async def play(
             sockets[table_id].discard(socket)
             # Uvicorn closes the sockets before the lifespan ends. Its close code, 1012, proves
             # nothing, because a player can send it too.
-            session.close("server-restart" if server.should_exit else None)
+            if server.should_exit:
+                session.close("server-restart")
 
 
 async def deal(table_id: str) -> None:
     """Start turns until the server stops."""
     with suppress(ClientClosedError):
         # Cancels any turn that an earlier process left open, and reports a pause.
-        if await engine.recover(table_id):
+        is_paused = await engine.recover(table_id)
+        if is_paused:
             engine.publish(TableResumed(table_id=table_id))
         for seat in cycle((0, 1)):
             event = BettingTurn(
@@ -97,21 +100,25 @@ async def deal(table_id: str) -> None:
 
 async def show(table_id: str, *words: object) -> None:
     """Send a message to the table's players. If a socket has failed, its reader finds out."""
+    text = " ".join(str(word) for word in words)
     for socket in list(sockets[table_id]):
         with suppress(WebSocketDisconnect, RuntimeError):
-            await socket.send_text(" ".join(map(str, words)))
+            await socket.send_text(text)
 
 
 class LimitedProtocol(WebSocketsSansIOProtocol):
     """Drops a socket that floods the server. Even pongs, which no handler sees, could stall it."""
 
-    second = received = 0
+    second = 0
+    received = 0
 
     def data_received(self, data: bytes) -> None:
         """Count the bytes before they are parsed."""
         second = int(self.loop.time())
-        self.received = len(data) + (self.received if second == self.second else 0)
-        self.second = second
+        if second != self.second:
+            self.second = second
+            self.received = 0
+        self.received += len(data)
         if self.received > MAX_BYTES_PER_SECOND:
             self.transport.abort()
         else:

@@ -17,7 +17,9 @@ class Backend:
     async def call(self, function: Callable[..., object], *args: object) -> object:
         """Run a callback, and return its result."""
         result = function(*args)
-        return await result if isawaitable(result) else result
+        if isawaitable(result):
+            return await result
+        return result
 
     async def wait_until_running(self) -> None:
         """Wait for as long as the backend cannot run any callback."""

@@ -39,7 +39,8 @@ def token(value: str) -> str:
     """Encode a value as one word of a routing key."""
     escaped = re.sub(r"[%.*#]", lambda match: f"%{ord(match[0]):02X}", value)
     if len(escaped.encode()) > MAX_TOKEN_BYTES:
-        return f"%%{sha256(value.encode()).hexdigest()[:32]}"
+        digest = sha256(value.encode()).hexdigest()
+        return f"%%{digest[:32]}"
     return escaped
 
 
@@ -79,27 +80,34 @@ class Consumer:
             may_publish: Set at once if the queue has ever been bound, and otherwise after one
                 attempt, so that the outputs of the first events are not lost.
         """
-        url, source = publishing.url, self._connector.source
-        backoff, last_error = Backoff(), None
+        url = publishing.url
+        source = self._connector.source
+        backoff = Backoff()
+        last_error = None
         if self._was_bound:
             may_publish.set()
+
         while True:
             try:
                 async with open_link(url, f"{source} outputs") as link:
                     async with asyncio.timeout(2 * CONNECT_TIMEOUT_SECONDS):  # It may be electing.
                         await self._subscribe(link, self._role, source)
-                    backoff, last_error = Backoff(), None
+                    backoff.reset()
+                    last_error = None
                     may_publish.set()
                     await link.wait()
             except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - retried
                 raise_if_cancelled()
-                if self._connector.settle_unless_denied(url, error):
+                if self._connector.is_startup_denial(url, error):
                     publishing.fail(error)
+                else:
+                    self._connector.startup_ended.set()
                 cause, traceback = describe(url, error)
                 if cause != last_error and not publishing.failed:
                     log.warning("%s: no outputs: %s; retrying", source, cause, exc_info=traceback)
                 last_error = cause
             may_publish.set()
+
             # `_use_link` cancels this task when the link fails, unless it is being cancelled
             # already. A timeout above that is still unwinding looks the same, but ends up here.
             if publishing.failed:
@@ -130,9 +138,12 @@ class Consumer:
             durable=True,
             arguments={"x-queue-type": "quorum", "x-expires": EXPIRES_MS},
         )
-        await queue.bind(EXCHANGE, ("*.*.*.*." if role == "engine" else "gateway.") + token(source))
+        prefix = "*.*.*.*" if role == "engine" else "gateway"
+        await queue.bind(EXCHANGE, f"{prefix}.{token(source)}")
         self._was_bound = True
-        (await channel.get_underlay_channel()).on_consumer_cancel_callbacks.add(
+
+        underlay = await channel.get_underlay_channel()
+        underlay.on_consumer_cancel_callbacks.add(
             lambda _: link.fail(ConnectionError("the broker cancelled the consumer"))
         )
         # A lost node keeps its consumers until it times out, so the newest one must outrank them.
@@ -163,6 +174,7 @@ class Consumer:
         self._seen[event.event_id] = None
         if len(self._seen) > REMEMBERED_IDS:
             self._seen.popitem(last=False)
+
         self._observe(event)
         if self._handler:
             self._enqueue(event, self._handler)
@@ -175,7 +187,8 @@ class Consumer:
         backlog = self._backlogs[table_id]
         backlog.append(event)
         if len(backlog) > MAX_BACKLOG:
-            log.error("on_event is stuck at table %s; dropping %r", table_id, backlog.popleft())
+            dropped = backlog.popleft()
+            log.error("on_event is stuck at table %s; dropping %r", table_id, dropped)
 
     async def _handle_table(self, table_id: str, handler: Handler) -> None:
         backlog = self._backlogs[table_id]

@@ -71,41 +71,59 @@ class Countdown:
     def extend_to(self, time: float) -> None:
         """Give the player at least until a time."""
         self.end = max(self.end, time)
-        self.is_overdue &= self.end <= monotonic()
+        if self.end > monotonic():
+            self.is_overdue = False
 
     def offer(self, state: str, until: float, act_by: float, delay: float) -> None:
         """Apply the service's latest message, which took `delay` seconds to arrive."""
-        if state in ("acting", "discarding", "time_bank"):
-            offered = until
-        elif state != "buffer" or act_by > until + JITTER_SECONDS:
-            offered = act_by
-        elif self.is_overdue or (self._state == state and until > self._state_end + NOTICE_SECONDS):
-            offered = until  # A failure has stopped the clock, and the player can use that time.
-        else:  # The buffer only waits for messages in transit, so it is not the player's time.
-            offered = min(self._offered_end, until)
+        offered = self._find_offered_end(state, until, act_by)
         if offered < self._offered_end - JITTER_SECONDS:
             # "10 seconds from now" may arrive 12 seconds late. Taking its date would end the turn
             # at once, although the player has been shown the earlier, longer countdown.
-            self.end = min(self.end, max(offered + delay, monotonic() + NOTICE_SECONDS))
-        self._state, self._state_end, self._offered_end = state, until, offered
-        self.extend_to(max(offered, self.bank_end - self.bank_seconds))
+            shortened = max(offered + delay, monotonic() + NOTICE_SECONDS)
+            self.end = min(self.end, shortened)
+
+        self._state = state
+        self._state_end = until
+        self._offered_end = offered
+        turn_end = self.bank_end - self.bank_seconds
+        self.extend_to(max(offered, turn_end))
+
+    def _find_offered_end(self, state: str, until: float, act_by: float) -> float:
+        """Return when the player's time ends according to a message."""
+        if state in ("acting", "discarding", "time_bank"):
+            return until
+        if state != "buffer" or act_by > until + JITTER_SECONDS:
+            return act_by  # A grace period is running, or follows the buffer.
+
+        was_prolonged = self._state == state and until > self._state_end + NOTICE_SECONDS
+        if self.is_overdue or was_prolonged:
+            return until  # A failure has stopped the clock, and the player can use that time.
+        # The buffer only waits for messages in transit. Showing it would count 2, 1, 0, 3, 2, 1, 0.
+        return min(self._offered_end, until)
 
     def check_overdue(self, now: float, *, is_answering: bool) -> float:
         """Set `is_overdue` if the service's next message is late. Return when to check again."""
         due = self.end
         if now >= due and is_answering:  # Wait for the message only if one is likely.
             due = max(due, self._state_end) + NOTICE_SECONDS
-        self.is_overdue |= now >= due
+        if now >= due:
+            self.is_overdue = True
         return due
 
     def show(self) -> bool:
         """Bring `date` up to date, and return whether it has changed."""
-        end = math.inf if self.is_overdue or self.is_paused else self.end
+        end = self.end
+        if self.is_overdue or self.is_paused:
+            end = math.inf
         if math.isclose(end, self._shown_end, rel_tol=0, abs_tol=JITTER_SECONDS):
             if end < math.inf:  # The player still sees the old end, which may be the later one.
                 self.end = max(end, self._shown_end)
             return False
-        self._shown_end, self.date = end, None
-        if end < math.inf:
+
+        self._shown_end = end
+        if end == math.inf:
+            self.date = None
+        else:
             self.date = datetime.now(UTC) + timedelta(seconds=end - monotonic())
         return True

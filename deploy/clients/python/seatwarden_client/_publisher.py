@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
-from itertools import accumulate, islice
+from itertools import islice
 from typing import Literal, NamedTuple
 from uuid import uuid4
 from zlib import crc32
@@ -44,17 +44,28 @@ DROPS_PER_LOG_LINE = 1000
 Role = Literal["engine", "gateway"]
 
 
+def _slot(table_id: str) -> int:
+    return crc32(table_id.encode()) % SLOTS
+
+
+def _table_id(event: InputEvent) -> str | None:
+    return event.table_id if isinstance(event, TableEvent) else None
+
+
 def routing_key(table_id: str | None) -> str:
     """Return the routing key for a table, or for every shard if `table_id` is `None`."""
-    return "all" if table_id is None else str(crc32(table_id.encode()) % SLOTS)
+    if table_id is None:
+        return "all"
+    return str(_slot(table_id))
 
 
 def group_key(table_id: str | None) -> str:
     """Return the routing key for a batch with events of the table's slot group."""
     if table_id is None:
         return "all"
-    first = crc32(table_id.encode()) % SLOTS // GROUP_SIZE * GROUP_SIZE
-    return f"{first}-{first + GROUP_SIZE - 1}"
+    first = _slot(table_id) // GROUP_SIZE * GROUP_SIZE
+    last = first + GROUP_SIZE - 1
+    return f"{first}-{last}"
 
 
 def encode(
@@ -80,6 +91,7 @@ def encode(
         envelope["subject"] = event.subject
     if traceparent is not None:
         envelope["traceparent"] = traceparent
+
     body = json.dumps(envelope, ensure_ascii=False, separators=(",", ":")).encode()
     if len(body) > MAX_EVENT_BYTES:
         raise ValueError(f"the event has {len(body)} bytes; the limit is {MAX_EVENT_BYTES}")
@@ -101,8 +113,14 @@ class _PendingEvent(NamedTuple):
 
 def _batch_length(buffer: deque[_PendingEvent]) -> int:
     """Return how many of the oldest events fit in one message."""
-    sizes = accumulate(len(event.body) + 1 for event in islice(buffer, MAX_BATCH_EVENTS))
-    return max(1, sum(size < MAX_BATCH_BYTES for size in sizes))
+    count = 0
+    size = 0
+    for event in islice(buffer, MAX_BATCH_EVENTS):
+        size += len(event.body) + len(b",")
+        if size >= MAX_BATCH_BYTES:
+            break
+        count += 1
+    return max(1, count)
 
 
 class Publisher:
@@ -167,22 +185,14 @@ class Publisher:
         for an event that closes what a queued event opened, which bounds their number.
         """
         event_id = event_id or uuid4().hex
-        body = encode(event, self._connector.source, event_id, time or self.now(), traceparent)
+        time = time or self.now()
+        body = encode(event, self._connector.source, event_id, time, traceparent)
         confirmation: asyncio.Future[str] = asyncio.Future()
         if self.pending >= self._max_pending and not force:
-            error = BufferFullError(
-                f"dropped {event.name} because {self.pending} events are unconfirmed; check the"
-                f" broker or raise max_pending (last error: {self._connector.last_error})"
-            )
-            if self._dropped % DROPS_PER_LOG_LINE == 0:
-                log.error(
-                    "%s: %s; %d dropped earlier", self._connector.source, error, self._dropped
-                )
-            self._dropped += 1
-            _reject(confirmation, error)
+            self._drop(event, confirmation)
             return confirmation
 
-        table_id = event.table_id if isinstance(event, TableEvent) else None
+        table_id = _table_id(event)
         group = group_key(table_id)
         buffer = self._buffers.setdefault(group, deque())
         buffer.append(_PendingEvent(event_id, table_id, body, confirmation, asyncio.Event()))
@@ -191,9 +201,20 @@ class Publisher:
             self._start_sender(self._link, group)
         return confirmation
 
+    def _drop(self, event: InputEvent, confirmation: asyncio.Future[str]) -> None:
+        error = BufferFullError(
+            f"dropped {event.name} because {self.pending} events are unconfirmed; check the"
+            f" broker or raise max_pending (last error: {self._connector.last_error})"
+        )
+        if self._dropped % DROPS_PER_LOG_LINE == 0:
+            log.error("%s: %s; %d dropped earlier", self._connector.source, error, self._dropped)
+        self._dropped += 1
+        _reject(confirmation, error)
+
     async def flush(self) -> None:
         """Wait for the events that are queued now, but not for later ones."""
-        for event in [buffer[-1] for buffer in self._buffers.values()]:
+        last_events = [buffer[-1] for buffer in self._buffers.values()]
+        for event in last_events:
             await event.settled.wait()
 
     async def wait_for_link(self) -> Link:
@@ -206,17 +227,19 @@ class Publisher:
         self, event: InputEvent, correlation_id: str | None = None, *, key: str | None = None
     ) -> bool:
         """Send an event without buffering or retrying it, and return whether it was confirmed."""
-        if (link := self._link) is None:
+        link = self._link
+        if link is None:
             return False
+
         message = Message(
             encode(event, self._connector.source, uuid4().hex, self.now()),
             content_type=CONTENT_TYPE,
             correlation_id=correlation_id,
             reply_to=REPLY_QUEUE if correlation_id else None,
         )
-        table_id = event.table_id if isinstance(event, TableEvent) else None
+        key = key or routing_key(_table_id(event))
         try:
-            return await self._send(link, message, key or routing_key(table_id))
+            return await self._send(link, message, key)
         except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - the connector's job
             raise_if_cancelled()
             link.fail(error)
@@ -226,8 +249,10 @@ class Publisher:
         """Send a query after its table's queued events, and repeat it until there is a reply."""
         if buffer := self._buffers.get(group_key(query.table_id)):
             await buffer[-1].settled.wait()
+
         correlation_id = uuid4().hex
-        replies = self._replies[correlation_id] = asyncio.Queue()
+        replies: asyncio.Queue[OutputEvent] = asyncio.Queue()
+        self._replies[correlation_id] = replies
         retry_seconds = QUERY_RETRY_SECONDS
         try:
             while True:
@@ -264,32 +289,42 @@ class Publisher:
             elif error := task.exception():
                 link.fail(error)
 
-        self._senders.start(self._send_group(link, group)).add_done_callback(on_done)
+        sender = self._senders.start(self._send_group(link, group))
+        sender.add_done_callback(on_done)
 
     async def _send_group(self, link: Link, group: str) -> None:
+        buffer = self._buffers[group]
+        backoff = Backoff(max_seconds=2)
         # The first event, and the first after a failure, goes alone. Its confirm proves that the
-        # service has finished binding the group to all of its shards.
-        buffer, count, backoff = self._buffers[group], 1, Backoff(max_seconds=2)
+        # service has finished binding the group to all of its shards. Before that, a batch could
+        # be confirmed although only some of its shards had received it.
+        count = 1
         while buffer:
             if count == 1:
                 message = Message(buffer[0].body, content_type=CONTENT_TYPE)
                 key = routing_key(buffer[0].table_id)
             else:
-                body = b"[%b]" % b",".join(event.body for event in islice(buffer, count))
-                message, key = Message(body, content_type=BATCH_CONTENT_TYPE), group
-            if not await self._send(link, message, key):
+                bodies = b",".join(event.body for event in islice(buffer, count))
+                message = Message(b"[%b]" % bodies, content_type=BATCH_CONTENT_TYPE)
+                key = group
+
+            is_confirmed = await self._send(link, message, key)
+            if is_confirmed:
+                self._remove_confirmed(buffer, count)
+                count = _batch_length(buffer)
+                backoff.reset()
+            else:
                 count = 1
                 await backoff.sleep()
-                continue
-            for _ in range(count):
-                event = buffer.popleft()
-                event.settled.set()
-                if not event.confirmation.done():
-                    event.confirmation.set_result(event.id)
-            self.pending -= count
-            count = _batch_length(buffer)
-            backoff.reset()
         del self._buffers[group]
+
+    def _remove_confirmed(self, buffer: deque[_PendingEvent], count: int) -> None:
+        for _ in range(count):
+            event = buffer.popleft()
+            event.settled.set()
+            if not event.confirmation.done():
+                event.confirmation.set_result(event.id)
+        self.pending -= count
 
     async def _send(self, link: Link, message: Message, key: str) -> bool:
         """Return whether the broker accepted a message. Connection and channel errors propagate."""
@@ -309,7 +344,7 @@ class Publisher:
         else:
             self._connector.mark_healthy()
             return True
-        self._connector.settled.set()
+        self._connector.startup_ended.set()
         return False
 
     def fail_pending(self, error: ClientError) -> None:

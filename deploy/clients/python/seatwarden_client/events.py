@@ -26,14 +26,15 @@ def _check_amount(amount: object) -> int | str:
         amount = str(amount)
 
     text = str(amount)
-    match = len(text) <= MAX_STRING_LENGTH and _DECIMAL.fullmatch(text)
-    if not match or not isinstance(amount, int | str):
+    match = _DECIMAL.fullmatch(text)
+    if not match or len(text) > MAX_STRING_LENGTH or not isinstance(amount, int | str):
         raise ValueError(f"must be finite and not negative; pass {_AMOUNT_FORMS}")
 
-    digits = match[1].replace(".", "").strip("+-0")
-    if len(digits) > MAX_AMOUNT_DIGITS or Fraction(amount) >= 10**MAX_AMOUNT_DIGITS:
+    value = Fraction(amount)
+    significant_digits = match[1].replace(".", "").strip("+-0")
+    if len(significant_digits) > MAX_AMOUNT_DIGITS or value >= 10**MAX_AMOUNT_DIGITS:
         raise ValueError(f"must have at most {MAX_AMOUNT_DIGITS} digits")
-    if (Fraction(amount) * 10**MAX_STRING_LENGTH).denominator != 1:
+    if (value * 10**MAX_STRING_LENGTH).denominator != 1:
         raise ValueError(f"must have at most {MAX_STRING_LENGTH} decimal places")
     return amount
 
@@ -65,9 +66,11 @@ class InputEvent(BaseModel):
         if not isinstance(data, dict):
             return data
         optional = {name for name, field in cls.model_fields.items() if not field.is_required()}
-        return {
-            key: data[key] for key in data if key not in optional or data[key] not in (None, "")
-        }
+        present = dict(data)
+        for name in optional & data.keys():
+            if data[name] in (None, ""):
+                del present[name]
+        return present
 
     def validated(self, **changes: object) -> Self:
         """Return a copy with some fields changed. Unlike `model_copy`, it checks every field."""
@@ -151,11 +154,15 @@ class BettingTurn(TurnStarted):
     def _check_amounts(self) -> Self:
         required = (self.to_call, self.contributed, self.big_blind, *self.pots)
         amounts = (*required, self.stack, self.contributed_voluntarily)
-        if len({isinstance(amount, str) for amount in amounts if amount not in (0, None)}) > 1:
+        # An integer 0 is the same in either unit.
+        are_decimal = [isinstance(amount, str) for amount in amounts if amount not in (0, None)]
+        if any(are_decimal) and not all(are_decimal):
             raise ValueError("amounts must be all integers, or all Decimals or decimal strings")
-        if Fraction(self.contributed) > sum(map(Fraction, self.pots)):
+
+        total = sum(Fraction(pot) for pot in self.pots)
+        if Fraction(self.contributed) > total:
             raise ValueError("contributed must not exceed the sum of pots")
-        if self.stack is not None and not Fraction(self.stack):
+        if self.stack is not None and Fraction(self.stack) == 0:
             raise ValueError("a player with a stack of 0 has no decision to make")
         return self
 

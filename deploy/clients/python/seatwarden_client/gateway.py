@@ -91,9 +91,11 @@ class Session:
         Raises:
             ValueError: If an argument is invalid. Nothing is changed.
         """
+        # Check the arguments before anything changes.
         events.PlayerConnected(
             table_id=table_id, seat=seat, player_id=self._player_id, session_id="-", sole=sole
         )
+
         self.leave(table_id)
         self._seats[table_id] = seat
         self._connect(table_id, sole=sole and self._is_alive)
@@ -112,13 +114,16 @@ class Session:
     def pong(self) -> None:
         """Record that the socket is alive, and report the player as back if it was lost."""
         self._gateway._doubts_pings = False
-        if self._closed_at == math.inf:
-            self._is_alive, self._ponged_at = True, monotonic()
-            # Expect the next ping on time. If the current call never returns, because a write is
-            # blocked, no ping would start a timeout and the session would stay alive for ever.
-            self._waiting_since = self._ponged_at + self._gateway._interval
-            for table_id in self._seats.keys() - self._reported.keys():
-                self._connect(table_id)
+        if self._closed_at < math.inf:
+            return
+
+        self._is_alive = True
+        self._ponged_at = monotonic()
+        # Expect the next ping on time. If the current call never returns, because a write is
+        # blocked, no ping would start a timeout and the session would stay alive for ever.
+        self._waiting_since = self._ponged_at + self._gateway._interval
+        for table_id in self._seats.keys() - self._reported.keys():
+            self._connect(table_id)
 
     def close(self, reason: str | None = None) -> None:
         """End the session at all its tables, as of the last pong.
@@ -138,6 +143,7 @@ class Session:
             reason = reason[: events.MAX_STRING_LENGTH] or None
         if reason is not None and not events.is_identifier(reason):
             raise TypeError(f"reason must be a str of Unicode text, not {reason!r}")
+
         if self._gateway._sentinel.cancelling():
             # An exiting process cancels every task, so the sockets' handlers can end before the
             # gateway closes. Their players must get the same time to return as after its reset.
@@ -156,25 +162,34 @@ class Session:
             session_id=uuid4().hex,
             sole=sole,
         )
-        if self._gateway._report(event):  # If the buffer is full, the next pong tries again.
+        is_queued = self._gateway._report(event)
+        if is_queued:  # If the buffer is full, the next pong tries again.
             self._reported[table_id] = event
 
     def _disconnect(self, table_id: str, reason: str | None = None) -> None:
-        if connected := self._reported.pop(table_id, None):
+        connected = self._reported.pop(table_id, None)
+        if connected is None:
+            return
+
+        silence = 0.0
+        if not self._is_alive:
             # A socket that died just before the deadline is noticed after it. Dated now, the
             # disconnect would show a player who was connected when their time ran out.
-            silence = 0 if self._is_alive else monotonic() - self._ponged_at
-            time = self._gateway._publisher.now() - timedelta(seconds=silence)
-            ids = connected.model_dump(exclude={"sole"})
-            self._ended[table_id] = events.PlayerDisconnected(**ids, reason=reason), time
-            self._gateway._report(*self._ended[table_id])
+            silence = monotonic() - self._ponged_at
+        time = self._gateway._publisher.now() - timedelta(seconds=silence)
+
+        ids = connected.model_dump(exclude={"sole"})
+        event = events.PlayerDisconnected(**ids, reason=reason)
+        self._ended[table_id] = (event, time)
+        self._gateway._report(event, time)
 
     def _lose(self, reason: str | None) -> None:
         if not self._is_alive:
             return
         if self._socket:
             reason = _websocket_reason(self._socket, reason)
-        self._is_alive, self._reason = False, reason
+        self._is_alive = False
+        self._reason = reason
         for table_id in list(self._reported):
             self._disconnect(table_id, reason)
 
@@ -193,7 +208,7 @@ class Session:
                 self._gateway._report(event, time)
 
     async def _send_pings(self, ping: Ping) -> None:
-        def enter() -> object:
+        def timed_ping() -> object:
             # A stalled backend may run this seconds after it was due. Timed from then, the pong
             # would be overdue before the ping was sent, and every player would be disconnected.
             self._waiting_since = min(self._waiting_since, monotonic())
@@ -206,7 +221,7 @@ class Session:
                 self._waiting_since = math.inf
             sent_at = monotonic()
             try:
-                result = await self._gateway._backend.call(enter)
+                result = await self._gateway._backend.call(timed_ping)
                 # Only our own function waits for the pong. A backend's may return True for a
                 # successful write, which would keep a dead socket alive and deny its player grace.
                 if self._socket and result:
@@ -219,13 +234,18 @@ class Session:
                     log.warning("pinging player %s failed: %r", self._player_id, error)
 
     async def _enforce_timeout(self) -> None:
-        interval, backend = self._gateway._interval, self._gateway._backend
+        interval = self._gateway._interval
+        backend = self._gateway._backend
         timeout = PONG_TIMEOUT * interval
         while True:
             left = self._waiting_since + timeout - monotonic()
-            if left > 0 or not self._is_alive:
-                await asyncio.sleep(left if 0 < left < timeout else timeout)
+            if left > 0:
+                await asyncio.sleep(min(left, timeout))
                 continue
+            if not self._is_alive:
+                await asyncio.sleep(timeout)
+                continue
+
             # If the backend stalled after the ping, the pong may be waiting unread in the socket.
             # Let it run and read first, or its stall would be reported as the player's disconnect.
             await backend.wait_until_running()
@@ -260,6 +280,7 @@ class Gateway(Client):
         self._sessions: set[Session] = set()
         """The open sessions, and those whose closing the service could still forget."""
         self._doubts_pings = True
+        """Whether to warn at a ping's timeout that the backend may never call `pong`."""
 
     def watch(self, player_id: str, ping: Ping | WebSocket) -> Session:
         """Open a session that is lost when a pong is overdue, and is back with the next pong.
@@ -279,11 +300,12 @@ class Gateway(Client):
         self._check_open()
         if not events.is_identifier(player_id):
             raise TypeError(f"player_id must be a str of 1 to 256 characters, not {player_id!r}")
+
         # Given `websocket.ping`, watch the connection. The backend never sees its pongs, so it
         # could not call `pong`, and the player would always count as disconnected.
         socket: Any = getattr(ping, "__self__", ping)
         module = self._backend.websockets_module
-        if issubclass(type(socket), getattr(sys.modules.get(module), "Connection", ())):
+        if _is_connection(socket, module):
             session = Session(self, player_id, _websocket_ping(socket), socket)
         elif callable(ping):
             self._backend.check("ping", ping)
@@ -301,9 +323,13 @@ class Gateway(Client):
 
     def _report(self, event: events.SeatEvent, ended: datetime | None = None) -> bool:
         """Publish a session's event, unless the gateway has closed or a connect does not fit."""
+        if not self._open:
+            return False
         # A disconnect ignores the buffer's limit. Dropping it would leave the player connected.
-        is_end = ended is not None
-        return self._open and not self._publisher.publish(event, time=ended, force=is_end).done()
+        is_disconnect = ended is not None
+        confirmation = self._publisher.publish(event, time=ended, force=is_disconnect)
+        was_dropped = confirmation.done()
+        return not was_dropped
 
     def _explain_missing_pongs(self) -> None:
         if self._doubts_pings:
@@ -316,7 +342,9 @@ class Gateway(Client):
 
     async def _run_role(self, ready: asyncio.Event) -> None:
         """Send heartbeats, and report every session again after a gap or on a new link."""
-        stated_on, confirmed_at, key = None, -math.inf, HEARTBEAT_KEY
+        previous_link = None
+        confirmed_at = -math.inf
+        key = HEARTBEAT_KEY
         backoff = Backoff(max_seconds=self._interval)
 
         def has_gap() -> bool:
@@ -329,27 +357,39 @@ class Gateway(Client):
             # Likewise, if it overtook a stuck disconnect, that player would be folded as connected.
             await self._publisher.flush()
             link = await self._publisher.wait_for_link()
-            if link is not stated_on or has_gap():
-                # During a gap the service may have ended the sessions, and a broker that lost
-                # power may have lost their latest events. Nothing else would correct either.
-                self._reset()
-                for session in self._sessions:
-                    session._restate()
-                await self._publisher.flush()
+
+            if link is not previous_link or has_gap():
+                await self._restate_sessions()
+                previous_link = link
+                confirmed_at = monotonic()
                 # With the key `all`, the heartbeat waits in every shard's queue. A worker that
                 # starts later might otherwise read the sessions but no heartbeat, and would
                 # never notice that this gateway has crashed.
-                stated_on, confirmed_at, key = link, monotonic(), "all"
+                key = "all"
+
             sent_at = monotonic()
-            if not await self._publisher.send_once(self._heartbeat, key=key):
+            is_confirmed = await self._publisher.send_once(self._heartbeat, key=key)
+            if not is_confirmed:
                 await backoff.sleep()
                 continue
+
             ready.set()  # The service cannot detect a crash until it has received a heartbeat.
             if not has_gap():  # Otherwise the late confirm would hide the gap from the next pass.
-                confirmed_at, key = monotonic(), HEARTBEAT_KEY
-                saved = confirmed_at - ROLLBACK_SECONDS
-                self._sessions = {each for each in self._sessions if each._closed_at > saved}
+                confirmed_at = monotonic()
+                key = HEARTBEAT_KEY
+                self._forget_sessions(closed_by=confirmed_at - ROLLBACK_SECONDS)
             await asyncio.sleep(sent_at + self._interval - monotonic())
+
+    async def _restate_sessions(self) -> None:
+        # During a gap the service may have ended the sessions, and a broker that lost power may
+        # have lost their latest events. Nothing else would correct either.
+        self._reset()
+        for session in self._sessions:
+            session._restate()
+        await self._publisher.flush()
+
+    def _forget_sessions(self, closed_by: float) -> None:
+        self._sessions = {each for each in self._sessions if each._closed_at > closed_by}
 
     def _stop_role(self) -> None:
         for session in self._sessions:
@@ -362,15 +402,29 @@ class Gateway(Client):
         self._publisher.publish(events.GatewayReset(gateway=self.source), force=True)
 
 
+def _is_connection(socket: object, module_name: str) -> bool:
+    """Return whether a socket is a module's `Connection`, without importing the module."""
+    module = sys.modules.get(module_name)
+    connection_class = getattr(module, "Connection", None)
+    return connection_class is not None and issubclass(type(socket), connection_class)
+
+
 def _websocket_ping(socket: WebSocket) -> Ping:
     """Return a function that pings a connection, and returns True after its pong."""
 
     async def ping() -> bool:
-        await (await socket.ping())
+        pong = await socket.ping()
+        await pong
         return True
 
-    # Closing the connection may not end a thread's wait, which would leak the thread.
-    return ping if iscoroutinefunction(socket.ping) else lambda: socket.ping().wait(5)
+    def blocking_ping() -> object:
+        pong = socket.ping()
+        # Closing the connection may not end this wait. Without a limit, the thread would leak.
+        return pong.wait(5)
+
+    if iscoroutinefunction(socket.ping):
+        return ping
+    return blocking_ping
 
 
 def _websocket_reason(socket: WebSocket, reason: str | None) -> str | None:
@@ -378,10 +432,13 @@ def _websocket_reason(socket: WebSocket, reason: str | None) -> str | None:
 
     A player who could cause `server-restart` would get free time and protection in every turn.
     """
-    sent, received = socket.protocol.close_sent, socket.protocol.close_rcvd
+    sent = socket.protocol.close_sent
+    received = socket.protocol.close_rcvd
     # The server echoes a player's close code, so the code counts only if the server's came first.
     is_first = not received or socket.protocol.close_rcvd_then_sent is False
     if sent and sent.code in SHUTDOWN_CODES and is_first:
         return SERVER_RESTART
     # A backend may pass on the text of the player's close frame.
-    return None if received and received.reason == reason == SERVER_RESTART else reason
+    if reason == SERVER_RESTART and received and received.reason == reason:
+        return None
+    return reason

@@ -118,8 +118,9 @@ class SeatState(BaseModel):
     @field_validator("decision", mode="before")
     @classmethod
     def _unwrap_decision(cls, value: object) -> object:
-        is_envelope = isinstance(value, dict) and "data" in value
-        return _Envelope.model_validate(value).unwrap() if is_envelope else value
+        if isinstance(value, dict) and "data" in value:
+            return _Envelope.model_validate(value).unwrap()
+        return value
 
 
 class Allowance(BaseModel):
@@ -161,7 +162,8 @@ class _Envelope(BaseModel):
     def unwrap(self) -> OutputEvent:
         name = self.type.removeprefix("seatwarden.").removesuffix(".v1")
         fields = {**self.data, "event_id": self.id, "name": name, "time": self.time}
-        return _MODELS.get(name, OutputEvent).model_validate(fields)
+        model = _MODELS.get(name, OutputEvent)
+        return model.model_validate(fields)
 
 
 _BATCH = TypeAdapter(list[_Envelope])

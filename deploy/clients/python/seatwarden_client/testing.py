@@ -119,23 +119,29 @@ class _DevProcess:
         self._process: subprocess.Popen[bytes] | None = None
         self._vhosts = ExitStack()
 
-    def start(self) -> None:
-        """Start the process and wait until it is ready."""
+    def _find_command(self) -> str:
         path = os.pathsep.join([sysconfig.get_path("scripts"), *os.get_exec_path()])
         name = self._options["command"]
-        command = shutil.which(self._root / name if os.sep in name else name, path=path)
+        program = self._root / name if os.sep in name else name
+        command = shutil.which(program, path=path)
         if command is None:
             pytest.fail(
                 f"the command {name} was not found: install the service with"
                 " `pipx install 'path/to/seatwarden[http]'`, or set seatwarden_command",
                 pytrace=False,
             )
+        return command
+
+    def start(self) -> None:
+        """Start the process and wait until it is ready."""
+        command = self._find_command()
         flags = {
             "--time-scale": self._options["time_scale"],
             "--policy": self._options["policy"],
             "--amqp": self._new_vhost(),
         }
         arguments = [f"{flag}={value}" for flag, value in flags.items() if value]
+
         with self._log.open("ab") as log:
             self._process = subprocess.Popen(  # noqa: S603 - configured by the user
                 [command, "dev", "--json", "--stdin", *arguments],
@@ -154,6 +160,8 @@ class _DevProcess:
         if self._process is None or self._process.poll() is not None:
             self.close()
             self.start()
+
+        # The previous virtual host is deleted only once its worker has been replaced.
         with self._vhosts.pop_all():
             url = self._new_vhost()
             line = json.dumps({**options, "amqp_url": url}, default=os.fspath)
@@ -170,12 +178,14 @@ class _DevProcess:
         """Return what the process has logged since the last call."""
         with self._log.open("rb") as log:
             log.seek(self._log_offset)
-            text, self._log_offset = log.read(), log.tell()
+            text = log.read()
+            self._log_offset = log.tell()
         return text.decode(errors="replace")
 
     def close(self) -> None:
         """Stop the process and delete its virtual host."""
-        process, self._process = self._process, None
+        process = self._process
+        self._process = None
         with self._vhosts:
             if process is not None:
                 with process:
@@ -186,7 +196,8 @@ class _DevProcess:
 
     def _exchange(self, line: str) -> bytes:
         """Send a line and return the reply. Without one, stop the process and fail the test."""
-        process, reply = self._process, b""
+        process = self._process
+        reply = b""
         try:
             if process and process.stdin and process.stdout:
                 with selectors.DefaultSelector() as selector, suppress(BrokenPipeError):
@@ -211,12 +222,20 @@ class _DevProcess:
 @contextmanager
 def _vhost(amqp_url: str, management_url: str) -> Iterator[str]:
     """Create a temporary virtual host through the management API, and yield its URL."""
-    broker, name = urlsplit(amqp_url), f"seatwarden-test-{uuid4().hex}"
-    scheme, port = ("https", 15671) if broker.scheme == "amqps" else ("http", 15672)
-    api = management_url.rstrip("/") or f"{scheme}://{broker.hostname}:{port}"
-    login = unquote(f"{broker.username or 'guest'}:{broker.password or 'guest'}")
+    broker = urlsplit(amqp_url)
+    name = f"seatwarden-test-{uuid4().hex}"
+    if management_url:
+        api = management_url.rstrip("/")
+    elif broker.scheme == "amqps":
+        api = f"https://{broker.hostname}:15671"
+    else:
+        api = f"http://{broker.hostname}:15672"
+
+    user = unquote(broker.username or "guest")
+    password = unquote(broker.password or "guest")
+    credentials = base64.b64encode(f"{user}:{password}".encode()).decode()
     headers = {
-        "authorization": f"Basic {base64.b64encode(login.encode()).decode()}",
+        "authorization": f"Basic {credentials}",
         "content-type": "application/json",
     }
 
