@@ -55,14 +55,14 @@ type link struct {
 }
 
 func newClient(role, name string) *client {
-	source := "/" + role + "s/" + name + "@" + newID()[:12] // Duty 1.
+	source := "/" + role + "s/" + name + "@" + newID()[:12] // Duty 10.
 	c := &client{role: role, source: source, lastJob: make(chan struct{})}
 	c.startup, c.endStartup = context.WithCancel(context.Background())
 	close(c.lastJob)
 	return c
 }
 
-// run stays connected to one of the comma-separated URLs, and passes on every output (duty 5).
+// run stays connected to one of the comma-separated URLs, and passes on every output (duty 19).
 func (c *client) run(urls string, handle func(output)) {
 	nodes := strings.Split(urls, ",")
 	for attempt := 0; ; attempt++ {
@@ -85,7 +85,7 @@ func isDenial(err error) bool {
 
 // serve publishes and consumes on one node, until the publishing connection fails.
 func (c *client) serve(url string, handle func(output)) error {
-	// The consumer moves too, because only a missing confirm reveals an isolated node (duty 5).
+	// The consumer moves too, because only a missing confirm reveals an isolated node (duty 19).
 	node, leave := context.WithCancel(context.Background())
 	defer leave()
 	l := &link{}
@@ -94,7 +94,7 @@ func (c *client) serve(url string, handle func(output)) error {
 		return err
 	}
 	attempted := make(chan error, 1)
-	mustWait := !c.wasBound.Load() // Or the outputs of the first events would be lost (duty 2).
+	mustWait := !c.wasBound.Load() // Or the outputs of the first events would be lost (duty 1).
 	go c.consume(node, url, handle, attempted)
 	if mustWait {
 		if err := <-attempted; isDenial(err) && c.startup.Err() == nil {
@@ -112,7 +112,7 @@ func (c *client) serve(url string, handle func(output)) error {
 }
 
 // consume reads the process's queue on a second connection, because RabbitMQ closes one that tries
-// to consume a queue without a leader (duty 2).
+// to consume a queue without a leader (duty 1).
 func (c *client) consume(node context.Context, url string, handle func(output), attempted chan error) {
 	for ; node.Err() == nil; time.Sleep(retryDelay) {
 		attempt, disconnect := context.WithCancel(node)
@@ -161,7 +161,7 @@ func (l *link) connect(
 // receive checks an output or a reply, and passes it on.
 func receive(delivery amqp.Delivery, handle func(output)) {
 	var o output
-	if delivery.Exchange != outputs && delivery.Exchange != "" { // Duty 6.
+	if delivery.Exchange != outputs && delivery.Exchange != "" { // Duty 3.
 		log.Printf("discarding a forged message from %q", delivery.Exchange)
 	} else if err := json.Unmarshal(delivery.Body, &o); err != nil {
 		log.Println("discarding a malformed message:", err)
@@ -173,7 +173,7 @@ func receive(delivery amqp.Delivery, handle func(output)) {
 	}
 }
 
-// subscribe declares and consumes the process's own queue, which may have expired (duty 2).
+// subscribe declares and consumes the process's own queue, which may have expired (duty 1).
 func (c *client) subscribe(connection *amqp.Connection) (<-chan amqp.Delivery, error) {
 	channel, err := connection.Channel()
 	if err != nil {
@@ -209,7 +209,7 @@ func (l *link) open(connection *amqp.Connection) (answers <-chan amqp.Delivery, 
 	return l.channel.Consume(replies, "", true, false, false, false, nil)
 }
 
-// publish returns at once. The event is sent after the earlier ones, until it is confirmed (duty 3).
+// publish returns at once. The event is sent after the earlier ones, until it is confirmed (duty 11).
 func (c *client) publish(e event) (id string) {
 	key, message := c.encode(e)
 	c.enqueue(func() {
@@ -243,7 +243,7 @@ func (c *client) enqueue(job func()) <-chan struct{} {
 // flushed returns a channel that closes once the events that are queued now are confirmed.
 func (c *client) flushed() <-chan struct{} { return c.enqueue(func() {}) }
 
-// drain waits a while for the confirms before the process exits (duty 7).
+// drain waits a while for the confirms before the process exits (duty 12).
 func (c *client) drain() {
 	select {
 	case <-c.flushed():
@@ -252,7 +252,7 @@ func (c *client) drain() {
 	}
 }
 
-// now returns increasing times, unless the clock has been set back by over a second (duty 4).
+// now returns increasing times, unless the clock has been set back by over a second (duty 2).
 func (c *client) now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -292,7 +292,7 @@ func (c *client) send(l *link, key string, message amqp.Publishing) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	defer time.AfterFunc(brokerTimeout, func() { l.socket.Close() }).Stop() // Duty 5.
+	defer time.AfterFunc(brokerTimeout, func() { l.socket.Close() }).Stop() // Duty 19.
 	message.UserId = l.user
 	if err := l.channel.Publish("seatwarden.events."+c.role, key, true, false, message); err != nil {
 		l.socket.Close()

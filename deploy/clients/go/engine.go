@@ -13,7 +13,7 @@ import (
 const (
 	tick            = 100 * time.Millisecond
 	overdue         = 500 * time.Millisecond
-	margin          = 15 * time.Second // For a decision that is late (duty 13).
+	margin          = 15 * time.Second // For a decision that is late (duty 21).
 	maxCatchUp      = 15 * time.Second
 	maxDecisionWait = 15 * time.Second
 	maxFallbackWait = time.Minute
@@ -93,7 +93,7 @@ func startEngine(urls, name string) *engine {
 		}
 	}()
 	go func() {
-		for ; ; time.Sleep(10 * time.Second) { // For the allowances (duty 13).
+		for ; ; time.Sleep(10 * time.Second) { // For the allowances (duty 21).
 			e.query("any")
 			<-e.flushed()
 		}
@@ -108,7 +108,7 @@ func (e *engine) do(change func()) {
 	now := time.Now()
 	elapsed := now.Sub(e.tickedAt)
 	e.tickedAt = now
-	if lag := elapsed - tick; lag > overdue { // Duty 14.
+	if lag := elapsed - tick; lag > overdue { // Duty 13.
 		e.catchUp = shorter(e.catchUp+lag, maxCatchUp)
 	} else {
 		e.catchUp -= shorter(e.catchUp, elapsed)
@@ -124,7 +124,7 @@ func (e *engine) do(change func()) {
 	}
 }
 
-// takeOver must return before the first turn at a table. It waits up to 3 s for the service (duty 15).
+// takeOver must return before the first turn at a table. It waits up to 3 s for the service (duty 22).
 func (e *engine) takeOver(table string) (isPaused bool) {
 	answered := make(chan bool)
 	e.do(func() {
@@ -152,13 +152,13 @@ func (e *engine) takeOver(table string) (isPaused bool) {
 	return isPaused
 }
 
-// start opens a turn (duty 8). Its outcome is sent to t.outcome.
+// start opens a turn (duty 4). Its outcome is sent to t.outcome.
 func (e *engine) start(t *turn) {
 	e.do(func() {
 		if previous := e.turns[t.seat]; previous != nil {
 			e.end(previous, outcome{})
 		}
-		if table := tableOf(t.seat); e.paused[table] { // Duty 9.
+		if table := tableOf(t.seat); e.paused[table] { // Duty 5.
 			e.publish(event{name: "table.paused", subject: table, data: fields{}})
 		}
 		t.data = normalize(t.data)
@@ -175,7 +175,7 @@ func (e *engine) act(t *turn, action, card string) {
 	e.do(func() { e.end(t, outcome{by: "player", action: action, card: card}) })
 }
 
-// extend, setPaused and choose apply a change at once, and report it (duty 9).
+// extend, setPaused and choose apply a change at once, and report it (duty 5).
 func (e *engine) extend(t *turn, seconds float64) {
 	e.do(func() {
 		t.postpone(duration(seconds))
@@ -186,7 +186,7 @@ func (e *engine) extend(t *turn, seconds float64) {
 func (e *engine) setPaused(table string, isPaused bool) {
 	e.do(func() {
 		if isPaused && !e.paused[table] && e.catchUp > 0 {
-			// Otherwise the wait after a stall would run out during the pause (duty 14).
+			// Otherwise the wait after a stall would run out during the pause (duty 13).
 			for _, t := range e.turns {
 				if tableOf(t.seat) == table {
 					t.ends = later(t.ends, e.tickedAt.Add(e.catchUp))
@@ -206,7 +206,7 @@ func (e *engine) choose(t *turn, card string) {
 	})
 }
 
-// stop cancels the open turns (duty 7).
+// stop cancels the open turns (duty 12).
 func (e *engine) stop() {
 	e.do(func() {
 		for _, t := range e.turns {
@@ -216,7 +216,7 @@ func (e *engine) stop() {
 	e.drain()
 }
 
-// end closes a turn if it is open. The zero outcome cancels it (duty 8).
+// end closes a turn if it is open. The zero outcome cancels it (duty 4).
 func (e *engine) end(t *turn, o outcome) {
 	if e.turns[t.seat] != t {
 		return
@@ -239,7 +239,7 @@ func (e *engine) report(t *turn, name string, data fields) {
 func (e *engine) advance(t *turn, now time.Time) {
 	table, fallbackAt := tableOf(t.seat), e.fallbackAt(t)
 	if t.isGivenUp && t.decision == nil && now.After(t.ends) {
-		t.ends = later(t.ends, fallbackAt) // Duty 10.
+		t.ends = later(t.ends, fallbackAt) // Duty 6.
 	}
 	if !e.paused[table] && !now.Before(t.ends) {
 		if t.decision != nil {
@@ -253,19 +253,19 @@ func (e *engine) advance(t *turn, now time.Time) {
 	case e.paused[table]:
 	case now.Before(t.ends):
 		countdown = t.ends
-	case t.decision != nil: // Duty 11.
+	case t.decision != nil: // Duty 7.
 		d := t.decision.Data
 		if t.isChosen {
 			d.Card = t.discard()
 		}
 		e.end(t, outcome{"decision", d.Action, d.Card, d.Rule})
 		return
-	case now.Before(fallbackAt): // Duty 12.
+	case now.Before(fallbackAt): // Duty 20.
 		if now.After(later(t.ends, t.queryAt).Add(overdue)) {
 			e.query(table)
 			t.queryAt, t.retry = now.Add(t.retry), 2*t.retry
 		}
-	case !t.isGivenUp && t.lastQueryAt.Before(later(fallbackAt, t.ends)): // Duty 13.
+	case !t.isGivenUp && t.lastQueryAt.Before(later(fallbackAt, t.ends)): // Duty 21.
 		e.query(table)
 		t.lastQueryAt = now
 	case now.Sub(t.lastQueryAt) > time.Second:
@@ -278,7 +278,7 @@ func (e *engine) advance(t *turn, now time.Time) {
 	}
 }
 
-// fallbackAt is the formula of duty 13.
+// fallbackAt is the formula of duty 21.
 func (e *engine) fallbackAt(t *turn) time.Time {
 	return later(t.actBy.Add(margin), t.bankEnds.Add(e.allowance(t))).Add(t.moved)
 }
@@ -308,7 +308,7 @@ func (e *engine) observe(o output) {
 	switch o.Type {
 	case "seatwarden.decision.made.v1":
 		t.decision = &o
-		if t.moved > 0 { // It may have missed a pause or an extension (duty 11).
+		if t.moved > 0 { // It may have missed a pause or an extension (duty 7).
 			t.ends = later(t.ends, t.bankEnds.Add(t.moved))
 		}
 	case "seatwarden.seat.changed.v1":
@@ -327,7 +327,7 @@ func (e *engine) observeTable(o output) {
 	answered, isTakeover := e.takeovers[table]
 	for _, s := range o.Data.Seats {
 		switch t := e.find(table, s); {
-		case isTakeover && s.TurnID != "" && s.Engine != e.source: // Duty 15.
+		case isTakeover && s.TurnID != "" && s.Engine != e.source: // Duty 22.
 			e.publish(event{name: "turn.cancelled", subject: seatOf(table, s), data: fields{"turn_id": s.TurnID}})
 		case t == nil:
 		case s.Decision != nil:
@@ -357,7 +357,7 @@ func (e *engine) find(table string, s seatState) *turn {
 	return nil
 }
 
-// announce moves the countdown to the deadlines of a message that is dated sent (duty 10).
+// announce moves the countdown to the deadlines of a message that is dated sent (duty 6).
 func (t *turn) announce(state string, s seatState, sent time.Time) {
 	if s.Until.IsZero() {
 		return
@@ -408,7 +408,7 @@ func (t *turn) postpone(by time.Duration) {
 }
 
 // wait keeps a turn that is due open while the engine catches up after a stall, because the player's
-// prompt may be unsent, or their action unread (duty 14).
+// prompt may be unsent, or their action unread (duty 13).
 func (t *turn) wait(now time.Time, catchUp, limit time.Duration) {
 	if wait := shorter(catchUp, limit-t.waited); wait > 0 {
 		t.ends, t.waited = now.Add(wait), t.waited+wait

@@ -27,16 +27,16 @@ type session struct {
 	pongs              chan bool
 }
 
-// startGateway waits only for the first attempt to connect and send a heartbeat (duty 18).
+// startGateway waits only for the first attempt to connect and send a heartbeat (duty 14).
 func startGateway(urls, name string) *gateway {
 	g := &gateway{client: newClient("gateway", name), sessions: map[*session]bool{}}
-	go g.run(urls, func(output) {}) // Players get their countdowns from the engine (duty 10).
+	go g.run(urls, func(output) {}) // Players get their countdowns from the engine (duty 6).
 	go g.sendHeartbeats()
 	<-g.startup.Done()
 	return g
 }
 
-// open reports a player's socket at a seat, "<table>/<seat>" (duty 16). ping must not block.
+// open reports a player's socket at a seat, "<table>/<seat>" (duty 8). ping must not block.
 func (g *gateway) open(seat, player string, ping func(*session)) *session {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -47,7 +47,7 @@ func (g *gateway) open(seat, player string, ping func(*session)) *session {
 	return s
 }
 
-// watch pings the socket until it is closed (duty 17).
+// watch pings the socket until it is closed (duty 9).
 func (s *session) watch(ping func(*session)) {
 	for isOpen := true; isOpen; {
 		next := time.After(interval)
@@ -55,7 +55,7 @@ func (s *session) watch(ping func(*session)) {
 			<-s.pongs // A late answer to an earlier ping.
 		}
 		ping(s)
-		// After a stall the first wait is over, but the pong may be unread (duty 21).
+		// After a stall the first wait is over, but the pong may be unread (duty 17).
 		isLost := !s.awaitPong(1400*time.Millisecond) && !s.awaitPong(100*time.Millisecond)
 		s.gateway.mu.Lock()
 		if isLost && len(s.pongs) == 0 {
@@ -95,7 +95,7 @@ func (s *session) pong() {
 }
 
 // close reports that the socket has closed. The reason is "server-restart" only if the server
-// closed it for its own shutdown (duty 22).
+// closed it for its own shutdown (duty 18).
 func (s *session) close(reason string) {
 	s.gateway.mu.Lock()
 	defer s.gateway.mu.Unlock()
@@ -103,7 +103,7 @@ func (s *session) close(reason string) {
 	s.lose(reason)
 }
 
-// leave reports that the player has left the seat, and forgets the session (duty 20).
+// leave reports that the player has left the seat, and forgets the session (duty 16).
 func (s *session) leave() {
 	s.close("closed")
 	s.gateway.mu.Lock()
@@ -131,7 +131,7 @@ func (g *gateway) report(e event) {
 	}
 }
 
-// sendHeartbeats does duties 18 to 20. It needs the sessions' lock, so it stalls with them (duty 21).
+// sendHeartbeats does duties 14 to 16. It needs the sessions' lock, so it stalls with them (duty 17).
 func (g *gateway) sendHeartbeats() {
 	var statedOn *link
 	var confirmedAt, savedAt time.Time
@@ -182,7 +182,7 @@ func (g *gateway) restate() {
 	}
 }
 
-// stop ends every session as the operator's shutdown. Call it before closing the sockets (duty 22).
+// stop ends every session as the operator's shutdown. Call it before closing the sockets (duty 18).
 func (g *gateway) stop() {
 	g.mu.Lock()
 	g.report(event{name: "gateway.reset", data: fields{"gateway": g.source}})

@@ -49,5 +49,5 @@ func main() {
 		result.by = "the rule " + result.rule
 	}
 	fmt.Printf("%s, by %s\n", result.action, result.by)
-	engine.publish(event{name: "hand.ended", subject: table, data: fields{"hand_id": hand}}) // Duty 9.
+	engine.publish(event{name: "hand.ended", subject: table, data: fields{"hand_id": hand}}) // Duty 5.
 }
