@@ -421,6 +421,24 @@
     - [25, receive, seat.changed, {to: idle, time_bank_used_ms: 4000}]
   ends: [24, player, call]
   charges: [25, 4000]
+- name: a turn in which the engine has stalled uses no time bank
+  turn: *bank
+  steps:
+    - [1, stall, "", {seconds: 6}]
+    - *in_bank
+    - [24, act, call, {}]
+    - [25, receive, seat.changed, {to: idle, time_bank_used_ms: 4000}]
+  ends: [24, player, call]
+  charges: [24, 0]
+- name: nor does one whose decision came during the stall
+  turn: *bank
+  steps:
+    - *in_bank
+    - [21, stall, "", {seconds: 13}]
+    - [34, receive, decision.made, {time_bank_used_ms: 10000}]
+    - [34, act, call, {}]
+  ends: [34, player, call]
+  charges: [34, 0]
 - name: a late figure makes the turn free
   turn: *bank
   steps: [*in_bank, [24, act, call, {}], [26, receive, seat.changed, {to: idle, time_bank_used_ms: 4000}]]

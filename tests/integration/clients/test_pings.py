@@ -295,3 +295,11 @@ async def test_gateway_without_any_pong_logs_the_cause_once(
         silent = gateway.watch("p2", lambda: None)
         await until(lambda: not silent.is_alive)
     assert caplog.text.count("Session.pong") == (not has_pongs)
+
+
+@pytest.mark.usefixtures("events")
+async def test_slow_heartbeats_do_not_slow_the_pings(url: str) -> None:
+    pinged = asyncio.Event()
+    async with Gateway(url, heartbeat_seconds=100) as gateway, asyncio.timeout(20):
+        with gateway.watch("p1", pinged.set):
+            await pinged.wait()

@@ -12,6 +12,7 @@ const MAX_CATCH_UP_MS = 15_000;
 export class LoopLag {
   #dueAt = Infinity;
   #caughtUpAt = -Infinity;
+  #stallEndedAt = -Infinity;
   #isNeeded;
 
   constructor(isNeeded) {
@@ -33,7 +34,17 @@ export class LoopLag {
     return Math.min(earlier + lag, MAX_CATCH_UP_MS);
   }
 
+  /** Return whether a stall has ended after a time, or has yet to be sampled. */
+  hasStalledSince(time) {
+    return this.#stallEndedAt > time || this.#isStalled();
+  }
+
+  #isStalled() {
+    return now() - this.#dueAt > STALL_MS;
+  }
+
   #sample() {
+    if (this.#isStalled()) this.#stallEndedAt = now();
     this.#caughtUpAt = now() + this.catchUpMs();
     this.#dueAt = Infinity;
     if (this.#isNeeded()) this.start();

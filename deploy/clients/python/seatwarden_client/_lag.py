@@ -33,6 +33,7 @@ class LoopLag:
         self._due = math.inf
         """When the next sample should be taken, or infinity while nothing is measured."""
         self._caught_up_at = -math.inf
+        self._stall_ended_at = -math.inf
         self._sampler: asyncio.Task[None] | None = None
 
     def start(self) -> None:
@@ -49,6 +50,13 @@ class LoopLag:
     def is_lagging(self) -> bool:
         """Return whether the backend is late now, or is catching up after a stall."""
         return monotonic() - self._due > MIN_LAG_SECONDS or self.catch_up_seconds() > 0
+
+    def has_stalled_since(self, time: float) -> bool:
+        """Return whether a stall has ended after a time, or has yet to be sampled."""
+        return self._stall_ended_at > time or self._is_stalled()
+
+    def _is_stalled(self) -> bool:
+        return monotonic() - self._due > STALL_SECONDS
 
     def catch_up_seconds(self) -> float:
         """Return how much longer the backend must run to have run for as long as it has stalled."""
@@ -69,6 +77,8 @@ class LoopLag:
         while self._due < math.inf:
             await asyncio.sleep(self._due - monotonic())
             await self._wait_until_running()
+            if self._is_stalled():
+                self._stall_ended_at = monotonic()
             self._caught_up_at = monotonic() + self.catch_up_seconds()
             if self._is_needed():
                 self._due = monotonic() + SAMPLE_SECONDS

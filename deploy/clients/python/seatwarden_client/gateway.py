@@ -21,6 +21,9 @@ HEARTBEAT_KEY = "heartbeat"
 HEARTBEAT_TTL = 2.5
 PONG_TIMEOUT = 1.4
 READ_TIMEOUT = 0.1
+
+MAX_PING_SECONDS = 1
+"""The service takes a player whose last pong was this long before a turn to have left before it."""
 LATE_SECONDS = 1.5
 """A heartbeat that is confirmed this much later than it was due leaves a gap."""
 ROLLBACK_SECONDS = 60
@@ -214,9 +217,10 @@ class Session:
             self._waiting_since = min(self._waiting_since, monotonic())
             return ping()
 
+        interval = min(self._gateway._interval, MAX_PING_SECONDS)
         sent_at = monotonic()
         while True:
-            await asyncio.sleep(sent_at + self._gateway._interval - monotonic())
+            await asyncio.sleep(sent_at + interval - monotonic())
             if self._ponged_at >= sent_at:
                 self._waiting_since = math.inf
             sent_at = monotonic()
@@ -264,8 +268,8 @@ class Gateway(Client):
 
     Args:
         url: The broker's `amqp://` or `amqps://` URL, or one for each node of a cluster.
-        heartbeat_seconds: The interval between heartbeats and between pings. A gateway or socket
-            counts as dead after 2.5 intervals.
+        heartbeat_seconds: The interval between heartbeats and, up to one second, between pings. A
+            gateway or socket counts as dead after at most 2.5 intervals.
         **options: See `Options`.
     """
 
