@@ -10,6 +10,7 @@ from jsonschema import Draft202012Validator
 from pydantic import ValidationError
 
 from actors.broker.slots import GROUPS, slot_of
+from actors.contract.messages import NAMES
 from seatwarden_client import Decision, HandEnded, OutputEvent, outputs
 from seatwarden_client._consumer import token
 from seatwarden_client._publisher import encode, group_key, routing_key
@@ -18,9 +19,9 @@ from tests.support.arguments import BOUNDARY_VALUES, is_valid_payload, variants
 from tests.support.clients import CLIENTS, MODELS, to_model
 
 SCHEMAS = {
-    file.name.removesuffix(".v1.json"): json.loads(file.read_text())
-    for file in (files("actors.contract") / "files").iterdir()
-    if file.name not in ("asyncapi.json", "batch.v1.json", "dead-letter.v1.json")
+    name: json.loads((files("actors.contract") / "files" / f"{name}.v1.json").read_text())
+    for name in NAMES
+    if name not in ("batch", "dead-letter")
 }
 OUTPUTS = sorted(name for name in SCHEMAS if "const" in SCHEMAS[name]["properties"]["source"])
 INPUTS = sorted(SCHEMAS.keys() - OUTPUTS)

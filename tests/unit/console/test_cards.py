@@ -9,6 +9,7 @@ import pytest
 
 from actors.audit.facts import HIDDEN_CARD
 from actors.console.dead_letters import WITHHELD
+from actors.worker.options import Options
 from tests.support.cli import invoke
 from tests.support.console.client import Client
 from tests.support.publishers import DISCARD, Backend
@@ -21,7 +22,8 @@ HAND = ["As", "Kh", "Qs"]
 
 @pytest.fixture
 async def harness() -> AsyncIterator[WorkerHarness]:
-    async with running_worker() as running:
+    # The commands block the event loop, on a slow machine for longer than the default lease.
+    async with running_worker(Options(lease_seconds=600)) as running:
         yield running
 
 
