@@ -1,14 +1,17 @@
 """What a broken link between two nodes leaves behind: forgotten channels and stopped replicas."""
 
 import asyncio
+import json
 from collections.abc import AsyncIterator, Iterable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
+from http.client import HTTPConnection
 from pathlib import Path
 from uuid import uuid4
 
 import pytest
 
 import seatwarden_client as sw
+from actors.broker.node import wait_until
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.streams import PREFETCH, subscribe
 from actors.broker.topology import AUDIT, HEARTBEATS, ROSTER, Layout
@@ -79,6 +82,21 @@ async def run_command(urls: Sequence[str], command: str) -> tuple[int, str]:
         return await process.wait_for_exit(), process.log.read_text()
 
 
+async def expect_console(urls: Sequence[str]) -> None:
+    """Run the console until it shows every shard."""
+
+    def shows_every_shard(port: int) -> bool:
+        with closing(HTTPConnection("127.0.0.1", port)) as connection:
+            connection.request("GET", "/api/overview")
+            overview = json.load(connection.getresponse())
+        return bool(overview["shards"]) and not overview["errors"] and not overview["loading"]
+
+    console = Service(",".join(urls), args=("--listen", "127.0.0.1:0"), command="console")
+    async with console:
+        listening = await console.wait_for("console_listening")
+        await asyncio.to_thread(wait_until, lambda: shows_every_shard(listening["port"]), "shards")
+
+
 def reconnects(worker: Service) -> list[object]:
     return [*worker.logged("connection_lost"), *worker.logged("heartbeats_interrupted")]
 
@@ -139,6 +157,7 @@ async def test_programs_leave_a_node_without_a_replica(cluster: Cluster, tmp_pat
         # Only the last node has every stream.
         await asyncio.to_thread(Stream(third, JOURNAL).delete_replica, first)
         await asyncio.to_thread(Stream(third, ROSTER).delete_replica, second)
+        await expect_console(urls)
         for name in (AUDIT, HEARTBEATS):
             await asyncio.to_thread(Stream(third, name).delete_replica, first)
         await expect_service(third.url)
