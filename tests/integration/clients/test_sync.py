@@ -73,6 +73,9 @@ def test_turns_from_many_threads(seatwarden: Seatwarden) -> None:
         waiting = threads.submit(paused.wait)
         engine.close()
         assert isinstance(waiting.exception(30), ClientClosedError)
+    # At a shutdown, the sockets outlive the engine and can still deliver an action.
+    assert not paused.act("call")
+    assert not paused.cancel()
     with pytest.raises(ClientClosedError):
         engine.publish(TableClosed(table_id="t1"))
 
