@@ -149,6 +149,16 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
     return ended[0], turn.outcome.result()
 
 
+def test_time_bank_that_a_stall_waives_is_logged(
+    loop: SimLoop, caplog: pytest.LogCaptureFixture
+) -> None:
+    """Nothing else explains why the balance differs from the service's record."""
+    cases = {case["name"]: case for case in FALLBACK_CASES}
+    case = cases["a turn in which the engine has stalled uses no time bank"]
+    loop.run_until_complete(play(case, Mock(), []))
+    assert [record.args for record in caplog.records] == [(IDS["turn_id"],)]
+
+
 @pytest.mark.parametrize("case", FALLBACK_CASES, ids=lambda case: case["name"])
 def test_turn_ends_once(case: dict[str, Any], loop: SimLoop) -> None:
     publisher, shown = Mock(), list[Any]()

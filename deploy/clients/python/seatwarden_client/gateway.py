@@ -269,7 +269,9 @@ class Gateway(Client):
     Args:
         url: The broker's `amqp://` or `amqps://` URL, or one for each node of a cluster.
         heartbeat_seconds: The interval between heartbeats and, up to one second, between pings. A
-            gateway or socket counts as dead after at most 2.5 intervals.
+            gateway or socket counts as dead after at most 2.5 intervals. Above the default, raise
+            the policy's `disconnect_report_seconds` to that time plus 0.5. Otherwise a player who
+            disconnects late in a turn can be folded without a grace period.
         **options: See `Options`.
     """
 
