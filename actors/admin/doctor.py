@@ -211,7 +211,8 @@ async def _find_missing_replicas(
 def _assess_replicas(missing: Mapping[str, list[str]]) -> list[Finding]:
     remedy = (
         "Such a stream stops if another node fails.\n"
-        "Run `rabbitmq-streams restart_stream --vhost VHOST STREAM` for each."
+        "Run `rabbitmq-streams restart_stream --vhost VHOST STREAM` for each.\n"
+        "On RabbitMQ 3.10, which lacks that command, restart the node."
     )
     findings = []
     for node, streams in missing.items():

@@ -64,6 +64,7 @@ class NoReplicaError(UnavailableError):
         super().__init__(
             f"the broker node has no running replica of {stream}; start any node that is down,"
             f" or run `rabbitmq-streams restart_stream --vhost VHOST {stream}`"
+            " (on RabbitMQ 3.10, restart the node)"
         )
 
 

@@ -15,9 +15,12 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+import pytest
+
 from actors.broker.node import Home, Installation, ProcessGroup, home, wait_until
 from tests.support.rabbitmq.certificates import CertificateAuthority
 from tests.support.rabbitmq.nodes import Node
+from tests.support.tools import require_linux, require_program
 from tests.system.deployment.broker import VHOST, generate_passwords, install_files
 
 NODES = 3
@@ -26,12 +29,21 @@ _TLS_LINE = re.compile(r"^# (?=(listeners|ssl_options|tcp_listen_options)\.)", r
 _TLS_PORT = 5671
 
 
-def can_create_namespaces() -> bool:
+def _can_create_namespaces() -> bool:
     """Return whether this process may create network namespaces. In a container, root may not."""
     if os.geteuid() != 0 or not shutil.which("unshare"):
         return False
     probe = subprocess.run(["unshare", "--net", "true"], capture_output=True, check=False)  # noqa: S607
     return probe.returncode == 0
+
+
+def require_namespaces() -> None:
+    """Skip the test unless this machine can run `deploy_cluster`."""
+    require_linux("network namespaces")
+    if not _can_create_namespaces():
+        pytest.skip("creating network namespaces needs root")
+    for program in ("ip", "nft"):
+        require_program(program, "namespaces")
 
 
 def _run(*argv: str, stdin: str = "") -> None:

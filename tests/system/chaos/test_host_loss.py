@@ -28,8 +28,7 @@ from tests.support.archiver import archiver_process
 from tests.support.cli import invoke
 from tests.support.clients import betting_turn, watch
 from tests.support.service import Service
-from tests.support.tools import require_linux, require_program
-from tests.system.chaos.hosts import Network, can_create_namespaces, deploy_cluster
+from tests.system.chaos.hosts import Network, deploy_cluster, require_namespaces
 from tests.system.chaos.plans import POLICY
 
 LAYOUT = Layout(8)
@@ -242,11 +241,7 @@ SMOKE = "everyone-on-isolated-node"
 
 @pytest.fixture
 def network(installation: Installation, case: Case, tmp_path: Path) -> Iterator[Network]:
-    require_linux("network namespaces")
-    if not can_create_namespaces():
-        pytest.skip("creating network namespaces needs root")
-    for program in ("ip", "nft"):
-        require_program(program, "namespaces")
+    require_namespaces()
     with deploy_cluster(
         installation, default_timeouts=case.default_timeouts, tls=case.tls
     ) as network:

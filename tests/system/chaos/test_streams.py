@@ -2,7 +2,7 @@
 
 import asyncio
 import json
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager, closing
 from http.client import HTTPConnection
 from pathlib import Path
@@ -11,7 +11,7 @@ from uuid import uuid4
 import pytest
 
 import seatwarden_client as sw
-from actors.broker.node import wait_until
+from actors.broker.node import Installation, wait_until
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.streams import PREFETCH, subscribe
 from actors.broker.topology import AUDIT, HEARTBEATS, ROSTER, Layout
@@ -21,7 +21,9 @@ from tests.support.clients import betting_turn
 from tests.support.rabbitmq.cluster import Cluster
 from tests.support.rabbitmq.streams import Stream
 from tests.support.service import Service
+from tests.system.chaos.hosts import Network, deploy_cluster, require_namespaces
 from tests.system.chaos.plans import POLICY
+from tests.system.deployment.broker import VHOST
 
 LAYOUT = Layout(2)
 JOURNAL = LAYOUT.journal(0)
@@ -30,6 +32,14 @@ TABLES = {LAYOUT.shard_of(f"table-{number}"): f"table-{number}" for number in ra
 TIMEOUT_SECONDS = 90
 OBSERVE_SECONDS = 15
 """Longer than a worker takes to give up on a channel or a subscription."""
+
+
+@pytest.fixture
+def production(installation: Installation) -> Iterator[Network]:
+    """Provide three nodes with the shipped settings and users, and mutual TLS."""
+    require_namespaces()
+    with deploy_cluster(installation, default_timeouts=False, tls=True) as network:
+        yield network
 
 
 @asynccontextmanager
@@ -56,13 +66,14 @@ async def expect_decisions(url: str, shards: Iterable[int] = TABLES) -> None:
                 ended_by = (await engine.start_turn(turn)).by
 
 
-async def expect_service(url: str) -> None:
+async def expect_service(url: str, engine_url: str | None = None) -> None:
     """Wait until the worker decides turns, and writes to each of the shared streams."""
+    engine_url = engine_url or url
     connection = await RabbitTransport(url).connect()
     try:
-        await expect_decisions(url)
+        await expect_decisions(engine_url)
         async with subscribe(connection, AUDIT, PREFETCH, "next") as audit:
-            await expect_decisions(url, [0])
+            await expect_decisions(engine_url, [0])
             async with asyncio.timeout(TIMEOUT_SECONDS):
                 while not (await audit.next(TIMEOUT_SECONDS)).body:
                     pass
@@ -149,27 +160,28 @@ async def test_brief_disconnect_and_later_a_clean_stop(cluster: Cluster) -> None
         await expect_service(other.url)
 
 
-async def test_programs_leave_a_node_without_a_replica(cluster: Cluster, tmp_path: Path) -> None:
-    first, second, third = cluster.nodes
-    urls = [node.url for node in cluster.nodes]
+async def test_programs_leave_a_node_without_a_replica(production: Network, tmp_path: Path) -> None:
+    first, second, third = production.hosts
+    urls = production.urls("seatwarden")
+    engine_url = production.urls("engine")[0]
     async with running_worker(urls) as worker:
-        await expect_service(third.url)
+        await expect_service(urls[-1], engine_url)
         # Only the last node has every stream.
-        await asyncio.to_thread(Stream(third, JOURNAL).delete_replica, first)
-        await asyncio.to_thread(Stream(third, ROSTER).delete_replica, second)
-        await expect_console(urls)
+        await asyncio.to_thread(Stream(third, JOURNAL, VHOST).delete_replica, first)
+        await asyncio.to_thread(Stream(third, ROSTER, VHOST).delete_replica, second)
+        await expect_console(production.urls("console"))
         for name in (AUDIT, HEARTBEATS):
-            await asyncio.to_thread(Stream(third, name).delete_replica, first)
-        await expect_service(third.url)
+            await asyncio.to_thread(Stream(third, name, VHOST).delete_replica, first)
+        await expect_service(urls[-1], engine_url)
         await worker.stop()
 
     async with running_worker(urls):  # A restart begins with the first node again.
-        await expect_service(third.url)
+        await expect_service(urls[-1], engine_url)
         for command in ("shards", "topology check", "doctor --timeout 60"):
             status, output = await run_command(urls, command)
             assert status == 0, output
         archive = f"sqlite:///{tmp_path / 'archive.db'}"
-        async with archiver_process(",".join(urls), archive) as archiver:
+        async with archiver_process(",".join(production.urls("archiver")), archive) as archiver:
             await archiver.wait_for("archive_ready")
 
 
