@@ -152,7 +152,7 @@ class Timing:
     pause: tuple[float, float]
     """Minimum and maximum pause between turns."""
     reaction: float
-    """Delay from a deadline to the engine's `turn.acted`."""
+    """Delay from a deadline to the engine's `turn.acted`. From 1 s, `explain` counts it as late."""
     stagger: float
     """Delay between the starts of consecutive tables."""
     decision_timeout: float
@@ -160,7 +160,7 @@ class Timing:
 
 
 ACCELERATED = Timing(
-    turn=(10, 12), discard=8, bank=(0, 0, 0, 6), pause=(0.6, 1.8), reaction=1,
+    turn=(10, 12), discard=8, bank=(0, 0, 0, 6), pause=(0.6, 1.8), reaction=0.9,
     stagger=0.5, decision_timeout=60,
 )  # fmt: skip
 REAL_TIME = Timing(
