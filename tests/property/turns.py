@@ -133,6 +133,8 @@ class Truth:
     loss: tuple[int, str | None] | None = None
     """When and how contact with the player was last lost."""
     losses: int = 0
+    returned: int | None = None
+    """When contact with the player last resumed."""
     was_disconnected: bool = False
     impairment: str | None = None
     """The operator's first failure that affected the player."""
@@ -403,6 +405,8 @@ class Table:
         was_connected, truth.presence = truth.presence == "connected", presence
         if presence != "connected" and was_connected:
             self._record_loss()
+        if presence == "connected" and not was_connected:
+            truth.returned = self.now
         truth.was_disconnected |= presence == "gone" or bool(truth.losses and truth.connects)
         self._observe_clock()
 
