@@ -584,6 +584,8 @@ test('nothing that a player sends is reported as server-restart', async () => {
       player.close(code, 'server-restart');
     };
     assert.equal(await reasonAfter(gateway, 'ws', passOn), undefined);
+    // As a server does when the player opens a second tab.
+    assert.equal(await reasonAfter(gateway, 'ws', ({ socket }) => socket.close(code)), undefined);
     const closeFrame = ({ client }) => client.io.engine.transport.ws.close(code, 'server shutting down');
     assert.equal(await reasonAfter(gateway, 'socket.io websocket', closeFrame), undefined);
   }
@@ -595,6 +597,7 @@ test('nothing that a player sends is reported as server-restart', async () => {
       assert.equal((await closed)[0], 'forced close');
     };
     assert.equal(await reasonAfter(gateway, transport, provoke), undefined);
+    assert.equal(await reasonAfter(gateway, transport, ({ socket }) => socket.disconnect(true)), undefined);
   }
 });
 
