@@ -9,7 +9,10 @@
 # `ends` is [second, by, action, card], and a fallback that had to wait for a reply ends 1.5 s late.
 # `shows` lists the calls of the deadline callback as [second, deadline]. The service counts as
 # answering unless `answering` is false. No turn may end before the deadline that was last shown.
-# `charges` is [second, milliseconds]: when the time bank used is known, and how much it is.
+# `charges` is [second, milliseconds]: when the time bank used is known, and how much it is. A stall is
+# timed from the last sample before it, so each can lower the charge by another 100 milliseconds.
+# An action's `after_stall` and a case's `stalled_before` block the loop for that many seconds just
+# before the action or the turn's start, so that no sample comes in between.
 - name: a connected player's buffer is not shown
   steps:
     - [20, receive, seat.changed, {until: 23, act_by: 23}]
@@ -421,24 +424,111 @@
     - [25, receive, seat.changed, {to: idle, time_bank_used_ms: 4000}]
   ends: [24, player, call]
   charges: [25, 4000]
-- name: a turn in which the engine has stalled uses no time bank
+- name: a stall is deducted from the time bank used
   turn: *bank
   steps:
-    - [1, stall, "", {seconds: 6}]
     - *in_bank
+    - [21, stall, "", {seconds: 0.7}]
     - [24, act, call, {}]
-    - [25, receive, seat.changed, {to: idle, time_bank_used_ms: 4000}]
+    - &four_seconds [25, receive, seat.changed, {to: idle, time_bank_used_ms: 4000}]
   ends: [24, player, call]
-  charges: [24, 0]
-- name: nor does one whose decision came during the stall
+  charges: [25, 3300]
+- name: several stalls are deducted, also from before the time bank
+  turn: *bank
+  steps:
+    - [1, stall, "", {seconds: 2}]
+    - *in_bank
+    - [21, stall, "", {seconds: 1}]
+    - [24, act, call, {}]
+    - *four_seconds
+  ends: [24, player, call]
+  charges: [25, 1000]
+- name: a stall does not add to the balance
+  turn: *bank
+  steps: [[1, stall, "", {seconds: 6}], *in_bank, [24, act, call, {}], *four_seconds]
+  ends: [24, player, call]
+  charges: [25, 0]
+- name: a stall that ends with the action is deducted
+  turn: *bank
+  steps: [*in_bank, [22, act, call, {after_stall: 2}], *four_seconds]
+  ends: [24, player, call]
+  charges: [25, 2000]
+- name: a stall that ended as the turn started is not deducted
+  turn: *bank
+  stalled_before: 3
+  steps:
+    - [23, receive, seat.changed, {to: time_bank, until: 33, act_by: 36}]
+    - [27, act, call, {}]
+    - [28, receive, seat.changed, {to: idle, time_bank_used_ms: 4000}]
+  ends: [27, player, call]
+  charges: [28, 4000]
+- name: nor is a stall in a pause
+  turn: *bank
+  steps:
+    - [2, stall, "", {seconds: 1}]
+    - [5, publish, table.paused, {}]
+    - [6, stall, "", {seconds: 3}]
+    - [15, publish, table.resumed, {}]
+    - [30, receive, seat.changed, {to: time_bank, until: 40, act_by: 43}]
+    - [34, act, call, {}]
+    - [35, receive, seat.changed, {to: idle, time_bank_used_ms: 4000}]
+  ends: [34, player, call]
+  charges: [35, 3000]
+- name: nor the part of a stall that a backdated pause covers
   turn: *bank
   steps:
     - *in_bank
-    - [21, stall, "", {seconds: 13}]
-    - [34, receive, decision.made, {time_bank_used_ms: 10000}]
+    - [23, stall, "", {seconds: 3}]
+    - [26, publish, table.paused, {time: 24}]
+    - [27, stall, "", {seconds: 2}]
+    - [30, act, call, {}]
+    - [31, receive, seat.changed, {to: idle, time_bank_used_ms: 4000}]
+  ends: [30, player, call]
+  charges: [31, 3000]
+- name: a stall is deducted from a decision's figure
+  turn: *bank
+  steps: [*in_bank, [21, stall, "", {seconds: 2}], [33, receive, decision.made, {time_bank_used_ms: 10000}]]
+  ends: [33, decision, fold]
+  charges: [33, 8000]
+- name: but only up to the end of the time bank
+  turn: *bank
+  steps:
+    - *in_bank
+    - &long_stall [21, stall, "", {seconds: 13}]
+    - &held [34, receive, decision.made, {time_bank_used_ms: 10000}]
     - [34, act, call, {}]
   ends: [34, player, call]
-  charges: [34, 0]
+  charges: [34, 1000]
+- name: so a stall in the grace period refunds nothing
+  turn: *bank
+  steps:
+    - *in_bank
+    - [30, receive, seat.changed, {to: buffer, until: 33, act_by: 58}]
+    - [33, receive, seat.changed, {to: disconnection_grace, until: 58, act_by: 58}]
+    - [35, stall, "", {seconds: 5}]
+    - [50, act, call, {}]
+    - [51, receive, seat.changed, {to: idle, time_bank_used_ms: 10000}]
+  ends: [50, player, call]
+  charges: [51, 10000]
+- name: the time that a turn stayed open after a stall is not deducted as well
+  turn: *bank
+  steps: [*in_bank, *long_stall, *held, [40, act, call, {}]]
+  ends: [40, player, call]
+  charges: [40, 3000]
+- name: so a player who uses all of that time pays in full
+  turn: *bank
+  steps: [*in_bank, *long_stall, *held]
+  ends: [47, decision, fold]
+  charges: [47, 10000]
+- name: a stall after the action does not make the figure late
+  turn: *bank
+  steps:
+    - *in_bank
+    - [24, act, call, {}]
+    - [24, stall, "", {seconds: 2}]
+    - [26.5, receive, seat.changed, {to: idle, time_bank_used_ms: 4000}]
+  ends: [24, player, call]
+  charges: [26.5, 4000]
 - name: a late figure makes the turn free
   turn: *bank
   steps: [*in_bank, [24, act, call, {}], [26, receive, seat.changed, {to: idle, time_bank_used_ms: 4000}]]

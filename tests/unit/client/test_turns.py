@@ -23,6 +23,7 @@ from seatwarden_client import (
     events,
     outputs,
 )
+from seatwarden_client._outcome import CANCELLED
 from tests.simulation.loop import SimLoop
 from tests.support.clients import FALLBACK_CASES, to_model
 
@@ -81,12 +82,23 @@ def publish(turns: _turns.OpenTurns, name: str, data: dict[str, Any]) -> None:
     turns.observe_input(event, time, confirmation)
 
 
-async def stall(seconds: float, passes: int = 1) -> None:
+def block(seconds: float) -> None:
     loop = asyncio.get_running_loop()
     assert isinstance(loop, SimLoop)
+    loop.block(seconds)
+
+
+async def stall(seconds: float, passes: int = 1) -> None:
     for _ in range(passes):
         await asyncio.sleep(0.001)
-        loop.block(seconds)
+        block(seconds)
+
+
+def check_charge(case: dict[str, Any], second: float, used_ms: float) -> None:
+    expected_second, expected_ms = case["charges"]
+    stalls = sum(kind == "stall" or "after_stall" in data for _, kind, _, data in case["steps"])
+    assert second == pytest.approx(expected_second, abs=0.2)
+    assert max(0, expected_ms - 102 * stalls) <= used_ms <= expected_ms + stalls
 
 
 async def answer(seat: dict[str, Any], _: str, timeout_seconds: float) -> Any:
@@ -98,6 +110,22 @@ async def answer(seat: dict[str, Any], _: str, timeout_seconds: float) -> Any:
     defaults = {**IDS, "state": "acting", "seq": 0, "until": None}
     state = Mock(**defaults | with_dates(seat) | {"decision": decision})
     return output("table.state", paused="paused" in seat, seats=[state])
+
+
+def start_turn(turns: _turns.OpenTurns, case: dict[str, Any]) -> _turns.OpenTurn:
+    if case.get("learned", True):
+        turns.learn_allowances(output("table.state"))
+    fields = {**IDS, "format": "cash", "turn_seconds": 20, **case.get("turn", {})}
+    event = to_model("turn.started", {"data": fields if "kind" in fields else AMOUNTS | fields})
+    assert isinstance(event, events.TurnStarted)
+    if "stalled_before" in case:
+        # Another table's turn keeps the sampler running.
+        other = turns.add(event.model_copy(update={"table_id": "other"}))
+        block(case["stalled_before"])
+        turns.end(other, CANCELLED)  # It has no `start_id`, so it is not reported.
+    turn = turns.add(event)
+    turn.start_id = "start"
+    return turn
 
 
 async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple[float, Outcome]:
@@ -113,13 +141,8 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
         allowance_seconds=300,
         shadow="shadow" in case,
     )
-    if case.get("learned", True):
-        turns.learn_allowances(output("table.state"))
-    fields = {**IDS, "format": "cash", "turn_seconds": 20, **case.get("turn", {})}
-    event = to_model("turn.started", {"data": fields if "kind" in fields else AMOUNTS | fields})
-    assert isinstance(event, events.TurnStarted)
-    turn, ended = turns.add(event), []
-    turn.start_id = "start"
+    turn = start_turn(turns, case)
+    ended = []
     following = asyncio.create_task(turn.follow(show))
     turn.outcome.add_done_callback(lambda _: ended.append(now()))
     charges: list[float] = []
@@ -132,6 +155,7 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
         elif kind == "stall":
             await stall(**data)
         elif kind == "act":
+            block(data.get("after_stall", 0))
             was_open = not turn.outcome.done()
             outcome = Outcome(data.get("by", "player"), name, data.get("card"))
             assert turns.end(turn, outcome) == was_open
@@ -145,18 +169,9 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
     await following
     assert asyncio.all_tasks() == {asyncio.current_task()}
     assert charges
-    assert charges == pytest.approx(case.get("charges", charges), abs=0.2)
+    if "charges" in case:
+        check_charge(case, *charges)
     return ended[0], turn.outcome.result()
-
-
-def test_time_bank_that_a_stall_waives_is_logged(
-    loop: SimLoop, caplog: pytest.LogCaptureFixture
-) -> None:
-    """Nothing else explains why the balance differs from the service's record."""
-    cases = {case["name"]: case for case in FALLBACK_CASES}
-    case = cases["a turn in which the engine has stalled uses no time bank"]
-    loop.run_until_complete(play(case, Mock(), []))
-    assert [record.args for record in caplog.records] == [(IDS["turn_id"],)]
 
 
 @pytest.mark.parametrize("case", FALLBACK_CASES, ids=lambda case: case["name"])

@@ -7,12 +7,13 @@ import { now } from './countdown.js';
 const SAMPLE_MS = 100;
 const STALL_MS = 500; // A longer lag is a stall.
 const MAX_CATCH_UP_MS = 15_000;
+const REMEMBERED_STALLS = 10_000; // Enough for a turn of 100 minutes that consists of stalls.
 
 /** Measures how long the event loop has failed to run, while `isNeeded` returns true. */
 export class LoopLag {
   #dueAt = Infinity;
   #caughtUpAt = -Infinity;
-  #stallEndedAt = -Infinity;
+  #stalls = []; // The `start` and `end` of each stall that has been sampled, newest first.
   #isNeeded;
 
   constructor(isNeeded) {
@@ -34,17 +35,30 @@ export class LoopLag {
     return Math.min(earlier + lag, MAX_CATCH_UP_MS);
   }
 
-  /** Return whether a stall has ended after a time, or has yet to be sampled. */
-  hasStalledSince(time) {
-    return this.#stallEndedAt > time || this.#isStalled();
+  /** Return for how much of a period the loop was stalled. */
+  stalledMs(since, until) {
+    const overlap = ({ start, end }) => Math.max(0, Math.min(end, until) - Math.max(start, since));
+    const unsampled = this.#unsampledStall();
+    let milliseconds = unsampled ? overlap(unsampled) : 0;
+    for (const stall of this.#stalls) {
+      if (stall.end <= since) break;
+      milliseconds += overlap(stall);
+    }
+    return milliseconds;
   }
 
-  #isStalled() {
-    return now() - this.#dueAt > STALL_MS;
+  /** Return the stall that is delaying the next sample, if there is one. */
+  #unsampledStall() {
+    const end = now();
+    if (end - this.#dueAt <= STALL_MS) return undefined;
+    // It began at some time after the last sample. The player gets the benefit of the doubt.
+    return { start: this.#dueAt - SAMPLE_MS, end };
   }
 
   #sample() {
-    if (this.#isStalled()) this.#stallEndedAt = now();
+    const stall = this.#unsampledStall();
+    if (stall) this.#stalls.unshift(stall);
+    if (this.#stalls.length > REMEMBERED_STALLS) this.#stalls.pop();
     this.#caughtUpAt = now() + this.catchUpMs();
     this.#dueAt = Infinity;
     if (this.#isNeeded()) this.start();

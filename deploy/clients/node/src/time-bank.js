@@ -1,7 +1,11 @@
 // The time bank used by turns that ended with an action. The engine cannot measure it, because only
-// the service knows whether a failure has made a turn free.
+// the service knows whether a failure has made a turn free. It only deducts its own stalls, which the
+// service cannot see.
 
 const WAIT_MS = 1500; // How long to wait for the service's figure. Without one, the turn is free.
+// The wait is counted in steps. With one timer, a stall just after the action would outlast it, and make
+// the whole turn free.
+const STEP_MS = 100;
 
 const keyOf = ({ table_id, turn_id }) => `${table_id}/${turn_id}`;
 
@@ -9,12 +13,12 @@ const keyOf = ({ table_id, turn_id }) => `${table_id}/${turn_id}`;
 export class PendingCharges {
   #waiting = new Map();
 
-  /** Call `resolve` with the service's figure, or with 0 if that is late. */
-  add(turn, resolve) {
+  /** Call `resolve` with the service's figure less `lostMs`, or with 0 if that is late. */
+  add(turn, resolve, lostMs) {
     const key = keyOf(turn);
     this.#settle(key, 0); // If a `turn_id` is reused, its earlier turn must not wait for ever.
-    const timer = setTimeout(() => this.#settle(key, 0), WAIT_MS);
-    this.#waiting.set(key, { resolve, timer });
+    this.#waiting.set(key, { resolve, lostMs });
+    this.#wait(key, WAIT_MS / STEP_MS);
   }
 
   /** Take the figure from the `seat.changed` that closes a turn. */
@@ -25,11 +29,19 @@ export class PendingCharges {
     }
   }
 
-  #settle(key, usedMs) {
+  #wait(key, steps) {
+    if (steps === 0) {
+      this.#settle(key, 0);
+    } else {
+      this.#waiting.get(key).timer = setTimeout(() => this.#wait(key, steps - 1), STEP_MS);
+    }
+  }
+
+  #settle(key, figureMs) {
     const waiting = this.#waiting.get(key);
     if (!waiting) return;
     this.#waiting.delete(key);
     clearTimeout(waiting.timer);
-    waiting.resolve(usedMs);
+    waiting.resolve(Math.max(0, figureMs - waiting.lostMs));
   }
 }

@@ -1,7 +1,7 @@
 // The client's timeout, in virtual time. tests/system/clients/test_node.py passes the cases.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { OpenTurns } from '../src/turns.js';
+import { CANCELLED, OpenTurns } from '../src/turns.js';
 
 const STEP_MS = 50;
 const IDS = { table_id: 't1', seat: 1, hand_id: 'h1', turn_id: 'u1', player_id: 'p1' };
@@ -22,16 +22,21 @@ function output(type, data = {}) {
 }
 
 /** Advance the clock in one step, so that every timer is late. */
+function block(mock, seconds) {
+  mock.timers.setTime(Date.now() + seconds * 1000);
+}
+
 async function stall(mock, { seconds, passes = 1 }) {
   for (let pass = 0; pass < passes; pass++) {
     await new Promise(setImmediate);
-    mock.timers.setTime(Date.now() + seconds * 1000);
+    block(mock, seconds);
     mock.timers.tick(0);
   }
 }
 
 for (const { name, turn: fields, steps = [], ends, shows, charges, ...options } of JSON.parse(process.env.CASES)) {
-  const { learned = true, answering = true, shadow } = options;
+  const { learned = true, answering = true, shadow, stalled_before } = options;
+  const stalls = steps.filter(([, kind, , data]) => kind === 'stall' || data.after_stall).length;
   test(name, async ({ mock }) => {
     mock.timers.enable({ apis: ['setTimeout', 'Date'] });
     mock.method(performance, 'now', () => Date.now());
@@ -51,7 +56,14 @@ for (const { name, turn: fields, steps = [], ends, shows, charges, ...options } 
     const turns = new OpenTurns(client);
     if (learned) turns.observeOutput(output('table.state'));
     const onDeadline = (date) => shown.push([Date.now() / 1000, date && date / 1000]);
+    if (stalled_before) {
+      // Another table's turn keeps the sampler running.
+      const other = turns.add({ ...IDS, table_id: 'other', turn_seconds: 20 }, { isDropped: true });
+      block(mock, stalled_before);
+      turns.end(other, CANCELLED);
+    }
     const turn = turns.add({ ...IDS, turn_seconds: 20, to_call: 100, ...fields }, { id: 'start' }, onDeadline);
+    if (stalled_before) mock.timers.tick(0); // The late sample comes just after the turn's start.
     turn.bankUsedMs.promise.then((usedMs) => (charged = [Date.now() / 1000, usedMs]));
     turn.result.promise.then((outcome) => (ended = { ...outcome, second: Date.now() / 1000 }));
 
@@ -60,6 +72,7 @@ for (const { name, turn: fields, steps = [], ends, shows, charges, ...options } 
         const [, kind, type, data] = steps.shift();
         const { time, confirmed, ...published } = withDates(data);
         if (kind === 'state') seat = data;
+        if (data.after_stall) block(mock, data.after_stall);
         if (kind === 'act') assert.equal(turns.end(turn, { by: 'player', action: type, ...data }), !ended);
         if (kind === 'stall') await stall(mock, data);
         if (kind === 'publish') {
@@ -76,7 +89,12 @@ for (const { name, turn: fields, steps = [], ends, shows, charges, ...options } 
     if (['decision', 'fallback'].includes(ended.by)) assert.ok(ended.second >= shown.at(-1)[1]);
     const rounded = (calls) => calls.map((call) => call.map((time) => time && Math.round(time * 2)));
     assert.ok(charged);
-    if (charges) assert.deepEqual(rounded([charged]), rounded([charges]));
+    if (charges) {
+      const [knownAt, usedMs] = charged;
+      const [expectedAt, expectedMs] = charges;
+      assert.ok(Math.abs(knownAt - expectedAt) < 0.25, `charged at ${knownAt}`);
+      assert.ok(Math.max(0, expectedMs - 100 * stalls) <= usedMs && usedMs <= expectedMs, `charged ${usedMs}`);
+    }
     if (shows) assert.deepEqual(rounded(shown), rounded(shows));
     assert.deepEqual(reported, ended.by === 'cancelled' ? [] : [expected]);
   });

@@ -6,8 +6,10 @@ After a stall, the backend *catches up*: it must run for as long as it has stall
 
 import asyncio
 import math
+from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from itertools import chain
 from time import monotonic
 
 SAMPLE_SECONDS = 0.1
@@ -16,6 +18,8 @@ MIN_LAG_SECONDS = 0.05
 STALL_SECONDS = 0.5
 """A longer lag is a stall."""
 MAX_CATCH_UP_SECONDS = 15
+REMEMBERED_STALLS = 10_000
+"""Enough for a turn of 100 minutes that consists of stalls."""
 
 
 class LoopLag:
@@ -33,7 +37,8 @@ class LoopLag:
         self._due = math.inf
         """When the next sample should be taken, or infinity while nothing is measured."""
         self._caught_up_at = -math.inf
-        self._stall_ended_at = -math.inf
+        self._stalls: deque[tuple[float, float]] = deque(maxlen=REMEMBERED_STALLS)
+        """The start and end of each stall that has been sampled, newest first."""
         self._sampler: asyncio.Task[None] | None = None
 
     def start(self) -> None:
@@ -51,12 +56,22 @@ class LoopLag:
         """Return whether the backend is late now, or is catching up after a stall."""
         return monotonic() - self._due > MIN_LAG_SECONDS or self.catch_up_seconds() > 0
 
-    def has_stalled_since(self, time: float) -> bool:
-        """Return whether a stall has ended after a time, or has yet to be sampled."""
-        return self._stall_ended_at > time or self._is_stalled()
+    def stalled_seconds(self, since: float, until: float) -> float:
+        """Return for how much of a period the backend was stalled."""
+        seconds = 0.0
+        for start, end in chain(self._unsampled_stalls(), self._stalls):
+            if end <= since:
+                break
+            seconds += max(0, min(end, until) - max(start, since))
+        return seconds
 
-    def _is_stalled(self) -> bool:
-        return monotonic() - self._due > STALL_SECONDS
+    def _unsampled_stalls(self) -> list[tuple[float, float]]:
+        """Return the stall that is delaying the next sample, if there is one."""
+        now = monotonic()
+        if now - self._due <= STALL_SECONDS:
+            return []
+        # It began at some time after the last sample. The player gets the benefit of the doubt.
+        return [(self._due - SAMPLE_SECONDS, now)]
 
     def catch_up_seconds(self) -> float:
         """Return how much longer the backend must run to have run for as long as it has stalled."""
@@ -77,8 +92,7 @@ class LoopLag:
         while self._due < math.inf:
             await asyncio.sleep(self._due - monotonic())
             await self._wait_until_running()
-            if self._is_stalled():
-                self._stall_ended_at = monotonic()
+            self._stalls.extendleft(self._unsampled_stalls())
             self._caught_up_at = monotonic() + self.catch_up_seconds()
             if self._is_needed():
                 self._due = monotonic() + SAMPLE_SECONDS

@@ -1,30 +1,40 @@
 """The time bank used by turns that ended with an action.
 
 The engine cannot measure it, because only the service knows whether a failure has made a turn free.
+It only deducts its own stalls, which the service cannot see.
 """
 
 import asyncio
+from typing import NamedTuple
 
 from seatwarden_client import events, outputs
 
 WAIT_SECONDS = 1.5
 """How long to wait for the service's figure. Without one, the turn is free."""
+STEP_SECONDS = 0.1
+"""The wait is counted in steps. With one timer, a stall just after the action would outlast it, and
+make the whole turn free."""
 
 _Key = tuple[str, str]
+
+
+class _Charge(NamedTuple):
+    used_ms: asyncio.Future[int]
+    lost_ms: int
 
 
 class PendingCharges:
     """The turns that have ended, and are waiting for the service's figure."""
 
     def __init__(self) -> None:
-        self._waiting: dict[_Key, asyncio.Future[int]] = {}
+        self._waiting: dict[_Key, _Charge] = {}
 
-    def add(self, turn: events.TurnStarted, used_ms: asyncio.Future[int]) -> None:
-        """Resolve `used_ms` with the service's figure, or with 0 if that is late."""
+    def add(self, turn: events.TurnStarted, used_ms: asyncio.Future[int], lost_ms: int) -> None:
+        """Resolve `used_ms` with the service's figure less `lost_ms`, or with 0 if that is late."""
         key = turn.table_id, turn.turn_id
         self._settle(key, 0)  # If a `turn_id` is reused, its earlier turn must not wait for ever.
-        self._waiting[key] = used_ms
-        asyncio.get_running_loop().call_later(WAIT_SECONDS, self._settle, key, 0)
+        self._waiting[key] = _Charge(used_ms, lost_ms)
+        self._wait(key, used_ms, steps=round(WAIT_SECONDS / STEP_SECONDS))
 
     def observe(self, change: outputs.SeatChanged) -> None:
         """Take the figure from the message that closes a turn."""
@@ -32,6 +42,14 @@ class PendingCharges:
         if change.to == "idle" and change.time_bank_used_ms is not None:
             self._settle((change.table_id, change.turn_id), change.time_bank_used_ms)
 
-    def _settle(self, key: _Key, used_ms: int) -> None:
-        if future := self._waiting.pop(key, None):
-            future.set_result(used_ms)
+    def _wait(self, key: _Key, used_ms: asyncio.Future[int], steps: int) -> None:
+        if used_ms.done():
+            return
+        if steps == 0:
+            self._settle(key, 0)
+        else:
+            asyncio.get_running_loop().call_later(STEP_SECONDS, self._wait, key, used_ms, steps - 1)
+
+    def _settle(self, key: _Key, figure_ms: int) -> None:
+        if charge := self._waiting.pop(key, None):
+            charge.used_ms.set_result(max(0, figure_ms - charge.lost_ms))
