@@ -45,6 +45,7 @@ from actors.broker.transport import (
     Transport,
     TransportError,
     VhostAccessError,
+    is_access_refused,
     parse_version,
 )
 from actors.worker import layout
@@ -63,7 +64,8 @@ STALLED_SECONDS = 10
 """A shard counts as stalled after this long without processing a clock tick."""
 PROGRESS_SECONDS = 2.0
 """A working shard commits within this time, even if its ticks wait behind a backlog."""
-_ACCESS_REFUSED = "ACCESS_REFUSED"
+_LOOKUP_NEEDS_CONFIGURE = re.compile(r"(4\.2\.6|4\.3\.0)(?!\d)")
+"""Earlier releases allow any passive declaration, and later ones accept any permission."""
 _GRANT_PERMISSIONS = (
     "Grant the permissions:\n"
     "rabbitmqctl set_permissions -p VHOST USER '^(seatwarden\\..*|amq\\.default)$'"
@@ -263,7 +265,7 @@ async def _run_all(transport: Transport, context: CheckContext, deadline: float)
         except ConnectError as error:  # The same login has just worked.
             return [Finding(name, Level.ERROR, f"not checked: {error}", _REPAIR_NODE)]
         except BROKER_ERRORS as error:
-            remedy = _GRANT_PERMISSIONS if _ACCESS_REFUSED in str(error) else _SEE_LOG
+            remedy = _GRANT_PERMISSIONS if is_access_refused(error) else _SEE_LOG
             return [Finding(name, Level.ERROR, f"not checked: {error}", remedy)]
 
     results = await _gather(run(name, check) for name, check in CHECKS.items())
@@ -310,6 +312,13 @@ async def check_version(connection: Connection, _: CheckContext) -> list[Finding
     if parsed < MIN_VERSION:
         message = f"RabbitMQ {version} is not supported; 3.10 or later is required"
         return [Finding("version", Level.ERROR, message, "Upgrade RabbitMQ, preferably to 4.2.")]
+    if _LOOKUP_NEEDS_CONFIGURE.match(version):
+        message = (
+            f"RabbitMQ {version} requires the configure permission to look up a queue,\n"
+            "so the console does not work with its bundled user"
+        )
+        remedy = "Upgrade RabbitMQ to a later patch release, at least 4.2.7 or 4.3.1."
+        return [Finding("version", Level.WARNING, message, remedy)]
     return [Finding("version", Level.OK, f"RabbitMQ {version}")]
 
 
@@ -326,7 +335,7 @@ async def check_permissions(connection: Connection, _: CheckContext) -> list[Fin
             operation = f"write to {exchange}"
             await connection.publish(Message(exchange, "doctor", b"", kind=PROBE_TYPE, expires=1))
     except TransportError as error:
-        if _ACCESS_REFUSED in str(error):
+        if is_access_refused(error):
             message = f"no permission to {operation}: {error}"
             return [Finding("permissions", Level.ERROR, message, _GRANT_PERMISSIONS)]
         if not (isinstance(error, ConnectionLostError) and "NOT_FOUND" in str(error)):

@@ -329,6 +329,14 @@ class Transport(Protocol):
         """
 
 
+def is_access_refused(error: Exception) -> bool:
+    """Return whether the broker responded, but a login or a permission was refused.
+
+    A refused subscription or publish ends the connection, so the error's class is not enough.
+    """
+    return isinstance(error, LoginError) or "ACCESS_REFUSED" in str(error)
+
+
 def parse_version(broker_version: str) -> tuple[int, ...]:
     """Return the major and minor version, or an empty tuple if they cannot be parsed."""
     match = re.match(r"(\d{1,9})\.(\d{1,9})", broker_version, re.ASCII)

@@ -16,8 +16,8 @@ from actors.admin.dead_letters import (
     summarize_by_code,
 )
 from actors.broker.topology import DEAD_LETTERS
-from actors.broker.transport import Connection, Transport, TransportError
-from actors.console.errors import ApiError
+from actors.broker.transport import Connection, Transport, TransportError, is_access_refused
+from actors.console.errors import CHECK_ACCESS, ApiError
 from actors.console.views import Json
 
 MAX_DEAD_LETTERS = 2_000
@@ -41,7 +41,7 @@ class DeadLetters:
         """Return the dead letters grouped by error code, leaving them in the queue.
 
         Raises:
-            ApiError: If the broker is unavailable or another client is reading the queue.
+            ApiError: If the broker is unavailable, refuses access, or the queue has another reader.
         """
         async with self._lock:
             now = asyncio.get_running_loop().time()
@@ -57,6 +57,8 @@ class DeadLetters:
         except QueueUnavailableError as error:
             raise ApiError(409, "queue-busy", str(error), "Try again in a moment.") from error
         except TransportError as error:
+            if is_access_refused(error):
+                raise ApiError(503, "access-refused", str(error), f"{CHECK_ACCESS}.") from error
             advice = "Try again, or run `seatwarden doctor`."
             raise ApiError(503, "broker-unavailable", str(error), advice) from error
 

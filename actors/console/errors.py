@@ -4,6 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+CHECK_ACCESS = "Check the console's broker login, and its permissions in definitions.json"
+
 
 @dataclass(eq=False)
 class ApiError(Exception):

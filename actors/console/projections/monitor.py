@@ -12,9 +12,15 @@ from structlog.typing import FilteringBoundLogger
 from actors.audit.database import Archive
 from actors.broker.clock import Clock
 from actors.broker.topology import DEAD_LETTERS, WORKERS
-from actors.broker.transport import Connection, ConnectionLostError, Transport, TransportError
+from actors.broker.transport import (
+    Connection,
+    ConnectionLostError,
+    Transport,
+    TransportError,
+    is_access_refused,
+)
 from actors.console.archive import Statistics, query, read_statistics
-from actors.console.errors import ApiError
+from actors.console.errors import CHECK_ACCESS, ApiError
 from actors.console.projections.journal import JournalFollower, ShardState
 from actors.worker.layout import LayoutError, require
 from actors.worker.tasks import unwrap_group
@@ -159,13 +165,19 @@ class Monitor:
 
     def _record_error(self, error: TransportError | LayoutError) -> None:
         reason = str(error).removesuffix(".")
+        if is_access_refused(error):
+            reason += f". {CHECK_ACCESS}"
         if reason != self._error:
             self.log.info("console_read_failed", reason=reason)
-        self._error = reason
-        if isinstance(error, LayoutError):
+
+        if is_access_refused(error):
+            # Only an unreachable broker marks the data as stale, so old seats would look current.
+            self._reset()
+        elif isinstance(error, LayoutError):
             self._disconnected_at = None
         elif self._disconnected_at is None:
             self._disconnected_at = self.clock.now()
+        self._error = reason
 
     async def _follow(self, connection: Connection) -> None:
         """Run the followers on one connection until there are no viewers."""

@@ -11,6 +11,7 @@ import aio_pika
 import pytest
 
 from actors.broker.node import is_open
+from actors.broker.transport import parse_version
 from statecharts.base.time import SECOND, from_rfc3339
 from tests.support.rabbitmq.nodes import Node
 from tests.support.rabbitmq.proxy import Proxy
@@ -151,5 +152,6 @@ async def test_repeated_consumer_timeouts(harness: Harness) -> None:
         workers = [await harness.start_worker(), await harness.start_worker()]
         harness.backend.play(mixed_turns(60, 3))
         await harness.verify()
-    losses = [line for worker in workers for line in worker.logged("connection_lost")]
-    assert any("timed out" in line["reason"] for line in losses)
+    if parse_version(harness.node.version) < (4, 3):  # Later, streams have no consumer timeout.
+        losses = [line for worker in workers for line in worker.logged("connection_lost")]
+        assert any("timed out" in line["reason"] for line in losses)

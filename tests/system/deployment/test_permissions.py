@@ -205,6 +205,38 @@ async def test_read_only_users_delete_and_declare_nothing(connection: AbstractCo
                 await getattr(channel, operation)(name)
 
 
+@pytest.mark.parametrize("user", ["console"])
+@pytest.mark.parametrize("queue", [Layout(2).queue(0), WORKERS])
+async def test_console_can_only_look_up_the_queues_that_it_may_write_to(
+    connection: AbstractConnection, queue: str
+) -> None:
+    """Write permission allows binding a queue, but only with read permission on the exchange."""
+    async with allowed(connection) as channel:
+        await channel.queue_declare(queue, passive=True)
+    async with refused(connection) as channel:
+        await channel.basic_consume(queue, AsyncMock())
+    for operation in ("basic_get", "queue_purge", "queue_delete"):
+        async with refused(connection) as channel:
+            await getattr(channel, operation)(queue)
+
+    service = [exchange.name for exchange in shared_topology().exchanges]
+    built_in = ["", "amq.direct", "amq.fanout", "amq.headers", "amq.match", "amq.topic"]
+    for exchange in (*service, *built_in):
+        async with refused(connection) as channel:
+            await publish(channel, exchange, queue)
+        async with refused(connection) as channel:
+            await channel.queue_bind(queue, exchange, "#")
+        async with refused(connection) as channel:
+            await channel.queue_unbind(queue, exchange, "4")
+
+    # Permissions match names, so they would also apply to an exchange that was named like a queue.
+    for name in (queue, AUDIT, DEAD_LETTERS, Layout(2).journal(0)):
+        async with refused(connection) as channel:
+            await channel.exchange_declare(name)
+        async with refused(connection, "NOT_FOUND|ACCESS_REFUSED") as channel:
+            await channel.queue_bind(queue, name, "#")
+
+
 @pytest.mark.parametrize("user", ["archiver"])
 async def test_archiver_cannot_change_the_audit_stream(connection: AbstractConnection) -> None:
     async with refused(connection) as channel:

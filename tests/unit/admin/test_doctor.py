@@ -13,6 +13,7 @@ from actors import policy as policies
 from actors.admin.doctor import (
     check_disk,
     check_journals,
+    check_version,
     check_workers,
     run_checks,
 )
@@ -251,3 +252,25 @@ async def test_disk_requirement_follows_the_retention() -> None:
         small = context()._replace(options=Options(audit=Retention(gib=2)))
         [finding] = await check_disk(connection, small)
     assert " 6 GiB" in finding.message
+
+
+@pytest.mark.parametrize(
+    ("version", "level"),
+    [
+        ("4.2.5", Level.OK),
+        ("4.2.6", Level.WARNING),
+        ("4.2.7", Level.OK),
+        ("4.2.60", Level.OK),
+        ("4.3.0", Level.WARNING),
+        ("4.3.0+2.g1a2b3c4", Level.WARNING),
+        ("4.3.1", Level.OK),
+        ("14.3.0", Level.OK),
+    ],
+)
+async def test_versions_that_need_configure_for_a_lookup_are_a_warning(
+    version: str, level: Level
+) -> None:
+    connection = await MemoryTransport(FaultyBroker()).connect()
+    connection.broker_version = version
+    [finding] = await check_version(connection, context())
+    assert finding.level is level

@@ -5,13 +5,22 @@ from __future__ import annotations
 import asyncio
 import json
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
 from actors.admin import topology
-from actors.broker.memory import MemoryTransport
+from actors.broker.memory import MemoryConnection, MemoryTransport
 from actors.broker.topology import Layout, is_stream
-from actors.broker.transport import Connection, Consumer, Message
+from actors.broker.transport import (
+    AuthenticationError,
+    Connection,
+    ConnectionLostError,
+    Consumer,
+    Message,
+    TransportError,
+    VhostAccessError,
+)
 from actors.console import views
 from actors.console.projections import monitor
 from actors.console.projections.reader import StreamReader
@@ -176,6 +185,41 @@ async def test_missing_layout_is_reported() -> None:
         assert "layout" in data["errors"][0]
         assert not data["broker_unreachable"]
         assert data["seats"] == []
+
+
+@pytest.mark.parametrize(
+    ("operation", "error"),
+    [
+        ("queue_stats", TransportError("ACCESS_REFUSED - access to queue refused")),
+        ("consume", ConnectionLostError("ACCESS_REFUSED - read access to queue refused")),
+        ("connect", VhostAccessError("access to the virtual host was refused")),
+        ("connect", AuthenticationError("wrong user name or password")),
+    ],
+)
+async def test_refused_access_is_not_an_unreachable_broker(
+    harness: WorkerHarness,
+    console: Client,
+    monkeypatch: pytest.MonkeyPatch,
+    operation: str,
+    error: TransportError,
+) -> None:
+    await harness.start_turn()
+    await harness.advance(1)
+    await console.wait_for(in_state("acting"))
+    await harness.stop()
+    with monkeypatch.context() as patch:
+        target = MemoryTransport if operation == "connect" else MemoryConnection
+        patch.setattr(target, operation, AsyncMock(side_effect=error))
+        for connection in harness.broker.connections:
+            await connection.close()
+        data = await console.wait_for(lambda view: str(error) in " ".join(view["errors"]))
+        assert not data["broker_unreachable"]
+        assert data["states"]["acting"] == 0, "old data would not be marked as stale"
+        if operation != "consume":  # An empty queue is not read.
+            response = await console.get("/api/dead-letters")
+            assert response.json["error"]["code"] == "access-refused"
+    harness.restart()
+    await harness.worker.ready.wait()
 
 
 async def test_keeps_its_data_until_the_broker_returns(
