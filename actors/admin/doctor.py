@@ -211,6 +211,7 @@ async def _find_missing_replicas(
 
 
 def _assess_replicas(missing: Mapping[str, list[str]]) -> list[Finding]:
+    """Report stopped replicas as errors. No alert reports them, so a scheduled run must fail."""
     remedy = (
         "Such a stream stops if another node fails.\n"
         "Run `rabbitmq-streams restart_stream --vhost VHOST STREAM` for each.\n"
@@ -220,7 +221,7 @@ def _assess_replicas(missing: Mapping[str, list[str]]) -> list[Finding]:
     for node, streams in missing.items():
         if streams:
             message = f"{node} has no running replica of {', '.join(streams)}"
-            findings.append(Finding("replicas", Level.WARNING, message, remedy))
+            findings.append(Finding("replicas", Level.ERROR, message, remedy))
     return findings
 
 
@@ -238,7 +239,12 @@ def _assess_failover(usable: Mapping[str, Connection], node_count: int) -> Findi
         node for node, each in usable.items() if FAILOVER_PROPERTY not in each.server_properties
     ]
     if node_count == 1:
-        message = "one broker URL; for a cluster, list every node in SEATWARDEN_AMQP_URL"
+        message = (
+            "one broker URL, which suits only a single node;\n"
+            "for a cluster, list every node in SEATWARDEN_AMQP_URL, not a load balancer"
+        )
+        if slow:
+            message += ",\nand install deploy/rabbitmq/advanced.config, which this broker lacks"
         return Finding("failover", Level.OK, message)
     if not slow:
         return Finding("failover", Level.OK, "the nodes use the recommended timeouts")
@@ -466,8 +472,8 @@ def _assess_heartbeats(ownership: Ownership) -> list[Finding]:
         "every gateway looks silent, so turns are impaired and missing heartbeats are not checked"
     )
     remedy = (
-        f"Check the broker's log and `rabbitmq-streams stream_status --vhost VHOST {HEARTBEATS}`."
-        "\nStop any gateway that floods the stream. If it is damaged, delete it."
+        "Repair any stopped replica that is reported above, and check the broker's log.\n"
+        "Stop any gateway that floods the stream. If it is damaged, delete it."
     )
     return [Finding("heartbeats", Level.ERROR, message, remedy)]
 

@@ -122,7 +122,8 @@ async def find_end_offset(connection: Connection, stream: str) -> int:
         except TimeoutError:
             raise StreamTimeoutError(
                 f"the stream {stream} confirmed nothing for {CONFIRM_TIMEOUT_SECONDS:g} s;"
-                " check its replicas with `rabbitmq-streams stream_status`"
+                " start any broker node that is down, or run"
+                f" `rabbitmq-streams restart_stream --vhost VHOST {stream}`"
             ) from None
         if result is not PublishResult.CONFIRMED:
             raise StreamMissingError(f"the stream {stream} does not accept messages")

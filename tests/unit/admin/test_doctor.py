@@ -6,11 +6,13 @@ import asyncio
 import json
 from collections.abc import Mapping
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
 from actors import policy as policies
 from actors.admin.doctor import (
+    FAILOVER_PROPERTY,
     check_disk,
     check_journals,
     check_version,
@@ -20,7 +22,7 @@ from actors.admin.doctor import (
 from actors.admin.findings import CheckContext, Finding, Level
 from actors.admin.integration import check_integration
 from actors.broker.memory import MemoryConnection, MemoryTransport
-from actors.broker.topology import AUDIT, Layout, Retention
+from actors.broker.topology import AUDIT, ROSTER, Layout, Retention
 from actors.broker.transport import (
     AuthenticationError,
     ConnectError,
@@ -274,3 +276,45 @@ async def test_versions_that_need_configure_for_a_lookup_are_a_warning(
     connection.broker_version = version
     [finding] = await check_version(connection, context())
     assert finding.level is level
+
+
+@pytest.mark.parametrize(("is_stopped", "status"), [(False, 0), (True, 1)])
+def test_stopped_replica_sets_the_exit_status(
+    monkeypatch: pytest.MonkeyPatch, is_stopped: bool, status: int
+) -> None:
+    """No alert reports a stopped replica, so a scheduled `doctor` must fail."""
+
+    async def create_node() -> MemoryTransport:
+        transport = MemoryTransport(FaultyBroker())
+        connection = await transport.connect()
+        await layout.find_or_create(connection, 1, Options().audit)
+        await connection.close()
+        return transport
+
+    nodes = {name: asyncio.run(create_node()) for name in ("first", "second")}
+    broker = nodes["second"].broker
+    assert isinstance(broker, FaultyBroker)
+    if is_stopped:
+        broker.stop_replica(ROSTER)
+    monkeypatch.setattr("actors.cli.admin.create_node_transports", lambda _: nodes)
+    monkeypatch.setattr("actors.admin.doctor.CHECKS", {})  # They would find no workers.
+    result = invoke("doctor", "--json", "--timeout=60")
+    findings = json.loads(result.stdout)["findings"]
+    errors = [each["check"] for each in findings if each["level"] == Level.ERROR]
+    assert result.exit_code == status
+    assert errors == (["replicas"] if is_stopped else [])
+
+
+@pytest.mark.parametrize("is_configured", [False, True])
+async def test_single_url_names_what_a_cluster_would_need(
+    monkeypatch: pytest.MonkeyPatch, is_configured: bool
+) -> None:
+    transport = MemoryTransport(FaultyBroker())
+    connection = await transport.connect()
+    connection.server_properties = {FAILOVER_PROPERTY: "configured"} if is_configured else {}
+    monkeypatch.setattr(transport, "connect", AsyncMock(return_value=connection))
+    monkeypatch.setattr("actors.admin.doctor.CHECKS", {})
+    findings = {each.check: each async for each in run_checks({"node": transport}, context())}
+    message = findings["failover"].message
+    assert "SEATWARDEN_AMQP_URL" in message
+    assert ("advanced.config" in message) is not is_configured
