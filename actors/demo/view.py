@@ -61,6 +61,7 @@ _DECISION_COLUMNS = {
     "time": 10, "seat": 5, "player": 6, "decision": 10, "rule": 15, "clause": 10, "reason": None,
 }  # fmt: skip
 """Widths by title. A column without one takes the remaining space."""
+_PLAIN_ROW = "{time:<10}  {seat} {player:<7}{decision:<11}{rule:<17}{reason} ({clause})"
 _WIDE_ONLY = ("game", "board", "time")
 _WIDE_TERMINAL_WIDTH = 110
 _NAME_WIDTH = 8
@@ -268,19 +269,26 @@ class PlainView:
         """Print to a console."""
         self._console = console
         self._snapshots: dict[str, TableSnapshot] = {}
+        self._has_header = False
 
     def on_input(self, event: InputEvent) -> None:
         """Remember the table."""
         self._snapshots[event.table_id] = event.table
 
     def on_output(self, event: Mapping[str, Any]) -> None:
-        """Print a decision."""
-        if event_name(event) == DecisionMade.name:
-            table = self._snapshots[event["data"]["table_id"]]
-            row = _describe_decision(event, table)
-            run = table.table_id.rpartition("-")[0]
-            line = "{time}  {run}-{seat:<6} {player:<6}{decision:<11}{rule:<17}{reason} ({clause})"
-            self._console.out(line.format(run=run, **row))
+        """Print a decision, and a header before the first."""
+        if event_name(event) != DecisionMade.name:
+            return
+        table = self._snapshots[event["data"]["table_id"]]
+        row = _describe_decision(event, table)
+        run = table.table_id.rpartition("-")[0]
+        row["seat"] = f"{run}-{row['seat']:<6}"
+        if not self._has_header:
+            titles = {title: title for title in row}
+            titles["seat"] = "table/seat".ljust(len(row["seat"]))
+            self._console.out(_PLAIN_ROW.format(**titles))
+            self._has_header = True
+        self._console.out(_PLAIN_ROW.format(**row))
 
 
 def print_summary(

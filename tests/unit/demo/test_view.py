@@ -116,7 +116,15 @@ def test_many_tables_leave_room_for_the_decisions() -> None:
 def test_plain_view_prints_one_line_per_decision() -> None:
     text = io.StringIO()
     play(PlainView(Console(file=text, width=40)))
-    first = text.getvalue().splitlines()[0]
+    header, first, *others = text.getvalue().splitlines()
+    assert header not in others
+    for title, cell in (
+        ("time", "20:00"),
+        ("table", "demo"),
+        ("player", "Edna"),
+        ("reason", "no m"),
+    ):
+        assert header.index(title) == first.index(cell)
     assert first.split()[:5] == ["20:00:12.6", "demo-7-1/3", "Edna", "fold", "nothing-in-pot"]
     assert first.endswith("no money in the pot (I.ii.A)")
 
