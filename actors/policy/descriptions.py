@@ -185,6 +185,12 @@ def _describe_time_bank(policy: Policy) -> Sentences:
     }[policy.time_bank_while_disconnected]
     text = f"A disconnected player's time bank {behaviour}."
     yield Sentence(text, ("time_bank_while_disconnected",))
+    if policy.time_bank_while_disconnected != "with_money_in_pot":
+        return
+    if policy.grace_eligibility == "voluntary_chip":
+        yield Sentence("Forced bets alone do not start the time bank.")
+    if policy.covers_bring_ins or policy.covers_draws:
+        yield Sentence("It does not start in a bring-in or a draw, which reports no amounts.")
 
 
 def _describe_reconnect(policy: Policy) -> Sentences:
@@ -214,16 +220,17 @@ def _describe_reconnect(policy: Policy) -> Sentences:
 
 def _describe_automatic_action(policy: Policy) -> Sentences:
     keys = ("free_check",)
+    exception = ", unless all-in protection applies" if policy.all_in_protection else ""
     if policy.grace and policy.free_check == "at_turn_end":
         text = (
             "A disconnected player who can check is checked at the end of the turn. One who faces "
-            "a bet is folded: after the grace period if eligible, otherwise at the end of the turn."
+            f"a bet is folded{exception}: after the grace period if eligible, otherwise at the end "
+            "of the turn."
         )
         yield Sentence(text, keys)
         return
     action = "folded" if policy.free_check == "never" else _CHECKED_OR_FOLDED
     subject = "After the grace period, a" if policy.grace else "A"
-    exception = ", unless all-in protection applies" if policy.all_in_protection else ""
     yield Sentence(f"{subject} disconnected player is {action}{exception}.", keys)
     if policy.free_check == "never":
         # Published rules rarely mention this case, so the sentence is listed as an assumption.
@@ -245,6 +252,10 @@ def _describe_all_in_protection(policy: Policy) -> Sentences:
     text = f"Each player has {pluralize(protection.uses, 'use')} per table."
     yield Sentence(text, ("all_in_protection.uses",))
     yield Sentence("The game engine can override the number of uses left.")
+    if policy.grace_eligibility == "voluntary_chip":
+        yield Sentence("Forced bets alone do not qualify for protection.")
+    if policy.disconnected_before_turn == "no_grace":
+        yield Sentence("A player who is disconnected for the whole turn is not protected.")
 
     if protection.not_for_reasons:
         reasons = [_DISCONNECT_REASONS[reason] for reason in protection.not_for_reasons]

@@ -162,7 +162,8 @@ class Policy(Section):
         "if_grace_eligible", "with_money_in_pot", "always", "never"
     ] = "always"
     """When a disconnected player's time bank starts. `if_grace_eligible` starts it only if a grace
-    period could follow. Defaults to `never` if `grace` is empty."""
+    period could follow. `with_money_in_pot` starts it only in a betting turn, because no other
+    reports amounts. Defaults to `never` if `grace` is empty."""
 
     min_seconds_after_return: Seconds = 0
     """The minimum time to act after a reconnect, given once per turn to a player who qualifies for
@@ -175,9 +176,10 @@ class Policy(Section):
 
     disconnected_before_turn: Literal["same", "no_grace"] = "same"
     """Whether a player who disconnects before the turn and stays disconnected gets the `same` grace
-    period as one who disconnects during it, or `no_grace`. A gateway dates a disconnect at the last
-    contact, which must be at least one second before the turn. The engine's `connected: false`
-    needs no such margin, but a gateway's date takes precedence."""
+    period as one who disconnects during it, or `no_grace`, which also denies all-in protection. A
+    gateway dates a disconnect at the last contact, which must be at least one second before the
+    turn. The engine's `connected: false` needs no such margin, but a gateway's date takes
+    precedence."""
 
     advice: tuple[Advice, ...] = ()
     """When to advise the engine to sit out or remove a player who times out."""
