@@ -12,6 +12,8 @@ from fractions import Fraction
 from typing import Any, NamedTuple
 
 SECOND = 1_000_000
+FORCED_ACTIONS = {"bring_in": ("post", "bring-in-posted"), "draw": ("stand_pat", "stood-pat")}
+"""The action and the rule for each kind of turn that has only one."""
 
 
 def seconds(value: float) -> int:
@@ -75,16 +77,16 @@ class Player:
         return protection["uses"] - self.protected if protection else 0
 
     @property
-    def advice(self) -> set[str]:
-        """The advice that follows the latest decision."""
+    def advice(self) -> list[tuple[str, str, float | None]]:
+        """The advice that follows the latest decision: what to do, when and for how long."""
         _, was_connected = self.missed_hands[-1]
-        return {
-            advice["advise"]
+        return [
+            (advice["advise"], advice["when"], advice["at_most_seconds"])
             for advice in self.policy["advice"]
             if advice["timeouts"] == "all" or not was_connected
             if len(hands := self._counted_hands(advice)) >= (advice["after_decisions"] or math.inf)
             or len({*hands}) >= (advice["after_hands"] or math.inf)
-        }
+        ]
 
     def _counted_hands(self, advice: Mapping[str, Any]) -> list[str]:
         counts_all = advice["timeouts"] == "all"
@@ -102,6 +104,19 @@ class Player:
         self.missed_in_a_row, self.missed_hands = 0, []
         if self.policy["budget"] and self.policy["budget"]["per"] == "sitting":
             self.spent = self.hands_since_refill = 0
+
+
+def uncovered_reason(policy: Mapping[str, Any], data: Mapping[str, Any]) -> str | None:
+    """Return why a turn is left to the engine. Its variant must be spelled as in the policy."""
+    if data["format"] not in policy["covers_formats"]:
+        return "format"
+    if data.get("kind") == "bring_in" and not policy["covers_bring_ins"]:
+        return "kind"
+    if data.get("kind") == "draw" and not policy["covers_draws"]:
+        return "kind"
+    if "cards" in data and "variant" in data and data["variant"] not in policy["covers_discards"]:
+        return "variant"
+    return None
 
 
 class Turn:
@@ -158,7 +173,8 @@ class Turn:
             self.player.missed_in_a_row, self.player.missed_hands = 0, []
             return Ending(ended, bank_used)
         self.player.missed_in_a_row += not self.is_connected(ended)
-        action, rule = self._verdict(rule, ended)
+        forced = FORCED_ACTIONS.get(self.data.get("kind", "betting"))
+        action, rule = forced or self._verdict(rule, ended)
         self.player.missed_hands.append((self.data["hand_id"], self.is_connected(ended)))
         return Ending(ended, bank_used, action, rule)
 

@@ -14,10 +14,19 @@ from hypothesis import strategies as st
 
 from actors.shard.shard import Shard
 from statecharts.base.time import MILLISECOND
-from statecharts.messages.outputs import Output, SeatAdvice, SeatChanged
+from statecharts.messages.outputs import Output, SeatAdvice, SeatChanged, TurnUncovered
 from statecharts.policies.policy import Policies, Policy
 from tests.property.harness import POLICIES, START, apply_event, build_policies, decisions_in
-from tests.property.model import SECOND, Connection, Ending, ModelEvent, Player, Turn, seconds
+from tests.property.model import (
+    SECOND,
+    Connection,
+    Ending,
+    ModelEvent,
+    Player,
+    Turn,
+    seconds,
+    uncovered_reason,
+)
 from tests.property.strategies import CUSTOM_POLICIES, policy_configs
 
 TURN_SPACING = 400 * SECOND
@@ -82,6 +91,8 @@ class Table:
         self.hand, self.start, self.is_seated = 0, START, False
         self.events: list[ModelEvent] = []
         self.ended_hands: list[ModelEvent] = []
+        self.confirmed: list[object] = []
+        """For each turn, the parts of the outputs that were compared with the model."""
 
     def play(self, script: Script) -> None:
         """Play one turn and what follows it, and assert that the shard agrees with the model."""
@@ -89,11 +100,16 @@ class Table:
         ids = {"hand_id": f"h{self.hand}", "turn_id": f"t{self.start}"}
         data = {
             **ids,
+            "format": self.player.policy["covers_formats"][0],
             **script.payload,
             "turn_seconds": 10,
-            "format": self.player.policy["covers_formats"][0],
         }
         self._add("turn.started", self.start, **data)
+        if reason := uncovered_reason(self.player.policy, data):
+            self._add("turn.acted", self.start + 200 * SECOND, **ids, by="engine")
+            self._check_uncovered(self._deliver(), reason)
+            return
+
         turn = self._move_connections(script, data)
         last, acts = self.connections[-1], math.inf
         if script.acts_after and last.closed == math.inf:
@@ -191,8 +207,19 @@ class Table:
         left = self.player.budget_left
         assert left >= 0
         assert end.budget_left_ms == (None if left == math.inf else left // MILLISECOND)
-        advice = [output.advice for output in outputs if isinstance(output, SeatAdvice)]
-        assert sorted(advice) == sorted(self.player.advice if expected.action else ())
+        advice = [
+            (output.advice, output.when, output.at_most_seconds)
+            for output in outputs
+            if isinstance(output, SeatAdvice)
+        ]
+        assert advice == (self.player.advice if expected.action else [])
+        self.confirmed.append((actual, end.budget_left_ms, advice))
+
+    def _check_uncovered(self, outputs: list[Output], reason: str) -> None:
+        reasons = [output.reason for output in outputs if isinstance(output, TurnUncovered)]
+        assert reasons == [reason]
+        assert not decisions_in(outputs)
+        self.confirmed.append(reason)
 
 
 def check_turns(policy: Policy, scripts: list[Script]) -> None:

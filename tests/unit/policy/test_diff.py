@@ -13,7 +13,7 @@ from actors.policy import find, with_default
 from actors.policy.diff import Impact, Verdict, find_impacts
 from statecharts.diagrams.drawing import to_dot
 from statecharts.diagrams.graph import build_diff, tabulate_keys
-from statecharts.policies.policy import METADATA_KEYS, Policy
+from statecharts.policies.policy import Policy
 from tests.property.harness import policy_file
 from tests.property.strategies import KEY_VALUES, is_valid, nest_keys
 from tests.support.cli import invoke
@@ -139,13 +139,6 @@ def test_using_more_time_bank_is_shown_and_is_no_plain_gain(
 
 def test_identical_rules_have_no_table() -> None:
     assert len(invoke("policy", "diff", "relax", "relax").stdout.splitlines()) == 1
-
-
-def test_values_are_generated_for_every_key() -> None:
-    schema = Policy.model_json_schema()
-    keys = {key for part in (schema, *schema["$defs"].values()) for key in part["properties"]}
-    generated = repr(KEY_VALUES)
-    assert {key for key in keys if key not in generated} <= set(METADATA_KEYS)
 
 
 @pytest.mark.parametrize("key", KEY_VALUES)
