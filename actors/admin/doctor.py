@@ -215,7 +215,8 @@ def _assess_replicas(missing: Mapping[str, list[str]]) -> list[Finding]:
     remedy = (
         "Such a stream stops if another node fails.\n"
         "Run `rabbitmq-streams restart_stream --vhost VHOST STREAM` for each.\n"
-        "On RabbitMQ 3.10, which lacks that command, restart the node."
+        "On RabbitMQ 3.10, which lacks that command, restart the node.\n"
+        "If it is still reported, run `rabbitmq-streams add_replica --vhost VHOST STREAM NODE`."
     )
     findings = []
     for node, streams in missing.items():

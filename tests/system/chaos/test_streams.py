@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager, closing
 from http.client import HTTPConnection
@@ -177,9 +178,12 @@ async def test_programs_leave_a_node_without_a_replica(production: Network, tmp_
 
     async with running_worker(urls):  # A restart begins with the first node again.
         await expect_service(urls[-1], engine_url)
-        for command in ("shards", "topology check", "doctor --timeout 60"):
+        for command in ("shards", "topology check"):
             status, output = await run_command(urls, command)
             assert status == 0, output
+        status, output = await run_command(urls, "doctor --timeout 120")
+        assert status == 1, output
+        assert re.findall(r"^error +(\w+)", output, re.MULTILINE) == ["replicas"] * 2, output
         archive = f"sqlite:///{tmp_path / 'archive.db'}"
         async with archiver_process(",".join(production.urls("archiver")), archive) as archiver:
             await archiver.wait_for("archive_ready")
