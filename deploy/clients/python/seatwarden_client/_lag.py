@@ -12,6 +12,8 @@ from contextlib import suppress
 from itertools import chain
 from time import monotonic
 
+from seatwarden_client._connection import start_task
+
 SAMPLE_SECONDS = 0.1
 MIN_LAG_SECONDS = 0.05
 """A healthy event loop's timers can be this late."""
@@ -45,7 +47,7 @@ class LoopLag:
         """Start measuring, unless that is under way."""
         if self._due == math.inf:
             self._due = monotonic() + SAMPLE_SECONDS
-            self._sampler = asyncio.create_task(self._sample())
+            self._sampler = start_task(self._sample())
 
     def stop(self) -> None:
         """Stop measuring for good."""
