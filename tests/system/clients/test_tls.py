@@ -1,7 +1,8 @@
-"""Each client plays over mutual TLS, and leaves a silent node in time for a decision."""
+"""Each client plays over mutual TLS, leaves a silent node in time, and follows a renewal."""
 
 import asyncio
 import re
+import ssl
 import sys
 from asyncio.subprocess import PIPE
 from collections.abc import AsyncIterator
@@ -10,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from tests.integration.security.conftest import TlsBroker, authority, tls_broker
-from tests.support.clients import CLIENTS, betting_turn
+from tests.support.clients import CLIENTS, betting_turn, until
+from tests.support.rabbitmq.certificates import CertificateAuthority
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
 from tests.system.clients.drivers import install_node_driver
@@ -110,6 +112,39 @@ async def test_protection_survives_a_silent_node(
             assert await play(backend, "t1", 1) == b"decision protect\n"
             first_node.blackhole()
             assert await play(backend, "t2", 8) == b"decision protect\n"
+        finally:
+            backend.kill()
+            await backend.communicate()
+
+
+@pytest.mark.parametrize("client", ["asyncio", "blocking", "node"])
+async def test_renewed_certificate_is_used_to_reconnect(client: str, tmp_path: Path) -> None:
+    issuer = CertificateAuthority(tmp_path / "ca")
+    (tmp_path / "ca.pem").symlink_to(issuer.certificate)
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=issuer.certificate)
+    context.load_cert_chain(*issuer.sign("broker", host="DNS:localhost"))
+    context.verify_mode = ssl.CERT_REQUIRED
+    names: set[str] = set()
+
+    def install(name: str) -> None:
+        pair = issuer.sign(name)
+        pair.certificate.replace(tmp_path / "backend.pem")
+        pair.key.replace(tmp_path / "backend.key")
+
+    def record_name(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        (attributes,) = writer.get_extra_info("peercert")["subject"]
+        names.add(dict(attributes)["commonName"])
+        writer.close()
+
+    install("first")
+    async with await asyncio.start_server(record_name, "127.0.0.1", ssl=context) as server:
+        url = f"amqps://guest:guest@localhost:{server.sockets[0].getsockname()[1]}/"
+        command = backend_command(client, [url], tmp_path)
+        backend = await asyncio.create_subprocess_exec(*command, cwd=tmp_path, stdin=PIPE)
+        try:
+            await until(lambda: "first" in names)
+            install("renewed")
+            await until(lambda: "renewed" in names)
         finally:
             backend.kill()
             await backend.communicate()

@@ -85,10 +85,12 @@ const client = {
   timeoutMs: positive,
   maxPending: z.int().min(1),
   userId: id,
-  socketOptions: z.looseObject({}),
+  // Not copied, so that its getters can read a renewed certificate for each connection.
+  socketOptions: z.custom((options) => z.object({}).safeParse(options).success, 'must be an object'),
   logger: z.custom((logger) => logger.warn && logger.error, 'must have the methods warn and error'),
 };
-const service = { policy: z.string(), timeScale: z.number().min(1).max(1000) };
+const timeScale = z.number(TIME_SCALE).min(1).max(1000);
+const service = { policy: z.string(), timeScale };
 /** The arguments and options of each constructor and method. */
 const CALLS = {
   engine: fields({}, { ...client, shadow: flag, allowanceSeconds: z.number().min(0).max(7200) }),
