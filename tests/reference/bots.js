@@ -5,6 +5,7 @@ import { WebSocket } from 'ws';
 import { graceMs } from './judge.js';
 
 const THINK_MS = 300;
+const SILENCE_MS = 5000; // The gateway sends a message every second.
 const SHORT_ABSENCE_MS = 10_000; // Ends during the grace period.
 export const LONG_ABSENCE_MS = 34_000; // Outlasts it.
 const FAULTS = [
@@ -22,7 +23,10 @@ let faultCount = 0;
 /** Record a table as an observer, because at times none of its players is connected. */
 export async function observe(gateway, tableId, record) {
   const socket = new WebSocket(`${gateway}/${tableId}`);
-  socket.on('message', (text) => record(JSON.parse(text)));
+  socket.on('message', (text) => {
+    const message = JSON.parse(text);
+    if (message.type !== 'keepalive') record(message);
+  });
   await once(socket, 'open');
 }
 
@@ -41,8 +45,11 @@ export class Bot extends EventEmitter {
     this.record({ type: 'online' });
     const lost = () => socket === this.socket && this.drop('gateway_killed');
     socket.on('error', lost).on('close', lost);
+    // The operating system may take minutes to notice a dead connection, and the grace period would be over.
+    const silence = setTimeout(() => socket === this.socket && this.drop('half_open', 0), SILENCE_MS);
     socket.on('message', (text) => {
       if (socket !== this.socket) return;
+      silence.refresh();
       const message = JSON.parse(text);
       if (message.type === 'countdowns') this.record(message);
       if (message.type === 'turn' && message.seat === this.seat) this.play(message, socket);

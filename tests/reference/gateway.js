@@ -74,4 +74,8 @@ await seatwarden.start();
 engineAddresses.forEach(connectEngine);
 const server = new WebSocketServer({ host: '127.0.0.1', port: 0, maxPayload: 4096 });
 server.on('connection', (socket, request) => accept(socket, request).catch(logError));
+// A browser cannot see WebSocket pings. Without a message, it could not tell a quiet table from a dead connection.
+setInterval(() => {
+  for (const socket of viewers.keys()) send(socket, { type: 'keepalive' });
+}, 1000);
 server.on('listening', () => process.send(`ws://127.0.0.1:${server.address().port}`));

@@ -86,6 +86,27 @@ async def test_gateway_without_heartbeats_denies_a_grace_period(project: Path) -
     assert {violation["code"] for violation in verdict["violations"]} == {"denied_grace"}
 
 
+def test_bot_keeps_an_idle_socket_and_replaces_a_silent_one(project: Path) -> None:
+    script = """
+        import { fork } from 'node:child_process';
+        import { once } from 'node:events';
+        import { Bot } from './bots.js';
+        const config = { url: 'amqp://127.0.0.1:1', name: 'g', engineAddresses: [] };
+        const env = { CONFIG: JSON.stringify(config) };
+        const gateway = fork('gateway.js', { env, execArgv: [], stdio: 'ignore' });
+        process.on('exit', () => gateway.kill('SIGKILL'));
+        setTimeout(() => process.exit(1), 60_000);
+        const [address] = await once(gateway, 'message');
+        const bot = new Bot('t1', 0, [address], ({ type }) => bot.emit(type));
+        bot.connect();
+        await once(bot.socket, 'message');
+        gateway.kill('SIGSTOP');
+        await once(bot, 'online');
+        process.exit(0);
+    """
+    run_tool("node", "--input-type=module", "-e", script, cwd=project)
+
+
 @pytest.mark.parametrize(
     ("entry", "change", "codes"),
     [

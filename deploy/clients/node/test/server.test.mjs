@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { on, once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
+import net from 'node:net';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { io } from 'socket.io-client';
@@ -10,6 +12,7 @@ import { WebSocket } from 'ws';
 const { BACKEND_URL, PROJECT, PORTS } = process.env;
 const ports = PORTS.split(',');
 const [TURN, BUFFER, GRACE] = [6, 3, 15];
+const WEBSOCKET_PING = Buffer.from([0x81, 1, 0x32]); // Engine.IO's, as a text frame.
 
 async function serve(t) {
   const port = ports.pop();
@@ -29,6 +32,24 @@ function sit(t, port, table, seat) {
   const streams = Object.fromEntries(['countdown', 'action'].map((type) => [type, on(socket, type)]));
   const next = async (type) => ({ ...(await streams[type].next()).value[0], at: Date.now() / 1000 });
   return { socket, countdowns, next };
+}
+
+/** Start a proxy whose `silence` makes its open connections drop all traffic, without closing. */
+async function startProxy(t, port) {
+  const sockets = [];
+  const proxy = net.createServer((player) => {
+    const server = net.connect(port, '127.0.0.1');
+    for (const socket of [player, server]) sockets.push(socket.on('error', () => {}));
+    player.pipe(server).pipe(player);
+    server.on('data', (data) => data.includes(WEBSOCKET_PING) && proxy.emit('upgraded'));
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => {
+    proxy.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  const silence = () => sockets.forEach((socket) => socket.unpipe());
+  return { proxy, silence };
 }
 
 describe('processes that share one URL', { concurrency: true, timeout: 110_000 }, () => {
@@ -65,6 +86,21 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
     const outcome = await opponent.next('action');
     assert.deepEqual([outcome.action, outcome.by], ['fold', 'decision']);
     assert.ok(outcome.at - opponent.countdowns[0].ends > BUFFER + GRACE - 3);
+  });
+
+  test("the guide's player replaces a silently dead socket before the turn ends", async (t) => {
+    const { proxy, silence } = await startProxy(t, (await serve(t)).port);
+    // Another test plays at the guide's table, and this server would cancel its turn.
+    const script = readFileSync(`${PROJECT}/player.mjs`, 'utf8').replace("'t1'", "'silent'");
+    writeFileSync(`${PROJECT}/silent-player.mjs`, script);
+    const player = spawn('node', ['silent-player.mjs', proxy.address().port], { cwd: PROJECT });
+    t.after(() => player.kill());
+    const nextTurnId = async () => /turn_id: '(.*)'/.exec(await once(player.stdout, 'data'))?.[1];
+    const [interrupted] = await Promise.all([nextTurnId(), once(proxy, 'upgraded')]);
+    assert.ok(interrupted);
+    silence();
+    await once(proxy, 'connection');
+    assert.equal(await nextTurnId(), interrupted);
   });
 
   test('a player who floods the server with pongs is disconnected', async (t) => {
