@@ -44,6 +44,8 @@ TABLE: list[tuple[str, str, list[Any], list[Any]]] = [
     ("Engine", "shadow", *FLAGS),
     ("Engine", "on_event", [None], ["handle"]),
     ("Engine", "misspelt", [], [1]),
+    ("Gateway", "time_scale", [1, 2.5, 1000], [-1, 0, 0.99, 1001, "1", True]),
+    ("Gateway", "heartbeat_seconds", [], [1]),
     ("start_turn", "traceparent", [TRACE, None], ["", "abc", TRACE.upper(), 7]),
     ("start_turn", "on_deadline", [None], ["show"]),
     ("act", "action", *IDS),
@@ -63,6 +65,7 @@ TABLE: list[tuple[str, str, list[Any], list[Any]]] = [
 ]
 DEFAULTS: dict[str, dict[str, object]] = {
     "Engine": {"url": UNREACHABLE},
+    "Gateway": {"url": UNREACHABLE},
     "act": {"action": "discard"},
     "join": {"table_id": "t1", "seat": 1},
 }

@@ -101,7 +101,7 @@ async def test_gateway_restates_its_sessions(
         events = map(json.loads, dict.fromkeys(bodies(messages)))
         return [event for event in events if "heartbeat" not in event["type"]]
 
-    async with Gateway(url, heartbeat_seconds=0.2) as gateway:
+    async with Gateway(url, time_scale=5) as gateway:
         sessions = {name: watch(gateway, name) for name in ("alive", "closed", "left")}
         sessions["lost"] = gateway.watch("lost", lambda: None)
         for seat, session in enumerate(sessions.values()):
@@ -132,8 +132,11 @@ async def test_gateway_restates_its_sessions(
         assert {**restated[name], "id": ""} == {**last[name], "id": ""}
 
 
-async def test_gateway_lifecycle(url: str, queue: AbstractQueue) -> None:
-    async with Gateway(url, heartbeat_seconds=100, max_pending=2) as gateway:
+async def test_gateway_lifecycle(
+    url: str, queue: AbstractQueue, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("seatwarden_client.gateway.INTERVAL_SECONDS", 100)
+    async with Gateway(url, max_pending=2) as gateway:
         sessions = [watch(gateway, "p1") for _ in range(3)]
         for session in sessions:
             session.join("t1", 1)  # The third is dropped, so it needs no disconnect.
@@ -160,7 +163,7 @@ async def test_gateway_lifecycle(url: str, queue: AbstractQueue) -> None:
 async def test_heartbeats_wait_for_a_stuck_disconnect(url: str, channel: AbstractChannel) -> None:
     queue = await bound_queue(channel, "all")
     await queue.bind(GATEWAY_EVENTS, "heartbeat")
-    async with Gateway(url, heartbeat_seconds=0.01) as gateway:
+    async with Gateway(url, time_scale=100) as gateway:
         with watch(gateway, "p1") as session:
             session.join("t1", 1)
         await asyncio.sleep(0.2)
@@ -174,7 +177,7 @@ async def test_heartbeats_wait_for_a_stuck_disconnect(url: str, channel: Abstrac
 
 
 async def test_heartbeats_are_not_replayed(url: str, proxy: Proxy, queue: AbstractQueue) -> None:
-    async with Gateway(url, heartbeat_seconds=0.01):
+    async with Gateway(url, time_scale=100):
         await proxy.refuse()
         time = refused = datetime.now(UTC)
         await asyncio.sleep(0.2)

@@ -87,7 +87,7 @@ async def wait_for_end(turn: Turn) -> tuple[Outcome, datetime]:
 
 
 async def return_unnoticed(
-    site: Site, event: BettingTurn, *, lead: float, heartbeat_seconds: float = 1
+    site: Site, event: BettingTurn, *, lead: float
 ) -> tuple[Outcome, datetime]:
     """Play a turn whose player is back `lead` seconds before the grace period ends.
 
@@ -96,7 +96,7 @@ async def return_unnoticed(
     async with (
         site.link() as (proxy, url),
         Engine(site.url, name="ring-3") as engine,
-        Gateway(url, name="eu-1", heartbeat_seconds=heartbeat_seconds) as gateway,
+        Gateway(url, name="eu-1") as gateway,
     ):
         session = sit_down(gateway, event)
         await wait_until_sent(gateway, event)

@@ -28,8 +28,6 @@ from tests.system.clients.disputes import (
 
 POLICY = "{name: short, covers_formats: [cash], buffer_seconds: 0.5, grace: [{seconds: 4}]}"
 MINUTE, MARGIN = timedelta(minutes=1), timedelta(seconds=1)
-HEARTBEAT_SECONDS = 30
-"""So long that a busy machine cannot make a gateway look dead."""
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
@@ -41,6 +39,14 @@ async def site(shared_node: Node, tmp_path_factory: pytest.TempPathFactory) -> A
     with shared_node.vhost() as url:
         async with open_site(url, directory, SEATWARDEN_POLICY=str(policy)) as opened:
             yield opened
+
+
+@pytest.fixture(autouse=True)
+def _tolerate_stalls(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep a busy machine from making a gateway or a socket look dead."""
+    monkeypatch.setattr("seatwarden_client.gateway.HEARTBEAT_TTL", 75)
+    monkeypatch.setattr("seatwarden_client.gateway.LATE_SECONDS", 75)
+    monkeypatch.setattr("seatwarden_client.gateway.PONG_TIMEOUT", 42)
 
 
 def turn_of(player: str, **fields: Any) -> Any:
@@ -89,7 +95,7 @@ async def look_up(
 
 async def test_reconnect_in_time_that_was_reported_late(site: Site) -> None:
     event = turn_of("returned")
-    outcome, fold = await return_unnoticed(site, event, lead=2, heartbeat_seconds=HEARTBEAT_SECONDS)
+    outcome, fold = await return_unnoticed(site, event, lead=2)
     assert (outcome.by, outcome.action) == ("decision", "fold")
 
     page = await look_up(
@@ -117,7 +123,7 @@ async def test_turn_that_was_left_to_the_engine(
     event = turn_of(player, **fields, turn_seconds=2)
     async with (
         Engine(site.url) as engine,
-        Gateway(site.url, heartbeat_seconds=HEARTBEAT_SECONDS) as gateway,
+        Gateway(site.url) as gateway,
     ):
         sit_down(gateway, event).close()
         await wait_until_sent(gateway, event)
@@ -137,7 +143,7 @@ async def test_fallbacks_during_an_outage(site: Site) -> None:
     discard = DiscardTurn(
         **ids, player_id="discarded", format="cash", turn_seconds=3, cards=("As", "Kd", "7c")
     )
-    async with Gateway(site.url, heartbeat_seconds=HEARTBEAT_SECONDS) as gateway:
+    async with Gateway(site.url) as gateway:
         session, _ = sit_down(gateway, bet), sit_down(gateway, discard)
         await wait_until_sent(gateway, bet)
         site.worker.kill()

@@ -25,6 +25,7 @@ async def make_call(engine: Engine, gateway: Gateway, case: Case) -> None:
     turn = engine.start_turn(DISCARD)
     others: dict[str, Callable[..., Any]] = {
         "Engine": Engine,
+        "Gateway": Gateway,
         "start_turn": lambda **options: engine.start_turn(
             DISCARD.validated(seat=2), **options
         ).cancel(),

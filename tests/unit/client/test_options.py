@@ -1,10 +1,11 @@
 """Client options that can be checked without a broker."""
 
+import math
 from typing import Any
 
 import pytest
 
-from seatwarden_client import Engine, Gateway
+from seatwarden_client import Engine, Gateway, sync
 
 
 @pytest.mark.parametrize("url", ["http://u:secret@host", "amqp://u:secret/x@host", "amqp://", ""])
@@ -29,6 +30,13 @@ def test_invalid_url_is_rejected_without_showing_the_password(url: str) -> None:
 def test_invalid_option_is_rejected(option: str, value: Any) -> None:
     with pytest.raises(ValueError, match=option):
         Engine("amqp://host", **{option: value})
+
+
+@pytest.mark.parametrize("gateway_class", [Gateway, sync.Gateway], ids=["asyncio", "blocking"])
+@pytest.mark.parametrize("time_scale", [0.5, math.nan, math.inf])
+def test_invalid_time_scale_is_rejected(gateway_class: Any, time_scale: float) -> None:
+    with pytest.raises(ValueError, match="time_scale"):
+        gateway_class("amqp://host", time_scale=time_scale)
 
 
 @pytest.mark.parametrize("query", ["no_verify_ssl=1", "heartbeat=5&no%5Fverify_ssl="])

@@ -14,10 +14,13 @@ const NO_PONGS =
 export class Gateway extends Client {
   #sessions = new Set(); // Those that are open, and those whose disconnects a power cut could undo.
   #isFirstPing = true;
-  #intervalMs = INTERVAL_MS / this._options.timeScale;
 
   constructor(url, options) {
     super('gateway', url, options);
+  }
+
+  get #intervalMs() {
+    return INTERVAL_MS / this._options.timeScale;
   }
 
   watch(player_id, pingOrSocket) {

@@ -8,6 +8,7 @@ const MAX_LENGTH = 256;
 const MAX_DIGITS = 38;
 const MAX_PLACES = 256;
 const AMOUNT = 'must be an integer from 0 to 2**53 - 1, or a decimal string such as "0.50"';
+const TIME_SCALE = 'must be a number from 1 to 1000. It shortens times in tests, so omit it in production';
 const TRACEPARENT = /^00-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}$/;
 
 /** An object with only these fields, so that a misspelt one is not ignored. A blank option is absent. */
@@ -94,7 +95,7 @@ const service = { policy: z.string(), timeScale };
 /** The arguments and options of each constructor and method. */
 const CALLS = {
   engine: fields({}, { ...client, shadow: flag, allowanceSeconds: z.number().min(0).max(7200) }),
-  gateway: fields({}, { ...client, timeScale: positive }),
+  gateway: fields({}, { ...client, timeScale }),
   publish: fields({}, { time: z.date() }),
   query: fields(table, { timeoutMs: positive }),
   recover: fields(table),

@@ -17,6 +17,7 @@ async function makeCall(engine, gateway, call, values) {
   const [turn, session] = [engine.startTurn(DISCARD), gateway.watch('p1', () => {})];
   const calls = {
     Engine: ({ url, ...options }) => new Engine(url, toCamelCase(options)),
+    Gateway: ({ url, ...options }) => new Gateway(url, toCamelCase(options)),
     start_turn: (options) => engine.startTurn({ ...DISCARD, seat: 2 }, toCamelCase(options)).cancel(),
     act: ({ action, ...options }) => turn.act(action, options),
     extend: ({ seconds }) => turn.extend(seconds),
@@ -45,6 +46,12 @@ test('accepts and refuses the shared cases', async (t) => {
     if (result !== (isAccepted ? 'accepted' : 'invalid')) wrong.push(`${call} ${JSON.stringify(values)}: ${result}`);
   }
   assert.deepEqual(wrong, []);
+});
+
+test('refuses a time scale that JSON cannot express', () => {
+  for (const timeScale of [NaN, Infinity]) {
+    assert.throws(() => new Gateway('amqp://127.0.0.1:1', { timeScale }), { code: 'invalid' });
+  }
 });
 
 test('a blank field is absent for the fallback too', async (t) => {

@@ -51,8 +51,11 @@ async function until(condition) {
   }
 }
 
-async function start(Role, { url, ...options }) {
-  const client = await new Role(url, { logger: { warn: log, error: log }, ...options }).start();
+/** Start a client. `slowdown` stretches a gateway's times, which no option can, so that a busy machine causes no gap. */
+async function start(Role, { url, slowdown = 1, ...options }) {
+  const client = new Role(url, { logger: { warn: log, error: log }, ...options });
+  client._options.timeScale /= slowdown;
+  await client.start();
   cleanups.push(() => client.close());
   return client;
 }
@@ -273,7 +276,7 @@ for (const [refusal, edit] of Object.entries({
 test('a gateway whose queue is unavailable keeps its publishing connection', async () => {
   const proxy = await startProxy(GATEWAY_URL);
   const seen = [];
-  const gateway = await startGateway({ url: proxy.url, timeScale: 0.1, onEvent: (type) => seen.push(type) });
+  const gateway = await startGateway({ url: proxy.url, slowdown: 10, onEvent: (type) => seen.push(type) });
   const queue = `gateway.${gateway.source}`;
   proxy.edit = ['gateway./gateways/', 'refused./gateways/'];
   const owner = await amqp.connect(GATEWAY_URL);
@@ -525,7 +528,7 @@ test('a ping that never returns or fails does not stop heartbeats, and the lack 
 });
 
 test('closing the gateway is reported as a reset, without disconnects', async () => {
-  const gateway = await startGateway({ timeScale: 0.2 });
+  const gateway = await startGateway({ slowdown: 5 });
   const { socket, shutDown } = await TRANSPORTS.ws();
   const sessions = [gateway.watch('p0', socket), watch(gateway, 'p1')];
   sessions.forEach((session, seat) => session.join(table_id, seat));
@@ -552,7 +555,7 @@ async function reasonAfter(gateway, transport, end) {
 }
 
 test("a server's shutdown is reported as server-restart, while the gateway stays open", async () => {
-  const gateway = await startGateway({ timeScale: 0.2 });
+  const gateway = await startGateway({ slowdown: 5 });
   for (const [transport, end] of [
     ['socket.io', ({ shutDown }) => shutDown()],
     ['socket.io polling', ({ shutDown }) => shutDown()],
@@ -564,7 +567,7 @@ test("a server's shutdown is reported as server-restart, while the gateway stays
 });
 
 test('a server-restart that may be an echo of the close frame is not dropped silently', async () => {
-  const gateway = await startGateway({ timeScale: 0.2 });
+  const gateway = await startGateway({ slowdown: 5 });
   const end = ({ socket, session }) => {
     socket.on('close', () => session.close('server-restart'));
     socket.close(1012, 'server-restart');
@@ -574,7 +577,7 @@ test('a server-restart that may be an echo of the close frame is not dropped sil
 });
 
 test('nothing that a player sends is reported as server-restart', async () => {
-  const gateway = await startGateway({ timeScale: 0.2 });
+  const gateway = await startGateway({ slowdown: 5 });
   for (const code of [1000, 1001, 1012]) {
     for (const text of ['server-restart', 'server shutting down']) {
       assert.equal(await reasonAfter(gateway, 'ws', ({ player }) => player.close(code, text)), undefined);
