@@ -172,6 +172,8 @@ class Turn:
         if acts <= deadline:
             self.player.missed_in_a_row, self.player.missed_hands = 0, []
             return Ending(ended, bank_used)
+        if self.connection(ended).opened > self.start:
+            self.player.missed_in_a_row = 0
         self.player.missed_in_a_row += not self.is_connected(ended)
         forced = FORCED_ACTIONS.get(self.data.get("kind", "betting"))
         action, rule = forced or self._verdict(rule, ended)
@@ -234,8 +236,13 @@ class Turn:
         charged = (begin, stop) if self._length() else None
         if not is_owed:
             return self.end, "grace-used-up", charged
-        deadline = stop
         returns = [item for item in self.connections if item.opened > self.end]
+        if returns and returns[0].opened < buffer_end:
+            # The count restarts before the length of the grace period is fixed.
+            self.player.missed_in_a_row = 0
+            stop = begin + self._length()
+            charged = (begin, stop) if self._length() else None
+        deadline = stop
         if returns and (back := returns[0].opened) < deadline:
             deadline = max(deadline, back + seconds(policy["min_seconds_after_return"]))
             if policy["max_seconds_after_return"]:

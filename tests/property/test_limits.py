@@ -5,7 +5,7 @@ This covers the limits that span turns: budgets, grace uses, all-in protection a
 
 import math
 from copy import deepcopy
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import pytest
@@ -247,6 +247,16 @@ def test_turns_match_the_model(
     policies: st.SearchStrategy[Policy], data: st.DataObject, scripts: list[Script]
 ) -> None:
     check_turns(data.draw(policies), scripts)
+
+
+@pytest.mark.parametrize("flaps", [(0.21,), (0.21, 0.21), (5.21,), (5.21, 0.21)])
+def test_reconnect_after_the_turn_restarts_the_count_of_disconnected_turns(
+    flaps: tuple[float, ...],
+) -> None:
+    """In the buffer it lengthens this turn's grace period. Any later, it is for the next turn."""
+    policy = build_policies({"consecutive_grace_seconds": [8, 4, 2]}).default
+    away = Script(FACING_BET, reconnects_first=False)
+    check_turns(policy, [away, replace(away, flaps=flaps), away])
 
 
 def test_fallback_refunds_the_budget_and_protection() -> None:
