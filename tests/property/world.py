@@ -165,16 +165,31 @@ class World:
     def play(self, failure: Failure = NO_FAILURE) -> Ending:
         """Run the turn. The engine takes the player's action, unless it has a decision by then."""
         run, action = _Run(self, failure), self.could_act(failure)
-        messages = [self._start(), *self._moves(action), *self._reports(failure, action)]
-        for arrival, message in sorted(map(run.route, messages), key=lambda item: item[0]):
-            if arrival > run.arrival(ENGINE, action):
-                break
+        for arrival, message in self._arrivals(run, failure, action):
             run.deliver(arrival, message)
         run.advance(run.arrival(ENGINE, action))
         by = "decision" if run.decided < action else "player"
         acted = {"hand_id": "h", "turn_id": "u", "by": by}
         run.deliver(*run.route(Message(action, ENGINE, "turn.acted", acted)))
         return run.ending()
+
+    def decide(self, failure: Failure = NO_FAILURE) -> tuple[int, str | None]:
+        """Return `decided` and `action` of `play`, without running on after the decision."""
+        run = _Run(self, failure)
+        action = self.could_act(failure)
+        for arrival, message in self._arrivals(run, failure, action):
+            run.deliver(arrival, message)
+            if run.decision:
+                break
+        run.advance(run.arrival(ENGINE, action))
+        return run.decided, run.decision.action if run.decision else None
+
+    def _arrivals(self, run: _Run, failure: Failure, action: int) -> list[tuple[int, Message]]:
+        """Return the messages that reach the shard before the player's action, in order."""
+        messages = [self._start(), *self._moves(action), *self._reports(failure, action)]
+        routed = sorted(map(run.route, messages), key=lambda item: item[0])
+        until = run.arrival(ENGINE, action)
+        return [(arrival, message) for arrival, message in routed if arrival <= until]
 
     def _start(self) -> Message:
         data = {
