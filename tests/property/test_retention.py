@@ -97,6 +97,25 @@ def test_closed_sessions_never_evict_a_live_one(
     assert rules(harness) == ["check-available" if disconnects else "turn-timeout"]
 
 
+def test_session_that_was_just_replaced_outlasts_those_that_ended_before() -> None:
+    """If it were evicted, a duplicate of its connect would hide the player's disconnect."""
+    harness = Harness()
+    first = presence_event("first", START, connected=True)
+    harness.send(first)
+    for number in range(15):
+        harness.wait(harness.now + SECOND)
+        harness.send(presence_event(f"s{number}", harness.now, connected=True))
+        harness.send(presence_event(f"s{number}", harness.now + 1, connected=False))
+    harness.wait(harness.now + SECOND)
+    last = presence_event("last", harness.now, connected=True)
+    harness.send(replace(last, data={**last.data, "sole": True}))
+
+    assert harness.send(first) is not Disposition.APPLIED
+    harness.send(presence_event("last", harness.now + 1, connected=False))
+    harness.send(start(1, harness.now))
+    assert rules(harness) == ["check-available"]
+
+
 @given(
     closed_early=st.sets(st.integers(1, 32)),
     duplicates=st.lists(st.tuples(st.integers(1, 32), st.booleans())),
