@@ -152,7 +152,10 @@ class GatewayMonitor:
         last = self._gateways.get(event.source)
         if last is None:
             self._make_room(event)
-        elif date <= last.timestamp or event.timestamp == last.published:
+        elif event.timestamp == last.published:
+            # If it is from the future, each copy is dated at its arrival, and would look newer.
+            return False
+        elif date <= last.timestamp:
             # A replayed heartbeat would revive a dead gateway. But ignoring old timestamps would
             # keep a live one silent for an hour after its clock was set back by an hour.
             series_start = self._record_outdated(last, date, delay=arrival - date)

@@ -259,3 +259,14 @@ def _without_lateness(outputs: list[Output]) -> list[Output]:
 
 
 test_seat_invariants = SeatMachine.TestCase
+
+
+def test_duplicates_of_a_heartbeat_from_the_future_do_not_revive_its_gateway() -> None:
+    """Each is dated at its arrival, so together they once looked like a clock that was running."""
+    machine = SeatMachine()
+    machine.begin(POLICIES.by_name["relax"])
+    machine.gateway_event("gateway.heartbeat", (0, -3600), "/a")
+    machine.seat_event("card.chosen", (0, 0), 1, "p", "/engine", "h1", "As")
+    machine.disconnected((3, 0), 1, "p", "a1", "closed")
+    machine.turn_started((3, 0), 1, "h1", "p", "/engine", FACING_BET, {}, timer=1, bank=2)
+    machine.teardown()
