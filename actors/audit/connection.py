@@ -191,6 +191,8 @@ def _ends_last_session(event: EventEntry, data: TurnData) -> bool:
     """Return whether a disconnect left no session open, although a reconnect has overtaken it."""
     if event["type"] != Trigger.PLAYER_DISCONNECTED:
         return False
+    if data["omitted_entries"]:  # The connect of another session may be among them.
+        return False
     events = select_events(data["entries"])
     reports = [item for item in events if "presence" in item and "session_id" in item["payload"]]
     reports.sort(key=lambda report: report["effective_time"])

@@ -82,8 +82,11 @@ class Timeout(Stored, frozen=True):
         if not session.is_live and date <= self.lost_at:  # Its disconnect has overtaken it.
             return False
         if self.reconnected_at is None:
+            was_lost_in_buffer = self.lost_at > self.ended_at
+            if not self.is_connected or was_lost_in_buffer:
+                return True
             # A player who appeared connected may have left a dead socket that nobody had noticed.
-            return not self.is_connected or self.started_at < date <= self.decided_at
+            return self.started_at < date <= self.decided_at
         # A player who gave up on a stalled gateway is reported by the next one first.
         return date <= self.decided_at < self.reconnected_at
 
@@ -318,7 +321,8 @@ def _select_entries(
     if reconnects:
         in_time = (entry for entry in reconnects if entry["reconnected_at"] <= timed_out_at)
         reconnect = next(in_time, reconnects[0])
-        if is_connected or not _shows_reconnect(data, reconnect):
+        stayed_connected = is_connected and _ends_connected(data)
+        if stayed_connected or not _shows_reconnect(data, reconnect):
             yield reconnect
 
 
@@ -331,10 +335,13 @@ def _find_recorded_timeout(data: audit.TurnData) -> tuple[str, bool] | None:
     events = (entry for entry in data["entries"] if entry["kind"] == "event")
     for event in events:
         if event.get("payload", {}).get("by") in BY_ENGINE and event["verdict"] == "applied":
-            facts = data["facts"]
-            is_connected = facts is not None and facts["presence"] == Presence.CONNECTED
-            return event["effective_time"], is_connected
+            return event["effective_time"], _ends_connected(data)
     return None
+
+
+def _ends_connected(data: audit.TurnData) -> bool:
+    facts = data["facts"]
+    return facts is not None and facts["presence"] == Presence.CONNECTED
 
 
 def _shows_reconnect(data: audit.TurnData, reconnect: audit.LateReconnectEntry) -> bool:

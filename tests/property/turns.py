@@ -232,6 +232,8 @@ class Table:
     def restart(self) -> None:
         if session := self._end_oldest("crash"):
             self._send_session("player.disconnected", session, self.now, reason="server-restart")
+            if self._is_open:  # This is a disconnect too, so an earlier fault of the clock counts.
+                self._observe_presence("restart")
             self._cut_off(self.now, "gateway-reset")
 
     def silence(self) -> None:

@@ -167,3 +167,17 @@ def test_reconnect_of_a_player_who_appeared_connected(
 ) -> None:
     reports = play(CONNECTED, STARTED, *events).late_reports
     assert [item["type"] for item in reports] == [f"seatwarden.turn.late_{k}.v1" for k in kinds]
+
+
+@pytest.mark.parametrize("arrives", [23.005, 30], ids=["before the closing", "after the closing"])
+def test_return_of_a_player_who_was_lost_in_the_buffer_is_shown_once(
+    tmp_path: Path, arrives: float
+) -> None:
+    lost = TimedEvent("player.disconnected", 21, SESSION, source="/gw")
+    closing = TimedEvent("turn.acted", 23.01, DECISION_APPLIED)
+    later = sorted([closing, back(arrives, arrives)], key=lambda event: event.arrival)
+    driver = ShardDriver().send(CONNECTED, STARTED, lost, *later)
+    with archived(tmp_path / "archive.db", driver) as db:
+        [record] = find_turns(db, TurnFilter("h77-12"), 10).turns
+    names = [entry.get("type", entry["kind"]) for entry in record["data"]["entries"]]
+    assert names.count("player.connected") + names.count("late_reconnect") == 1
