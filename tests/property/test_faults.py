@@ -5,7 +5,7 @@ No decision comes earlier, and nothing more is charged. Every turn ends within a
 time. Times are in milliseconds.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from random import Random
@@ -16,6 +16,7 @@ from hypothesis import currently_in_test_context, given, note, settings
 from hypothesis import strategies as st
 
 from statecharts.base.time import MILLISECOND
+from statecharts.model.clock import union
 from statecharts.policies.policy import CUT_OFF_STOP, Policies, Policy
 from tests.property.cluster import (
     HORIZON,
@@ -31,7 +32,15 @@ from tests.property.cluster import (
     Result,
     Step,
 )
-from tests.property.gateways import NEVER, Network, Socket, assign_gateways, gateway_reports
+from tests.property.gateways import (
+    NEVER,
+    PING_INTERVAL,
+    TIMEOUT,
+    Network,
+    Socket,
+    assign_gateways,
+    gateway_reports,
+)
 from tests.property.harness import POLICIES
 from tests.property.model import ModelEvent
 from tests.property.strategies import CUSTOM_POLICIES
@@ -79,8 +88,12 @@ def engine_events(policy: Policy, play: Play) -> Iterator[ModelEvent]:
         yield ModelEvent("turn.acted", play.acts, ids, seat=1)
 
 
+def network_of(play: Play) -> Network:
+    return Network(play.heartbeats, resolution=1, ping_phase=0, restart_time=2000, delays=[])
+
+
 def run(policy: Policy, play: Play, *faults: Fault) -> Result:
-    network = Network(play.heartbeats, resolution=1, ping_phase=0, restart_time=2000, delays=[])
+    network = network_of(play)
     events: list[Published] = [(event.timestamp, event) for event in engine_events(policy, play)]
     for gateway in assign_gateways([*play.sockets], network):
         reports = gateway_reports(gateway, network, HORIZON)
@@ -97,6 +110,8 @@ def run(policy: Policy, play: Play, *faults: Fault) -> Result:
 RANDOMS = st.randoms(use_true_random=True)
 POLICY_NAMES = [*sorted(POLICIES.by_name), "custom"]
 CAUSES = ("closed", "closed", "ping-timeout", "crash", "restart")
+CLOCK_ERRORS = (200, 1501, 10_004, 60_016)
+"""None is a multiple of 250, or a new owner's clock could show the very time of the last tick."""
 
 
 def draw_policy(data: st.DataObject, name: str) -> Policy:
@@ -136,7 +151,8 @@ def random_play(rng: Random) -> Play:
 
 def random_faults(rng: Random) -> Iterator[Fault]:
     for _ in range(rng.randint(1, 3)):
-        at, error = random_time(rng), rng.choice([200, 1500, 10_000, 60_000]) * rng.choice([1, -1])
+        at = random_time(rng)
+        error = rng.choice(CLOCK_ERRORS) * rng.choice([1, -1])
         kinds: list[Fault] = [
             BrokerDown(at, rng.choice([3250, 8000, 30_000]), rng.choice([0, 2750])),
             BrokerDown(at, rng.choice([500, 1750])),
@@ -166,15 +182,66 @@ def without_counter_examples(play: Play, faults: Sequence[Fault]) -> Play:
     """Remove from a play what the counter-examples at the end of this file rely on."""
     causes = set[str]()
     for fault in faults:
-        if isinstance(fault, Overload) or (
-            isinstance(fault, BrokerDown) and fault.length < THRESHOLD
-        ):
+        if isinstance(fault, Overload) or is_short_outage(fault):
             causes |= {"ping-timeout", "restart"}
             play = replace(play, pause=None)
     sockets = [
         item._replace(cause="closed") if item.cause in causes else item for item in play.sockets
     ]
-    return replace(play, sockets=sockets)
+    return without_unseen_crashes(replace(play, sockets=sockets), faults)
+
+
+def without_unseen_crashes(play: Play, faults: Sequence[Fault]) -> Play:
+    """Close a socket instead of crashing its gateway, if every heartbeat of that one is lost."""
+    if not play.heartbeats:
+        return play
+    gaps = union((gap.at, gap.at + gap.length) for gap in faults if isinstance(gap, HeartbeatGap))
+    for gateway in assign_gateways([*play.sockets], network_of(play)):
+        if gateway.is_restart or gateway.sockets[-1].cause != "crash":
+            continue
+        heartbeats = range(gateway.started, gateway.crashed, PING_INTERVAL)
+        if all(any(start <= time < end for start, end in gaps) for time in heartbeats):
+            lost = gateway.sockets[-1]
+            sockets = [
+                item._replace(cause="closed") if item == lost else item for item in play.sockets
+            ]
+            return without_unseen_crashes(replace(play, sockets=sockets), faults)
+    return play
+
+
+def stop_used_early(play: Play, faults: Sequence[Fault]) -> int:
+    """Return how much of the one stop for a crash the faults can move to before the turn."""
+    crashes = [item.died for item in play.sockets if item.cause in ("crash", "restart")]
+    crashed = min(crashes, default=NEVER)
+    if crashed == NEVER or not play.heartbeats:
+        return 0
+    early = 0
+    for fault in faults:
+        if isinstance(fault, HeartbeatGap) and fault.at < crashed:
+            earliest_expiry = fault.at - PING_INTERVAL + TIMEOUT
+            early = max(early, TURN_START - earliest_expiry)
+        if crashed < TURN_START and fault.at < TURN_START:
+            early = max(early, min(clock_error(fault), TIMEOUT))
+    return early
+
+
+def is_late_reconnect_counted(play: Play, faults: Sequence[Fault], normal: Result) -> bool:
+    """Return whether a reconnect after the deadline can overtake the tick for that deadline."""
+    lags = [fault.lag for fault in faults if isinstance(fault, Overload)]
+    delayed_end = normal.ended + max(lags, default=0)
+    return any(normal.ended < socket.opened < delayed_end for socket in play.sockets)
+
+
+def clock_error(fault: Fault) -> int:
+    """Return how far a fault sets the worker's clock forward."""
+    match fault:
+        case Step(size=error) | Handover(offset=error):
+            return error
+    return 0
+
+
+def is_short_outage(fault: Fault) -> bool:
+    return isinstance(fault, BrokerDown) and fault.length < THRESHOLD
 
 
 def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> Result:
@@ -195,27 +262,37 @@ def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> Result:
             tolerance = min(max(0, faulty.start_error), policy.report_wait // MILLISECOND)
     normal = run(policy, play)
 
-    assert faulty.by_player or faulty.ended >= normal.ended - tolerance
+    earliest_end = normal.ended - tolerance - stop_used_early(play, faults)
+    assert faulty.by_player or faulty.ended >= earliest_end
     has_gained = faulty.ended > normal.ended or action(faulty) != action(normal)
-    if not (faulty.start_error and has_gained):
+    may_pay_for_gain = faulty.start_error or is_late_reconnect_counted(play, faults, normal)
+    if not (may_pay_for_gain and has_gained):
         assert faulty.bank_used <= normal.bank_used
         assert faulty.budget_left >= normal.budget_left - tolerance
         assert uses_protection(policy, faulty) <= uses_protection(policy, normal)
     return faulty
 
 
+def can_silence_gateway(faults: Sequence[Fault]) -> bool:
+    """Return whether the faults can make the heartbeat of a running gateway expire."""
+    if any(isinstance(fault, HeartbeatGap) for fault in faults):
+        return True
+    has_fast_clock = any(clock_error(fault) > 0 for fault in faults)
+    return has_fast_clock and any(is_short_outage(fault) for fault in faults)
+
+
 def longest_stop(play: Play, faults: Sequence[Fault]) -> int:
     """Return for how much real time the turn's clock may stop."""
     stopped = play.pause[1] if play.pause else 0
     is_lost = any(socket.cause in ("crash", "restart") for socket in play.sockets)
-    if is_lost or any(isinstance(fault, HeartbeatGap) for fault in faults):
+    if is_lost or can_silence_gateway(faults):
         stopped += CUT_OFF_STOP // MILLISECOND
     for fault in faults:
         if isinstance(fault, BrokerDown | Handover):
             stopped += TICK_INTERVAL + fault.length + THRESHOLD
-        if play.pause and isinstance(fault, Handover | Step):
+        if play.pause:
             # Once the clock has moved forward, even to the right time, the pause looks backdated.
-            stopped += abs(fault.offset if isinstance(fault, Handover) else fault.size)
+            stopped += abs(clock_error(fault))
     return stopped
 
 
@@ -261,11 +338,17 @@ def check_connected(policy: Policy, *faults: Fault) -> None:
     assert run(policy, play, *faults).ended <= run(policy, play).ended + longest_stop(play, faults)
 
 
+def with_heartbeats(faults: Iterable[Fault]) -> list[Fault]:
+    """Leave out the faults through which a running gateway would seem to have failed."""
+    kept = [fault for fault in faults if not isinstance(fault, HeartbeatGap)]
+    if can_silence_gateway(kept):
+        return [fault for fault in kept if not is_short_outage(fault)]
+    return kept
+
+
 @given(policy=st.sampled_from([*POLICIES.by_name.values()]), rng=RANDOMS)
 def test_connected_player_gets_back_only_the_stopped_time(policy: Policy, rng: Random) -> None:
-    check_connected(
-        policy, *(item for item in random_faults(rng) if not isinstance(item, HeartbeatGap))
-    )
+    check_connected(policy, *with_heartbeats(random_faults(rng)))
 
 
 # -- Cases that were hard to get right
@@ -453,3 +536,52 @@ def test_short_delay_of_a_resume_moves_the_end_of_the_turn() -> None:
     play = Play(online(22_000), CAN_CHECK, pause=(18_000, 1000))
     assert run(ADDA52, play).ended == 24_000
     assert run(ADDA52, play, BrokerDown(18_750, 1750)).ended == 22_500
+
+
+def test_lost_heartbeats_use_up_the_stop_that_a_later_crash_would_get() -> None:
+    """A turn's clock stops only once. Here the first 2.5 s of that stop precede the turn."""
+    policy = POLICIES.by_name["betonline"]
+    play = Play(online(18_250, cause="restart"))
+    assert run(policy, play).ended == 65_000
+    assert run(policy, play, HeartbeatGap(5750, 4000)).ended == 62_500
+
+
+def test_fast_clock_detects_a_crash_sooner_so_less_of_the_stop_is_in_the_turn() -> None:
+    """The stop still ends more than 15 s after the crash."""
+    play = Play(online(4500, cause="crash"))
+    assert run(ADDA52, play).ended == 49_500
+    assert run(ADDA52, play, Handover(3250, 0, 1500)).ended == 48_750
+
+
+def test_crash_of_a_gateway_whose_heartbeats_never_arrived_is_not_seen() -> None:
+    """No heartbeat can expire, so the player still seems connected, and pays for their time."""
+    play = Play([Socket(20_250, 27_750, "crash", sole=False)])
+    seen = run(GGPOKER, play)
+    assert (seen.ended, seen.budget_left) == (155_000, 120_000)
+    unseen = run(GGPOKER, play, HeartbeatGap(4000, 30_000))
+    assert (unseen.ended, unseen.budget_left) == (140_000, 0)
+
+
+def test_reconnect_that_overtakes_the_decision_earns_protection_and_uses_it() -> None:
+    """The player is treated as if they had reconnected in the buffer."""
+    play = Play(online(22_000, 23_250))
+    assert action(run(PARTYPOKER, play)) == "fold"
+    assert uses_protection(PARTYPOKER, run(PARTYPOKER, play, Overload(19_750, 2000, 4000)))
+
+
+def test_handover_to_a_clock_that_shows_the_time_of_the_last_tick_is_not_noticed() -> None:
+    """The turn is then longer, and the player is back before it ends. It takes an exact tie."""
+    play = Play(online(15_000, 20_500))
+    assert run(RELAX, play).ended == 40_000
+    assert run(RELAX, play, Handover(11_000, 500, -1500)).ended == 24_500
+    assert run(RELAX, play, Handover(11_000, 500, -1501)).ended >= 40_000
+
+
+# -- A counter-example to the bound without its exceptions
+
+
+def test_fast_clock_and_short_outage_make_a_running_gateway_seem_silent() -> None:
+    """The clock leaves a heartbeat too little of its TTL to survive the delay."""
+    play = Play(online(20_750))
+    assert run(PARTYPOKER, play).ended == 23_000
+    assert run(PARTYPOKER, play, Step(7000, 10_000), BrokerDown(10_000, 1750)).ended == 36_000
