@@ -15,7 +15,7 @@ INSTALL := .venv/bin/uv pip install --quiet --python .venv
 COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
 	--no-emit-index-url --custom-compile-command "make lock"
 
-.PHONY: help demo dev reference test properties test-all test-python test-oldest clients deployment alerts browser chaos sim fuzz bench lint audit lock readme diagrams schemas clean
+.PHONY: help demo dev reference test properties explore test-all test-python test-oldest clients deployment alerts browser chaos sim fuzz bench lint audit lock readme diagrams schemas clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-11s %s\n", $$1, $$2 }' Makefile
@@ -39,6 +39,13 @@ test: .venv/ready ## Run the fast tests, installing RabbitMQ and PostgreSQL if n
 
 properties: .venv/ready ## Run the property tests and the simulations; needs no servers
 	$(PYTEST) -m "not slow" tests/simulation tests/property $(ARGS)
+
+explore: .venv/ready ## Run the property tests on new examples (EXAMPLES=n each); needs no servers
+	@SEATWARDEN_EXAMPLES=$(or $(EXAMPLES),1000) $(PYTEST) --verbose -m hypothesis \
+		tests/property tests/unit $(ARGS) || { \
+		echo "To repeat a failure here, run: make explore ARGS=--last-failed"; \
+		echo "Elsewhere, add the @reproduce_failure line above to its test, and run: make explore ARGS='-k NAME'"; \
+		exit 1; }
 
 # Chaos tests run separately: on an overloaded machine a slow worker looks like a failed one.
 # RabbitMQ 3.10 repeats only what depends on the broker's version, in the short form.
