@@ -340,7 +340,7 @@ def check_connected(policy: Policy, *faults: Fault) -> None:
 
 def with_heartbeats(faults: Iterable[Fault]) -> list[Fault]:
     """Leave out the faults through which a running gateway would seem to have failed."""
-    kept = [fault for fault in faults if not isinstance(fault, HeartbeatGap)]
+    kept: list[Fault] = [fault for fault in faults if not isinstance(fault, HeartbeatGap)]
     if can_silence_gateway(kept):
         return [fault for fault in kept if not is_short_outage(fault)]
     return kept

@@ -179,5 +179,6 @@ def test_return_of_a_player_who_was_lost_in_the_buffer_is_shown_once(
     driver = ShardDriver().send(CONNECTED, STARTED, lost, *later)
     with archived(tmp_path / "archive.db", driver) as db:
         [record] = find_turns(db, TurnFilter("h77-12"), 10).turns
-    names = [entry.get("type", entry["kind"]) for entry in record["data"]["entries"]]
+    entries = record["data"]["entries"]
+    names = [entry["type"] if entry["kind"] == "event" else entry["kind"] for entry in entries]
     assert names.count("player.connected") + names.count("late_reconnect") == 1
