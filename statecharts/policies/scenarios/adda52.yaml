@@ -309,3 +309,6 @@ scenarios:
       - [0, turn.started, {to_call: 100, contributed: 300, pots: [1200, 600, 800], big_blind: 521}]
       - [5, player.disconnected, {}]
     decisions: [[38, fold, {rule: grace-expired}]]
+  - name: forced bets are money in the pot, even if the engine reports that none was voluntary
+    events: [[0, turn.started, {to_call: 100, contributed: 50, pots: [450], contributed_voluntarily: 0, connected: false}]]
+    decisions: [[38, fold, {rule: grace-expired}]]

@@ -72,3 +72,26 @@ scenarios:
   - name: but not if the pause came after it
     events: [*protect, [21, table.paused], [25, table.resumed], [30, turn.acted], *protect-again]
     decisions: *charged
+  - name: an extension that is dated at the decision was not missed by it
+    events: [*protect, [20, turn.extended, {seconds: 30, arrives: 21}], *protect-again]
+    decisions: *charged
+  - name: a pause that is dated at the decision was not missed by it
+    events: [*protect, [20, table.paused, {arrives: 21}], [22, table.resumed], *protect-again]
+    decisions: *charged
+  - name: a delayed resume refunds nothing
+    events: [*protect, [19, table.resumed, {arrives: 21}], *protect-again]
+    decisions: *charged
+  - name: a delayed extension of an earlier turn refunds nothing
+    events:
+      - [-10, turn.started, {turn_id: earlier}]
+      - [-5, turn.acted, {turn_id: earlier}]
+      - *protect
+      - [-7, turn.extended, {turn_id: earlier, seconds: 30, arrives: 21}]
+      - *protect-again
+    decisions: *charged
+  - name: a missed extension is refunded although the engine's clock is ahead
+    events:
+      - [5, turn.started, {<<: *party, arrives: 0}]
+      - [24, turn.extended, {seconds: 30, arrives: 25}]
+      - *protect-again
+    decisions: *refunded

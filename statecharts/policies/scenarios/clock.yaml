@@ -206,3 +206,34 @@ scenarios:
       - [0, turn.started, {time_bank_seconds: 10}]
       - [28, turn.acted, {arrives: 31}]
     time_bank_used: [[31, 8]]
+  - name: an extension for another turn adds nothing
+    events: [[0, turn.started], [5, turn.extended, {turn_id: h1-2, seconds: 30}]]
+    decisions: [[23, check]]
+  - name: a reordered pause lasts until the next resume, even if the table is paused again
+    events:
+      - [0, turn.started]
+      - [2, table.paused]
+      - [4, table.resumed]
+      - [10, table.paused]
+      - [1, table.paused, {arrives: 12}]
+      - [20, table.resumed]
+    decisions: [[36, check]]
+  - name: a reordered pause lasts until the next resume, even if the engine's clock is ahead
+    events:
+      - [0.5, turn.started, {arrives: 0}]
+      - [5, table.paused]
+      - [10, table.resumed]
+      - [3, table.paused, {arrives: 15}]
+    decisions: [[30, check]]
+  - name: a pause that is dated further ahead than the turn's start counts from its arrival
+    events: [[1, turn.started, {arrives: 0}], [20, table.paused, {arrives: 5}], [15, table.resumed]]
+    decisions: [[33, check]]
+  - name: the delay of a start does not add to the time bank used
+    events: [[0, turn.started, {time_bank_seconds: 10, arrives: 2}], [25, turn.acted, {arrives: 28}]]
+    time_bank_used: [[28, 5]]
+  - name: an engine's clock that is ahead does not add to the time bank used
+    events: [[5, turn.started, {time_bank_seconds: 10, arrives: 0}], [30, turn.acted, {arrives: 28}]]
+    time_bank_used: [[28, 5]]
+  - name: an action that is dated in the future uses the time bank until it arrives
+    events: [[0, turn.started, {time_bank_seconds: 10}], [100, turn.acted, {arrives: 25}]]
+    time_bank_used: [[25, 5]]

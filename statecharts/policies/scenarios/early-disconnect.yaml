@@ -41,3 +41,18 @@ scenarios:
       - [99.9, table.resumed]
       - [100, turn.started, *bet]
     decisions: [[120, fold, {rule: away-before-turn}]]
+  - name: a player who left before the turn is still checked
+    events: [[-10, player.disconnected], [0, turn.started, {<<: *bet, to_call: 0}]]
+    decisions: [[20, check, {rule: check-available}]]
+  - name: a player with nothing in the pot is folded for that reason, even if they left before the turn
+    events: [[-10, player.disconnected], [0, turn.started, {<<: *bet, contributed: 0}]]
+    decisions: [[20, fold, {rule: nothing-in-pot}]]
+  - name: a report in the buffer that dates the disconnect before the turn takes nothing away
+    events:
+      - [-30, player.connected]
+      - [-30, player.connected, {session_id: s2}]
+      - [-10, player.disconnected]
+      - [0, turn.started, *bet]
+      - [5, player.disconnected, {session_id: s2}]
+      - [-20, player.disconnected, {session_id: s2, arrives: 21}]
+    decisions: [[38, fold, {rule: grace-expired}]]

@@ -74,3 +74,41 @@ scenarios:
       - [200, turn.started, {hand_id: h2, to_call: 0, pots: [450]}]
       - [300, turn.started, {hand_id: h3, to_call: 100, contributed: 50, pots: [450]}]
     decisions: [[120, fold], [220, check], [380, fold]]
+
+  - name: a connected player's timeout does not count
+    events:
+      - [0, turn.started]
+      - [100, turn.started, {hand_id: h2, to_call: 100, contributed: 50, pots: [450], connected: false}]
+    decisions: [[20, check], [360, fold]]
+  - name: an impaired turn does not count
+    events:
+      - [0, turn.started, {connected: false, arrives: 10}]
+      - [100, turn.started, {hand_id: h2, to_call: 100, contributed: 50, pots: [450], connected: false}]
+    decisions: [[28, check], [360, fold]]
+  - name: a turn under a policy without the limit does not count
+    events:
+      - [0, turn.started, {connected: false, policy: adda52}]
+      - [100, turn.started, {hand_id: h2, to_call: 100, contributed: 50, pots: [450], connected: false}]
+    decisions: [[20, check], [360, fold]]
+  - name: a live session restarts the count, even if its connect is dated before the decision
+    events:
+      - [0, turn.started, {connected: false}]
+      - [15, player.connected, {arrives: 30}]
+      - [40, player.disconnected]
+      - [100, turn.started, {hand_id: h2, to_call: 100, contributed: 50, pots: [450]}]
+    decisions: [[20, check], [360, fold]]
+  - name: a session that had opened and ended by the decision does not restart the count
+    events:
+      - [0, turn.started, {connected: false}]
+      - [20, player.connected]
+      - [20, player.disconnected]
+      - [40, player.disconnected]
+      - [100, turn.started, {hand_id: h2, to_call: 100, contributed: 50, pots: [450]}]
+    decisions: [[20, check], [240, fold]]
+  - name: a refund keeps the count from before its turn
+    events:
+      - [0, turn.started, {connected: false}]
+      - [30, turn.started, {turn_id: h1-2, connected: false}]
+      - [60, turn.cancelled, {turn_id: h1-2}]
+      - [100, turn.started, {hand_id: h2, to_call: 100, contributed: 50, pots: [450], connected: false}]
+    decisions: [[20, check], [50, check], [240, fold]]

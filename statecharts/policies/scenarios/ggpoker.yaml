@@ -180,3 +180,18 @@ scenarios:
       - [2, player.connected, {session_id: s2}]
       - [22, player.connected, {session_id: s3}]
     decisions: [[140, fold, {rule: turn-timeout}]]
+  - name: a disconnect that spans two turns is charged once
+    events:
+      - [0, player.disconnected]
+      - [50, turn.started]
+      - [85, turn.started, {hand_id: h2, to_call: 100}]
+    decisions: [[120, fold, {rule: grace-expired}]]
+  - name: an extension that outlasts its turn does not lengthen the next
+    events:
+      - [0, turn.started, {connected: false}]
+      - [30, turn.extended, {seconds: 30}]              # 30 seconds used
+      - [50, turn.started, {hand_id: h2, connected: false}]
+    decisions: [[140, fold]]
+  - name: a pause between the disconnect and the turn is free
+    events: [[0, player.disconnected], [10, table.paused], [40, table.resumed], [110, turn.started, {to_call: 100}]]
+    decisions: [[150, fold, {rule: grace-expired}]]

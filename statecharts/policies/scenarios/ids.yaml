@@ -65,3 +65,45 @@ scenarios:
       - [15, turn.started, {to_call: 0, pots: [150], turn_id: u3, arrives: 22}]
     decisions: []
     refused: [[12, out-of-order], [22, out-of-order]]
+  - name: a repeated start of an uncovered turn is announced once
+    events: [[0, turn.started, {format: tournament}], [0, turn.started, {format: tournament, arrives: 1}]]
+    uncovered: [[0, h1-1]]
+  - name: a start that is dated before an uncovered turn is out of order
+    events: [[1, turn.started, {format: tournament}], [0, turn.started, {turn_id: h1-0, arrives: 2}]]
+    refused: [[2, out-of-order]]
+  - name: a start that is dated before another engine's turn replaces it
+    events: [[1, turn.started, {source: /other}], [0, turn.started, {turn_id: h1-2, arrives: 2}]]
+    decisions: [[23, check, {turn_id: h1-2}]]
+  - name: an engine can start a turn again after another engine has
+    events:
+      - [0, turn.started]
+      - [1, turn.started, {turn_id: h1-2, source: /other}]
+      - [2, turn.started, {turn_id: h1-3}]
+    decisions: [[25, check, {turn_id: h1-3}]]
+  - name: two turns of one engine may have the same date
+    events: [[0, turn.started], [0, turn.started, {turn_id: h1-2}]]
+    decisions: [[23, check, {turn_id: h1-2}]]
+  - name: the same date is out of order once another engine has started a turn
+    events:
+      - [0, turn.started]
+      - [1, turn.started, {turn_id: h1-2, source: /other}]
+      - [0, turn.started, {turn_id: h1-3, arrives: 2}]
+    refused: [[2, out-of-order]]
+    decisions: [[24, check, {turn_id: h1-2}]]
+  - name: a start is ignored after its own action, although an older action came in between
+    events:
+      - [10, turn.acted]
+      - [2, turn.acted, {turn_id: h1-0, arrives: 11}]
+      - [5, turn.started, {arrives: 12}]
+    refused: []
+    decisions: []
+  - name: a delayed start of an ended hand is ignored, whenever another engine last ended one
+    events:
+      - [-10, hand.ended, {hand_id: h0, source: /other}]
+      - [5, hand.ended]
+      - [0, turn.started, {arrives: 6}]
+    refused: []
+    decisions: []
+  - name: a cancelled turn's id cannot be reused, even with a date before the cancellation
+    events: [[0, turn.started], [5, turn.cancelled], [3, turn.started, {arrives: 6}]]
+    refused: [[6, turn-id-reused]]

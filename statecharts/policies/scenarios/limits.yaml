@@ -90,3 +90,28 @@ scenarios:
       - [60, turn.acted, {action: fold, by: fallback}]
       - [100, turn.started, {turn_id: h1-2, to_call: 100, contributed: 50, pots: [450], connected: false}]
     decisions: [[50, protect], [150, protect]]
+  - name: a decision under a policy without advice does not count towards it
+    events:
+      - [0, turn.started, {connected: false, policy: adda52}]
+      - [30, turn.started, {turn_id: h1-2, connected: false}]
+    advice: []
+  - name: a departure that the next turn has overtaken does not reset the counts for advice
+    events:
+      - [0, turn.started, {connected: false}]
+      - [30, turn.started, {turn_id: h1-2, connected: false}]
+      - [25, seat.vacated, {arrives: 35}]
+    advice: [[50, sit_out]]
+  - name: an action without `by` is the player's, even while another turn is decided
+    events:
+      - [0, turn.started, {connected: false}]
+      - [21, turn.acted, {turn_id: other}]
+      - [30, turn.started, {turn_id: h1-2, connected: false}]
+    advice: []
+  - name: a repeated action from before the first timeout does not reset the counts for advice
+    events:
+      - [0, turn.started]
+      - [5, turn.acted]
+      - [10, turn.started, {turn_id: h1-2, connected: false}]
+      - [5, turn.acted, {arrives: 31}]
+      - [40, turn.started, {turn_id: h1-3, connected: false}]
+    advice: [[60, sit_out]]

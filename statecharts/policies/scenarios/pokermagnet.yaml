@@ -114,3 +114,32 @@ scenarios:
       - [19.8, player.connected, {session_id: s2, arrives: 21}]
       - [28, player.connected, {session_id: s3}]
     states: [[0, acting, 20], [20, disconnection_grace, 60], [21, returned, 31], [28, returned, 38], [38, auto_action]]
+  - name: a first session gives the minimum time if the engine had reported the player as disconnected
+    events: [[0, turn.started, {connected: false}], [18, player.connected]]
+    decisions: [[28, check]]
+  - name: a first session is otherwise no reconnect
+    events: [[0, turn.started], [18, player.connected]]
+    decisions: [[23, check]]
+  - name: a minimum time that ends with the buffer adds nothing
+    events: [[0, turn.started, {connected: false}], [13, player.connected]]
+    states: [[0, acting], [20, buffer], [23, auto_action]]
+  - name: a reconnect within the turn does not lift the limit on the one in the grace period
+    events:
+      - [0, turn.started, {connected: false}]
+      - [15, player.connected]
+      - [17, player.disconnected]
+      - [30, player.connected, {session_id: s2}]
+    decisions: [[40, check]]
+  - name: the time after a reconnect starts when both of two extensions have run
+    events:
+      - [0, turn.started, {connected: false}]
+      - [25, turn.extended, {seconds: 10}]
+      - [26, turn.extended, {seconds: 10}]
+      - [27, player.connected]
+    decisions: [[55, check]]
+  - name: a restart takes nothing from the time after a reconnect
+    events:
+      - [0, turn.started, {connected: false}]
+      - [58, player.connected]
+      - [59, player.disconnected, {reason: server-restart}]
+    decisions: [[83, check]]

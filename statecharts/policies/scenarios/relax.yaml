@@ -49,3 +49,6 @@ scenarios:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
     advice: [[40, sit_out, {when: hand_end}]]
+  - name: a connected player's time bank runs
+    events: [[0, turn.started, {time_bank_seconds: 10}]]
+    time_bank_used: [[33, 10]]
