@@ -112,6 +112,17 @@ def test_what_the_player_missed(
     assert missed(play_with_policy(keys, CONNECTED, STARTED, late)) == [expected]
 
 
+@pytest.mark.parametrize(("report", "is_admitted"), [(RESET, True), (LATE, False)])
+def test_reply_admits_a_late_report_that_cost_nothing_only_if_the_gateway_failed(
+    tmp_path: Path, *, report: TimedEvent, is_admitted: bool
+) -> None:
+    driver = play_with_policy({"grace": []}, CONNECTED, STARTED, report)
+    assert missed(driver) == ["nothing"]
+    with archived(tmp_path / "archive.db", driver) as db:
+        [record] = find_turns(db, TurnFilter("h77-12"), 10).turns
+    assert ("our fault" in (write_reply(record["data"]) or "")) is is_admitted
+
+
 DROPPED = replace(LATE, seconds=7, arrives=None)
 APPLIED = TimedEvent("turn.acted", 48.01, DECISION_APPLIED)
 
