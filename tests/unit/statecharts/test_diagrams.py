@@ -6,12 +6,14 @@ import pytest
 from statemachine.io.scxml.processor import SCXMLProcessor
 
 from actors.policy import load_bundled
+from statecharts import guards
 from statecharts.admission import Admission
 from statecharts.base.states import GRACE_STATES, State
 from statecharts.chart import PATHS, TRANSITIONS
 from statecharts.diagrams.drawing import to_dot, to_mermaid
 from statecharts.diagrams.exports import SCXML_NAMESPACE, to_markdown, to_scxml
 from statecharts.diagrams.graph import Change, Graph, build_diff, build_graph
+from statecharts.notation import Guard
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import CITED_DIGEST, Rule
 
@@ -90,6 +92,53 @@ def test_other_policies_cite_no_clauses() -> None:
 def test_feature_appears_only_when_enabled(keys: dict[str, object], text: str) -> None:
     assert text not in to_mermaid(build_graph(ADDA52))
     assert text in to_mermaid(build_graph(make_policy(**keys)))
+
+
+@pytest.mark.parametrize(
+    ("guard", "keys"),
+    [
+        (guards.check_forbidden, {"free_check": "never"}),
+        (guards.check_waited, {"free_check": "after_grace"}),
+        (guards.bank_denied, {"time_bank_while_disconnected": "never"}),
+        (guards.no_fixed_buffer, {"buffer_seconds": 0}),
+        (guards.no_grace_offered, {"grace": []}),
+        (guards.forfeited, {"disconnected_before_turn": "no_grace"}),
+    ],
+)
+def test_guard_is_possible_only_with_its_key(guard: Guard, keys: dict[str, object]) -> None:
+    assert not guard.possible(make_policy())
+    assert guard.possible(make_policy(**keys))
+
+
+def test_fixed_buffer_is_possible_even_if_no_disconnect_could_help() -> None:
+    keys = {"buffer_for": "disconnected", "disconnect_report_seconds": 0}
+    assert guards.has_buffer.possible(make_policy(**keys))
+
+
+ALWAYS_WAITS = {"free_check": "after_grace", "grace_eligibility": "nothing"}
+
+
+@pytest.mark.parametrize(
+    ("guard", "keys", "exception"),
+    [
+        (guards.check_waited, ALWAYS_WAITS, {"free_check": "never"}),
+        (guards.check_waited, ALWAYS_WAITS, {"grace_eligibility": "any_chip"}),
+        (guards.check_waited, ALWAYS_WAITS, {"disconnected_before_turn": "no_grace"}),
+        (guards.has_buffer, {}, {"buffer_for": "disconnected"}),
+        (guards.has_buffer, {}, {"grace_uses_per_hand": 1}),
+        (guards.has_buffer, {}, {"disconnected_before_turn": "no_grace"}),
+        (guards.has_buffer, {}, {"free_check": "never"}),
+        (guards.has_buffer, {}, {"covers_bring_ins": True}),
+        (guards.has_buffer, {}, {"covers_draws": True}),
+        (guards.no_fixed_buffer, {"buffer_seconds": 0}, {"buffer_seconds": 3}),
+        (guards.no_grace_offered, {"grace": []}, {"grace": [{"seconds": 10}]}),
+    ],
+)
+def test_guard_is_certain_only_without_an_exception(
+    guard: Guard, keys: dict[str, object], exception: dict[str, object]
+) -> None:
+    assert guard.certain(make_policy(**keys))
+    assert not guard.certain(make_policy(**keys | exception))
 
 
 def test_spelling_of_a_variant_does_not_change_the_digest() -> None:

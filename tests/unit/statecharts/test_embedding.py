@@ -4,8 +4,20 @@ from __future__ import annotations
 
 import doctest
 from pathlib import Path
+from unittest.mock import patch
+
+import pytest
 
 import statecharts
+from actors.policy.scenarios import encode_event
+from statecharts import Seat, ShardContext, TimerFired, decode, step
+from statecharts.admission import Admission
+from statecharts.base.states import Impairment
+from statecharts.machine import Outcome
+from statecharts.model.seat import FINGERPRINT_MASK, SnapshotError, dump, load
+from statecharts.model.step import Outage
+from tests.support.scripts import instant
+from tests.support.timelines import POLICIES
 
 README = Path(statecharts.__file__).parent / "README.md"
 
@@ -19,3 +31,48 @@ def test_readme_examples() -> None:
 def test_exports_exist_and_are_sorted() -> None:
     assert sorted(statecharts.__all__) == statecharts.__all__
     assert all(hasattr(statecharts, name) for name in statecharts.__all__)
+
+
+def send(seat: Seat, seconds: float, name: str, **data: object) -> Outcome:
+    """Step a seat without a shard."""
+    event = decode(encode_event("e", instant(seconds), name, data))
+    return step(seat, event, instant(seconds), POLICIES.default, ShardContext())
+
+
+def test_reset_impairs_a_turn_although_no_shard_has_recorded_it() -> None:
+    seat = send(Seat("t1", 1), 0, "player.connected").seat
+    seat = send(seat, 1, "player.disconnected").seat
+    seat = send(seat, 2, "turn.started").seat
+    seat = send(seat, 3, "gateway.reset", gateway="/scenario").seat
+    assert seat.turn is not None
+    assert seat.turn.impairment is Impairment.GATEWAY_RESET
+
+
+def test_outage_does_not_affect_an_idle_seat() -> None:
+    outage = Outage(instant(0), instant(5))
+    outcome = step(Seat("t1", 1), outage, instant(5), POLICIES.default, ShardContext())
+    assert outcome.admission is Admission.NOT_AFFECTED
+
+
+@pytest.mark.parametrize("seconds", [19, 21])
+def test_timer_that_is_not_the_seats_deadline_is_ignored(seconds: float) -> None:
+    seat = send(Seat("t1", 1), 0, "turn.started").seat
+    due = instant(seconds)
+    outcome = step(seat, TimerFired(due), due, POLICIES.default, ShardContext())
+    assert outcome.admission is Admission.NOT_AFFECTED
+
+
+@pytest.mark.parametrize("hashed", [0, FINGERPRINT_MASK - 1, FINGERPRINT_MASK])
+def test_repeated_start_is_recognized_whatever_its_hash(hashed: int) -> None:
+    with patch("statecharts.admission.turns.crc32", return_value=hashed):
+        seat = send(Seat("t1", 1), 0, "turn.started").seat
+        seat = send(seat, 0, "turn.acted").seat
+        assert send(seat, 0, "turn.started").admission is Admission.DUPLICATE_START
+
+
+def test_snapshot_that_is_malformed_or_lacks_its_policy_is_rejected() -> None:
+    snapshot = dump(send(Seat("t1", 1), 0, "turn.started").seat)
+    with pytest.raises(SnapshotError, match=POLICIES.default.digest):
+        load(snapshot, {})
+    with pytest.raises(SnapshotError):
+        load(["t1", "not a seat number"], {})
