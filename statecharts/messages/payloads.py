@@ -438,7 +438,8 @@ class PlayerDisconnected(SessionPayload):
     `kicked` or `server-restart`. Any other value is treated as an ordinary disconnect.
 
     `server-restart` counts like a `gateway.reset` of this one session, and earns the player free
-    time. Send it only if the server began the shutdown, never because of what a player sent.
+    time. Send it only while the server is shutting down. Never derive it from a close code or
+    text, which a player can choose or provoke.
     """
 
 
