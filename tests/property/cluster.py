@@ -147,6 +147,15 @@ class _Clock(VirtualClock):
     def real_time(self, reading: int) -> int:
         return -((START - reading) // MILLISECOND) - self.offset
 
+    def past_real_time(self, reading: int) -> int:
+        """Return when the clock showed a reading, which may be from before it stepped forward."""
+        time = self.real_time(reading)
+        for start, size in reversed(self.steps):
+            if size < 0 or reading > start:  # The shard shifts its times after a backward step.
+                break
+            time += size // MILLISECOND
+        return time
+
 
 class Cluster:
     """A queue and the worker that owns it, which follows the steps of a real lease."""
@@ -244,7 +253,8 @@ class Cluster:
         decision = next((item for item in outputs if isinstance(item, DecisionMade)), None)
         for change in outputs:
             if isinstance(change, SeatChanged) and change.time_bank_used_ms is not None:
-                ended, by_player = self.clock.real_time(change.at), change.trigger == "turn.acted"
+                ended = self.clock.past_real_time(change.at)
+                by_player = change.trigger == "turn.acted"
                 used, left = change.time_bank_used_ms, change.budget_left_ms or 0
                 return Result(ended, by_player, decision, used, left, *self.start, self.outages)
         return None

@@ -227,9 +227,17 @@ def stop_used_early(play: Play, faults: Sequence[Fault]) -> int:
 
 def is_late_reconnect_counted(play: Play, faults: Sequence[Fault], normal: Result) -> bool:
     """Return whether a reconnect after the deadline can overtake the tick for that deadline."""
-    lags = [fault.lag for fault in faults if isinstance(fault, Overload)]
-    delayed_end = normal.ended + max(lags, default=0)
-    return any(normal.ended < socket.opened < delayed_end for socket in play.sockets)
+    delay = sum(tick_delay(fault) for fault in faults)
+    return any(normal.ended < socket.opened <= normal.ended + delay for socket in play.sockets)
+
+
+def tick_delay(fault: Fault) -> int:
+    """Return how late a deadline's tick can enter the queue, without an outage being detected."""
+    if isinstance(fault, Overload):  # While a tick is in flight, only the periodic ones are sent.
+        return TICK_INTERVAL
+    if isinstance(fault, BrokerDown) and is_short_outage(fault):
+        return fault.length
+    return 0
 
 
 def clock_error(fault: Fault) -> int:
@@ -247,6 +255,7 @@ def is_short_outage(fault: Fault) -> bool:
 def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> Result:
     """Assert that the faults bring no decision forward and charge nothing more."""
     faulty, tolerance = run(policy, play, *faults), 0
+    real_start = play.starts
     if faulty.start_error:
         # Under a wrong clock, the turn is as good as one that really started a little earlier.
         starts = max(TURN_START - faulty.start_error, faulty.start_shard_time - MAX_CLOCK_LAG)
@@ -261,6 +270,11 @@ def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> Result:
         if policy.grace_starts_at == "disconnect":
             tolerance = min(max(0, faulty.start_error), policy.report_wait // MILLISECOND)
     normal = run(policy, play)
+    if play.starts < real_start and any(is_short_outage(fault) for fault in faults):
+        # A report that overtakes the early tick is judged by its date, as if the clock were right.
+        punctual = run(policy, replace(play, starts=real_start))
+        punctual = punctual._replace(ended=punctual.ended - (real_start - play.starts))
+        normal = min(normal, punctual, key=lambda result: result.ended)
 
     earliest_end = normal.ended - tolerance - stop_used_early(play, faults)
     assert faulty.by_player or faulty.ended >= earliest_end
@@ -302,7 +316,8 @@ def check_bound(policy: Policy, play: Play, faults: Sequence[Fault], result: Res
     bound = TURN_TIME + play.bank + (EXTENSION if play.extended else 0) + allowance
     running_time = result.ended - result.start_arrival - longest_stop(play, faults)
     if policy.min_after_reconnect:  # It counts from when the reconnect is processed.
-        bound += sum(fault.lag for fault in faults if isinstance(fault, Overload))
+        overloads = [fault for fault in faults if isinstance(fault, Overload)]
+        bound += sum(tick_delay(fault) + fault.lag for fault in overloads)
     assert result.by_player or running_time <= bound
 
 
@@ -395,6 +410,12 @@ def test_forward_step_does_not_hold_the_table() -> None:
             Play(online(17_500, 20_500), bank=5000),
             [Handover(18_500, 8000, -60_000)],
             id="slow clock hides a handover",
+        ),
+        pytest.param(
+            ADDA52,
+            Play(online()),
+            [BrokerDown(23_000, 500), Step(23_500, 1501)],
+            id="clock steps forward between a deadline and its tick",
         ),
         pytest.param(
             GGPOKER,
@@ -577,7 +598,24 @@ def test_handover_to_a_clock_that_shows_the_time_of_the_last_tick_is_not_noticed
     assert run(RELAX, play, Handover(11_000, 500, -1501)).ended >= 40_000
 
 
-# -- A counter-example to the bound without its exceptions
+def test_reconnect_that_overtakes_a_fast_clocks_tick_is_within_the_turn() -> None:
+    """The player loses the grace period that only the early end of the turn would have earned."""
+    play = Play(online(8000, 20_000))
+    assert run(ADDA52, play).ended == 23_000
+    assert run(ADDA52, play, Step(7000, 200)).ended == 37_800
+    assert run(ADDA52, play, Step(7000, 200), BrokerDown(19_750, 1750)).ended == 22_800
+
+
+# -- Counter-examples to the bound without its exceptions
+
+
+def test_reconnect_that_overtakes_the_decision_earns_the_minimum_time() -> None:
+    """It is dated 750 ms after the deadline, and is processed 4 s after that."""
+    policy = POLICIES.by_name["pokermagnet"]
+    crashed, *others = online(16_500, 17_250, 29_000, 55_750)
+    play = Play([crashed._replace(cause="crash"), *others], heartbeats=False)
+    assert run(policy, play).ended == 55_000
+    assert run(policy, play, Overload(22_750, 100_000, 4000)).ended == 59_750 + 10_000
 
 
 def test_fast_clock_and_short_outage_make_a_running_gateway_seem_silent() -> None:

@@ -294,6 +294,7 @@ class Table:
     def fallback_in_outage(self) -> None:
         if self._is_open:
             self.outage()
+            self._observe_clock()
             self._close("fallback", "check", self.now - 3000)
 
     def time_out(self) -> None:
