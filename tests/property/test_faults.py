@@ -41,7 +41,7 @@ from tests.property.gateways import (
     assign_gateways,
     gateway_reports,
 )
-from tests.property.harness import POLICIES
+from tests.property.harness import POLICIES, build_policies
 from tests.property.model import ModelEvent
 from tests.property.strategies import CUSTOM_POLICIES
 
@@ -185,6 +185,8 @@ def without_counter_examples(play: Play, faults: Sequence[Fault]) -> Play:
         if isinstance(fault, Overload) or is_short_outage(fault):
             causes |= {"ping-timeout", "restart"}
             play = replace(play, pause=None)
+            if play.extended and play.extended > TURN_END:
+                play = replace(play, extended=None)
     sockets = [
         item._replace(cause="closed") if item.cause in causes else item for item in play.sockets
     ]
@@ -209,6 +211,23 @@ def without_unseen_crashes(play: Play, faults: Sequence[Fault]) -> Play:
     return play
 
 
+def without_hidden_recovery(faults: Sequence[Fault]) -> list[Fault]:
+    """Let the backend reconnect at once after an outage whose length a slower clock can hide."""
+    has_fast_clock = any(clock_error(fault) > 0 for fault in faults)
+    handovers = [fault for fault in faults if isinstance(fault, Handover)]
+    hiding = [handover for handover in handovers if has_fast_clock or handover.offset < 0]
+    return [
+        replace(fault, recovery=0)
+        if isinstance(fault, BrokerDown) and any(overlap(fault, other) for other in hiding)
+        else fault
+        for fault in faults
+    ]
+
+
+def overlap(outage: BrokerDown, handover: Handover) -> bool:
+    return outage.at <= handover.at + handover.length and handover.at <= outage.at + outage.length
+
+
 def stop_used_early(play: Play, faults: Sequence[Fault]) -> int:
     """Return how much of the one stop for a crash the faults can move to before the turn."""
     crashes = [item.died for item in play.sockets if item.cause in ("crash", "restart")]
@@ -221,13 +240,17 @@ def stop_used_early(play: Play, faults: Sequence[Fault]) -> int:
             earliest_expiry = fault.at - PING_INTERVAL + TIMEOUT
             early = max(early, TURN_START - earliest_expiry)
         if crashed < TURN_START and fault.at < TURN_START:
-            early = max(early, min(clock_error(fault), TIMEOUT))
+            # The ticks detect an expiry, and a fault can move them.
+            shortened_ttl = min(max(0, clock_error(fault)), TIMEOUT)
+            early = max(early, shortened_ttl + TICK_INTERVAL)
     return early
 
 
-def is_late_reconnect_counted(play: Play, faults: Sequence[Fault], normal: Result) -> bool:
-    """Return whether a reconnect after the deadline can overtake the tick for that deadline."""
+def can_reconnect_gain(policy: Policy, play: Play, faults: Sequence[Fault], normal: Result) -> bool:
+    """Return whether a delay can make a reconnect earn more than it would have."""
     delay = sum(tick_delay(fault) for fault in faults)
+    if delay and policy.max_seconds_after_return and not normal.by_player:
+        return True  # That time counts from when the reconnect is processed.
     return any(normal.ended < socket.opened <= normal.ended + delay for socket in play.sockets)
 
 
@@ -279,7 +302,7 @@ def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> Result:
     earliest_end = normal.ended - tolerance - stop_used_early(play, faults)
     assert faulty.by_player or faulty.ended >= earliest_end
     has_gained = faulty.ended > normal.ended or action(faulty) != action(normal)
-    may_pay_for_gain = faulty.start_error or is_late_reconnect_counted(play, faults, normal)
+    may_pay_for_gain = faulty.start_error or can_reconnect_gain(policy, play, faults, normal)
     if not (may_pay_for_gain and has_gained):
         assert faulty.bank_used <= normal.bank_used
         assert faulty.budget_left >= normal.budget_left - tolerance
@@ -323,8 +346,9 @@ def check_bound(policy: Policy, play: Play, faults: Sequence[Fault], result: Res
 
 def check_faults(policy: Policy, play: Play, *faults: Fault) -> Result:
     play = without_counter_examples(play, faults)
-    result = check_no_loss(policy, play, *faults)
-    check_bound(policy, play, faults, result)
+    measurable = without_hidden_recovery(faults)
+    result = check_no_loss(policy, play, *measurable)
+    check_bound(policy, play, measurable, result)
     return result
 
 
@@ -355,7 +379,7 @@ def check_connected(policy: Policy, *faults: Fault) -> None:
 
 def with_heartbeats(faults: Iterable[Fault]) -> list[Fault]:
     """Leave out the faults through which a running gateway would seem to have failed."""
-    kept: list[Fault] = [fault for fault in faults if not isinstance(fault, HeartbeatGap)]
+    kept = without_hidden_recovery([item for item in faults if not isinstance(item, HeartbeatGap)])
     if can_silence_gateway(kept):
         return [fault for fault in kept if not is_short_outage(fault)]
     return kept
@@ -574,6 +598,13 @@ def test_fast_clock_detects_a_crash_sooner_so_less_of_the_stop_is_in_the_turn() 
     assert run(ADDA52, play, Handover(3250, 0, 1500)).ended == 48_750
 
 
+def test_moved_ticks_detect_a_crash_before_its_reset_does() -> None:
+    """The stop still ends more than 15 s after the crash."""
+    play = Play(online(5000, cause="restart"))
+    assert run(PARTYPOKER, play).ended == 35_000
+    assert run(PARTYPOKER, play, Handover(3750, 0)).ended == 34_500
+
+
 def test_crash_of_a_gateway_whose_heartbeats_never_arrived_is_not_seen() -> None:
     """No heartbeat can expire, so the player still seems connected, and pays for their time."""
     play = Play([Socket(20_250, 27_750, "crash", sole=False)])
@@ -604,6 +635,32 @@ def test_reconnect_that_overtakes_a_fast_clocks_tick_is_within_the_turn() -> Non
     assert run(ADDA52, play).ended == 23_000
     assert run(ADDA52, play, Step(7000, 200)).ended == 37_800
     assert run(ADDA52, play, Step(7000, 200), BrokerDown(19_750, 1750)).ended == 22_800
+
+
+def test_extension_that_overtakes_a_tick_replaces_the_grace_period() -> None:
+    """It was sent a second after the turn ended. The player is back before the new end."""
+    play = Play(online(24_250, 26_250), bank=5000, extended=26_000)
+    assert run(GGPOKER, play).ended == 148_250
+    assert run(GGPOKER, play, Overload(13_000, 10_000, 20_000)).ended == 32_000
+
+
+def test_delayed_reconnect_gets_and_pays_for_more_of_the_grace_period() -> None:
+    """The time after a reconnect counts from when the reconnect is processed."""
+    config = {"budget": {"seconds": 20, "per": "hand"}, "max_seconds_after_return": 5}
+    policy = build_policies(config).default
+    play = Play(online(14_500, 25_750))
+    punctual = run(policy, play)
+    assert (punctual.ended, punctual.budget_left) == (30_750, 12_250)
+    delayed = run(policy, play, Overload(24_500, 10_000, 500))
+    assert (delayed.ended, delayed.budget_left) == (31_250, 11_750)
+
+
+def test_slower_clock_of_the_next_owner_hides_an_outage_and_its_recovery_time() -> None:
+    """The action is still waiting in the backend when the decision is made."""
+    play = Play(online(), acts=22_500, heartbeats=False)
+    outage = BrokerDown(21_750, 8000, 2750)
+    assert run(ADDA52, play, outage, Handover(23_000, 0)).by_player
+    assert not run(ADDA52, play, outage, Handover(23_000, 0, -60_000)).by_player
 
 
 # -- Counter-examples to the bound without its exceptions

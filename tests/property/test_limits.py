@@ -124,6 +124,8 @@ class Table:
         self._check(self._deliver(), expected)
         if expected.action and script.closed_by == "fallback":
             self.player = before
+            if last.opened > self.start:  # The refund does not undo a reconnect.
+                before.missed_in_a_row = 0
             if before.policy["budget"]:  # A later turn must not pay for this one's time either.
                 before.charged_until = expected.at + 1
         if last.opened > expected.at:
@@ -257,6 +259,12 @@ def test_reconnect_after_the_turn_restarts_the_count_of_disconnected_turns(
     policy = build_policies({"consecutive_grace_seconds": [8, 4, 2]}).default
     away = Script(FACING_BET, reconnects_first=False)
     check_turns(policy, [away, replace(away, flaps=flaps), away])
+
+
+def test_fallback_keeps_the_count_that_a_reconnect_has_restarted() -> None:
+    policy = build_policies({"consecutive_grace_seconds": [8, 2]}).default
+    away = Script(FACING_BET, reconnects_first=False)
+    check_turns(policy, [away, replace(away, flaps=(0.21, 0.21), closed_by="fallback"), away])
 
 
 def test_fallback_refunds_the_budget_and_protection() -> None:
