@@ -190,7 +190,18 @@ def without_counter_examples(play: Play, faults: Sequence[Fault]) -> Play:
     sockets = [
         item._replace(cause="closed") if item.cause in causes else item for item in play.sockets
     ]
+    if any(fault.at < TURN_START for fault in faults):
+        sockets = without_crashes_left_behind(sockets)
     return without_unseen_crashes(replace(play, sockets=sockets), faults)
+
+
+def without_crashes_left_behind(sockets: Sequence[Socket]) -> list[Socket]:
+    """Close a socket instead of crashing its gateway, if the player is back before the turn."""
+    earlier = [
+        old._replace(cause="closed") if new.opened <= TURN_START else old
+        for old, new in pairwise(sockets)
+    ]
+    return [*earlier, sockets[-1]]
 
 
 def without_unseen_crashes(play: Play, faults: Sequence[Fault]) -> Play:
@@ -211,17 +222,27 @@ def without_unseen_crashes(play: Play, faults: Sequence[Fault]) -> Play:
     return play
 
 
-def without_hidden_recovery(faults: Sequence[Fault]) -> list[Fault]:
-    """Let the backend reconnect at once after an outage whose length a slower clock can hide."""
-    has_fast_clock = any(clock_error(fault) > 0 for fault in faults)
+def without_hidden_delays(faults: Sequence[Fault]) -> list[Fault]:
+    """Remove the broker's delays that a worker whose clock is wrong cannot allow for.
+
+    These are an outage below the threshold, and the backend's recovery from an outage whose length
+    a handover to a slower clock hides.
+    """
+    errors = [clock_error(fault) for fault in faults]
+    if not any(errors):
+        return list(faults)
     handovers = [fault for fault in faults if isinstance(fault, Handover)]
-    hiding = [handover for handover in handovers if has_fast_clock or handover.offset < 0]
-    return [
-        replace(fault, recovery=0)
-        if isinstance(fault, BrokerDown) and any(overlap(fault, other) for other in hiding)
-        else fault
-        for fault in faults
-    ]
+    to_slower_clock = [item for item in handovers if item.offset < 0 or max(errors) > 0]
+
+    kept: list[Fault] = []
+    for fault in faults:
+        if is_short_outage(fault):
+            continue
+        if isinstance(fault, BrokerDown) and any(overlap(fault, item) for item in to_slower_clock):
+            kept.append(replace(fault, recovery=0))
+        else:
+            kept.append(fault)
+    return kept
 
 
 def overlap(outage: BrokerDown, handover: Handover) -> bool:
@@ -278,26 +299,16 @@ def is_short_outage(fault: Fault) -> bool:
 def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> Result:
     """Assert that the faults bring no decision forward and charge nothing more."""
     faulty, tolerance = run(policy, play, *faults), 0
-    real_start = play.starts
     if faulty.start_error:
         # Under a wrong clock, the turn is as good as one that really started a little earlier.
         starts = max(TURN_START - faulty.start_error, faulty.start_shard_time - MAX_CLOCK_LAG)
         starts = min(starts, faulty.start_arrival)
         play = replace(play, starts=starts) if starts < (play.acts or NEVER) else play
         # A gateway's failure that was over before the real start must not impair that turn.
-        sockets = [
-            old._replace(cause="closed") if new.opened < TURN_START else old
-            for old, new in pairwise(play.sockets)
-        ]
-        play = replace(play, sockets=[*sockets, play.sockets[-1]])
+        play = replace(play, sockets=without_crashes_left_behind(play.sockets))
         if policy.grace_starts_at == "disconnect":
             tolerance = min(max(0, faulty.start_error), policy.report_wait // MILLISECOND)
     normal = run(policy, play)
-    if play.starts < real_start and any(is_short_outage(fault) for fault in faults):
-        # A report that overtakes the early tick is judged by its date, as if the clock were right.
-        punctual = run(policy, replace(play, starts=real_start))
-        punctual = punctual._replace(ended=punctual.ended - (real_start - play.starts))
-        normal = min(normal, punctual, key=lambda result: result.ended)
 
     earliest_end = normal.ended - tolerance - stop_used_early(play, faults)
     assert faulty.by_player or faulty.ended >= earliest_end
@@ -310,19 +321,11 @@ def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> Result:
     return faulty
 
 
-def can_silence_gateway(faults: Sequence[Fault]) -> bool:
-    """Return whether the faults can make the heartbeat of a running gateway expire."""
-    if any(isinstance(fault, HeartbeatGap) for fault in faults):
-        return True
-    has_fast_clock = any(clock_error(fault) > 0 for fault in faults)
-    return has_fast_clock and any(is_short_outage(fault) for fault in faults)
-
-
 def longest_stop(play: Play, faults: Sequence[Fault]) -> int:
     """Return for how much real time the turn's clock may stop."""
     stopped = play.pause[1] if play.pause else 0
     is_lost = any(socket.cause in ("crash", "restart") for socket in play.sockets)
-    if is_lost or can_silence_gateway(faults):
+    if is_lost or any(isinstance(fault, HeartbeatGap) for fault in faults):
         stopped += CUT_OFF_STOP // MILLISECOND
     for fault in faults:
         if isinstance(fault, BrokerDown | Handover):
@@ -345,10 +348,10 @@ def check_bound(policy: Policy, play: Play, faults: Sequence[Fault], result: Res
 
 
 def check_faults(policy: Policy, play: Play, *faults: Fault) -> Result:
-    play = without_counter_examples(play, faults)
-    measurable = without_hidden_recovery(faults)
-    result = check_no_loss(policy, play, *measurable)
-    check_bound(policy, play, measurable, result)
+    kept = without_hidden_delays(faults)
+    play = without_counter_examples(play, kept)
+    result = check_no_loss(policy, play, *kept)
+    check_bound(policy, play, kept, result)
     return result
 
 
@@ -377,17 +380,10 @@ def check_connected(policy: Policy, *faults: Fault) -> None:
     assert run(policy, play, *faults).ended <= run(policy, play).ended + longest_stop(play, faults)
 
 
-def with_heartbeats(faults: Iterable[Fault]) -> list[Fault]:
-    """Leave out the faults through which a running gateway would seem to have failed."""
-    kept = without_hidden_recovery([item for item in faults if not isinstance(item, HeartbeatGap)])
-    if can_silence_gateway(kept):
-        return [fault for fault in kept if not is_short_outage(fault)]
-    return kept
-
-
 @given(policy=st.sampled_from([*POLICIES.by_name.values()]), rng=RANDOMS)
 def test_connected_player_gets_back_only_the_stopped_time(policy: Policy, rng: Random) -> None:
-    check_connected(policy, *with_heartbeats(random_faults(rng)))
+    faults = [item for item in random_faults(rng) if not isinstance(item, HeartbeatGap)]
+    check_connected(policy, *without_hidden_delays(faults))
 
 
 # -- Cases that were hard to get right
@@ -458,6 +454,12 @@ def test_forward_step_does_not_hold_the_table() -> None:
             Play(online(15_000, 21_000)),
             [Overload(9000, 2000, 4000)],
             id="backlog delays the start",
+        ),
+        pytest.param(
+            POLICIES.by_name["gridpoker"],
+            Play(online(9250, cause="crash"), heartbeats=False),
+            [Overload(8000, 100_000, 20_000)],
+            id="backlog delays a crash and the start beyond the end of the turn",
         ),
         pytest.param(
             ADDA52,
@@ -605,6 +607,14 @@ def test_moved_ticks_detect_a_crash_before_its_reset_does() -> None:
     assert run(PARTYPOKER, play, Handover(3750, 0)).ended == 34_500
 
 
+def test_crash_that_is_detected_before_the_turn_gives_nothing_to_a_player_who_is_back() -> None:
+    """The player gets the stop only if the detection falls within the turn, which a fault moves."""
+    crashed, back = online(7250, 8750, 17_500)
+    play = Play([crashed._replace(cause="crash"), back])
+    assert run(PARTYPOKER, play).ended == 37_500
+    assert run(PARTYPOKER, play, BrokerDown(6750, 1750)).ended == 20_000
+
+
 def test_crash_of_a_gateway_whose_heartbeats_never_arrived_is_not_seen() -> None:
     """No heartbeat can expire, so the player still seems connected, and pays for their time."""
     play = Play([Socket(20_250, 27_750, "crash", sole=False)])
@@ -635,6 +645,13 @@ def test_reconnect_that_overtakes_a_fast_clocks_tick_is_within_the_turn() -> Non
     assert run(ADDA52, play).ended == 23_000
     assert run(ADDA52, play, Step(7000, 200)).ended == 37_800
     assert run(ADDA52, play, Step(7000, 200), BrokerDown(19_750, 1750)).ended == 22_800
+
+
+def test_disconnect_that_overtakes_a_slow_clocks_tick_is_within_the_turn() -> None:
+    """The player gets their free check at the end of the turn, and not after the buffer."""
+    play = Play(online(25_250), CAN_CHECK, bank=5000)
+    assert run(ADDA52, play).ended == 28_000
+    assert run(ADDA52, play, Handover(7500, 500, -1501), BrokerDown(25_000, 1750)).ended == 25_000
 
 
 def test_extension_that_overtakes_a_tick_replaces_the_grace_period() -> None:
