@@ -46,6 +46,9 @@ def admit_presence(step: Step) -> Admission:
         _reset_disconnected_turns(step)
     if seat.state not in OPEN_STATES:
         return admission
+    # By its old date, a repeated report would make a gateway that the player has left count again.
+    if admission is Admission.DUPLICATE and isinstance(step.event.data, payloads.SessionPayload):
+        return admission
 
     if admission is Admission.RECONNECTED:
         _record_reconnect(step, before)

@@ -4,11 +4,13 @@ from collections import Counter
 from dataclasses import replace
 from typing import Any
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
-from actors.shard.result import Disposition
+from actors.shard.gateways import MAX_RESETS
+from actors.shard.result import Disposition, Result
 from actors.shard.shard import Shard
 from statecharts.base.time import MILLISECOND
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged, TurnOutput
@@ -75,6 +77,7 @@ class SeatMachine(RuleBasedStateMachine):
         self.repeatable: list[ModelEvent] = []
         self.outputs: list[Output] = []
         self.turn_counts = Counter[int]()
+        self.reset_counts = Counter[str]()
         self.bounds = Counter[str]()
         """The latest possible decision for each turn id, without a pause or a stop."""
         self.stop = 0
@@ -109,13 +112,27 @@ class SeatMachine(RuleBasedStateMachine):
         assert (result.disposition is Disposition.REFUSED) == (result.refusal is not None)
         assert result.reason or result.disposition is Disposition.APPLIED
         self.was_paused |= name == "table.paused"
-        # An engine that recovers twice repeats its pause on purpose, so a later resume does end it.
-        if not result.refusal and (name != "table.paused" or event.timestamp > self.now):
+        if self._is_recognizable(event, result.disposition):
             self.repeatable.append(event)
         self.outputs += result.outputs
         self._check_act_by(result.outputs)
         self._fire(self.now)  # A delayed start can set deadlines that have already passed.
         return result.disposition is Disposition.APPLIED
+
+    def _is_recognizable(self, event: ModelEvent, disposition: Disposition) -> bool:
+        """Return whether the shard can tell a later copy of an event from a new one."""
+        if disposition is Disposition.REFUSED:
+            return False
+        is_future = event.timestamp > self.now
+        # An engine that recovers twice repeats its pause on purpose, so a later resume does end it.
+        if event.type == "table.paused":
+            return is_future
+        if event.type == "hand.ended":  # Once its time has come, it ends a hand with the same id.
+            return not is_future
+        if event.type in ("table.closed", "protection.reset") and is_future:
+            # One that arrives in the same microsecond as the last is ignored, and not remembered.
+            return disposition is Disposition.APPLIED
+        return True
 
     def _repeat_earlier_events(self) -> None:
         count = len(self.repeatable)
@@ -228,6 +245,13 @@ class SeatMachine(RuleBasedStateMachine):
             for event in self.repeatable[:-1]
             if event.timestamp <= self.now or (event.type, event.source) != heartbeat
         )
+        if name == "gateway.reset":
+            self.reset_counts[gateway] += 1
+        if self.reset_counts[gateway] > MAX_RESETS:  # It may have forgotten any of them.
+            reset = "gateway.reset", gateway
+            self.repeatable = [
+                item for item in self.repeatable if (item.type, item.source) != reset
+            ]
 
     def teardown(self) -> None:
         if not hasattr(self, "shard"):
@@ -261,12 +285,75 @@ def _without_lateness(outputs: list[Output]) -> list[Output]:
 test_seat_invariants = SeatMachine.TestCase
 
 
+# -- Cases that new examples found
+
+NOW: Timing = 0, 0
+
+
+def begin(policy: str = "adda52") -> SeatMachine:
+    machine = SeatMachine()
+    machine.begin(POLICIES.by_name[policy])
+    return machine
+
+
+def start_turn(machine: SeatMachine, timing: Timing) -> None:
+    machine.turn_started(timing, 1, "h1", "p", "/engine", FACING_BET, {}, timer=20, bank=2)
+
+
+def repeat(machine: SeatMachine, name: str, timestamp: int, seat: int = 0, **data: Any) -> Result:
+    """Send an engine's event to the shard that gets duplicates."""
+    event = ModelEvent(name, timestamp, data, seat=seat)
+    return apply_event(machine.repeating, event, machine.now)
+
+
 def test_duplicates_of_a_heartbeat_from_the_future_do_not_revive_its_gateway() -> None:
     """Each is dated at its arrival, so together they once looked like a clock that was running."""
-    machine = SeatMachine()
-    machine.begin(POLICIES.by_name["relax"])
+    machine = begin("relax")
     machine.gateway_event("gateway.heartbeat", (0, -3600), "/a")
-    machine.seat_event("card.chosen", (0, 0), 1, "p", "/engine", "h1", "As")
+    machine.seat_event("card.chosen", NOW, 1, "p", "/engine", "h1", "As")
     machine.disconnected((3, 0), 1, "p", "a1", "closed")
-    machine.turn_started((3, 0), 1, "h1", "p", "/engine", FACING_BET, {}, timer=1, bank=2)
+    start_turn(machine, (3, 0))
     machine.teardown()
+
+
+def test_duplicate_connect_does_not_bring_back_a_gateway_that_the_player_has_left() -> None:
+    """The gateway was still running when they left it, so its silence does not impair the turn."""
+    machine = begin()
+    start_turn(machine, NOW)
+    machine.connected(NOW, 1, "p", "b1", sole=False)
+    machine.connected((1, 0), 1, "p", "a1", sole=True)
+    machine.gateway_event("gateway.heartbeat", NOW, "/b")
+    machine.connected(("just after", 0), 2, "p", "a2", sole=False)
+    machine.teardown()
+
+
+# -- Counter-examples to the rule that a duplicate changes nothing
+
+
+def test_duplicate_of_an_early_hand_end_is_dated_at_its_timestamp() -> None:
+    """Only that shard then knows that the next start is too old for a new hand with the same id."""
+    machine = begin()
+    machine.table_event("hand.ended", (0, -1), "/engine", "h1")
+    machine.table_event("table.resumed", (1, 0), "/engine", "h1")
+    repeat(machine, "hand.ended", START + SECOND, hand_id="h1")
+    with pytest.raises(AssertionError):
+        start_turn(machine, NOW)
+
+
+def test_duplicate_of_an_ignored_closing_from_the_future_closes_the_table() -> None:
+    machine = begin()
+    machine.table_event("table.closed", NOW, "/engine", "h1")
+    machine.table_event("table.closed", (0, -3600), "/engine", "h1")
+    start_turn(machine, (1, 0))
+    machine.table_event("table.resumed", (1, 0), "/engine", "h1")
+    assert repeat(machine, "table.closed", START + 3600 * SECOND).outputs
+
+
+def test_duplicate_of_a_forgotten_reset_is_applied_again() -> None:
+    machine = begin()
+    for _ in range(MAX_RESETS + 1):
+        machine.gateway_event("gateway.reset", (1, 0), "/a")
+    first = repeat(machine, "gateway.reset", START + SECOND, gateway="/a")
+    second = repeat(machine, "gateway.reset", START + 2 * SECOND, gateway="/a")
+    assert first.disposition is Disposition.APPLIED
+    assert second.disposition is not Disposition.APPLIED
