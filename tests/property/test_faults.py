@@ -190,9 +190,22 @@ def without_counter_examples(play: Play, faults: Sequence[Fault]) -> Play:
     sockets = [
         item._replace(cause="closed") if item.cause in causes else item for item in play.sockets
     ]
+    if play.pause and any(isinstance(fault, BrokerDown | Handover) for fault in faults):
+        sockets = without_crashes_detected_in(play.pause, sockets)
     if any(fault.at < TURN_START for fault in faults):
         sockets = without_crashes_left_behind(sockets)
     return without_unseen_crashes(replace(play, sockets=sockets), faults)
+
+
+def without_crashes_detected_in(pause: tuple[int, int], sockets: Sequence[Socket]) -> list[Socket]:
+    """Close a socket instead of crashing its gateway, if the last TTL runs during the pause."""
+    start, length = pause
+    return [
+        item._replace(cause="closed")
+        if item.cause == "crash" and start - TIMEOUT < item.died < start + length
+        else item
+        for item in sockets
+    ]
 
 
 def without_crashes_left_behind(sockets: Sequence[Socket]) -> list[Socket]:
@@ -438,6 +451,12 @@ def test_forward_step_does_not_hold_the_table() -> None:
             id="clock steps forward between a deadline and its tick",
         ),
         pytest.param(
+            PARTYPOKER,
+            Play(online(5750, cause="restart"), pause=(10_000, 6000)),
+            [BrokerDown(11_500, 8000), Step(15_500, 10_000), Step(17_500, -60_000)],
+            id="clock steps forward and back while the player is cut off and the table paused",
+        ),
+        pytest.param(
             GGPOKER,
             Play(online(18_000)),
             [Step(17_000, 10_000)],
@@ -613,6 +632,13 @@ def test_crash_that_is_detected_before_the_turn_gives_nothing_to_a_player_who_is
     play = Play([crashed._replace(cause="crash"), back])
     assert run(PARTYPOKER, play).ended == 37_500
     assert run(PARTYPOKER, play, BrokerDown(6750, 1750)).ended == 20_000
+
+
+def test_outage_stops_the_ttl_that_a_pause_alone_would_have_run_down() -> None:
+    """Only 1.5 s of the buffer are left after both, so the crash is not detected in time."""
+    play = Play(online(26_750, cause="crash"), pause=(21_500, 6000))
+    assert run(ADDA52, play).ended == 59_000
+    assert run(ADDA52, play, Handover(25_250, 8000)).ended == 37_750
 
 
 def test_crash_of_a_gateway_whose_heartbeats_never_arrived_is_not_seen() -> None:

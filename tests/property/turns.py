@@ -307,7 +307,8 @@ class Table:
         script, truth = self.script, self.truth
         self.connect()
         if script.before:
-            self._move(3000, script.before)
+            # The stop after a crash then ends on the grid, and so does every deadline.
+            self._move(3000 - DETECTION if script.before == "crash" else 3000, script.before)
         truth.started, arrival = LATE_START if script.starts_late else (0, 0)
         self._wait(arrival - self.now)
         start = {**TURN, "to_call": script.to_call, "time_bank_seconds": script.time_bank / 1000}
