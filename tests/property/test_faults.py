@@ -191,19 +191,20 @@ def without_counter_examples(play: Play, faults: Sequence[Fault]) -> Play:
         item._replace(cause="closed") if item.cause in causes else item for item in play.sockets
     ]
     if play.pause and any(isinstance(fault, BrokerDown | Handover) for fault in faults):
-        sockets = without_crashes_detected_in(play.pause, sockets)
+        paused, length = play.pause
+        sockets = without_crashes_between(paused - TIMEOUT, paused + length, sockets)
+    if play.acts:
+        delay = TICK_INTERVAL + sum(tick_delay(fault) for fault in faults)
+        sockets = without_crashes_between(play.acts - TIMEOUT - delay, play.acts, sockets)
     if any(fault.at < TURN_START for fault in faults):
         sockets = without_crashes_left_behind(sockets)
     return without_unseen_crashes(replace(play, sockets=sockets), faults)
 
 
-def without_crashes_detected_in(pause: tuple[int, int], sockets: Sequence[Socket]) -> list[Socket]:
-    """Close a socket instead of crashing its gateway, if the last TTL runs during the pause."""
-    start, length = pause
+def without_crashes_between(start: int, end: int, sockets: Sequence[Socket]) -> list[Socket]:
+    """Close a socket instead of crashing its gateway, in a period where detection is a race."""
     return [
-        item._replace(cause="closed")
-        if item.cause == "crash" and start - TIMEOUT < item.died < start + length
-        else item
+        item._replace(cause="closed") if item.cause == "crash" and start < item.died < end else item
         for item in sockets
     ]
 
@@ -639,6 +640,13 @@ def test_outage_stops_the_ttl_that_a_pause_alone_would_have_run_down() -> None:
     play = Play(online(26_750, cause="crash"), pause=(21_500, 6000))
     assert run(ADDA52, play).ended == 59_000
     assert run(ADDA52, play, Handover(25_250, 8000)).ended == 37_750
+
+
+def test_action_that_overtakes_the_detection_of_a_crash_is_charged() -> None:
+    """The turn is over before the service knows of the crash, so it is not free."""
+    play = Play(online(23_000, cause="crash"), bank=5000, acts=25_500)
+    assert run(ADDA52, play).bank_used == 0
+    assert run(ADDA52, play, BrokerDown(23_750, 1750)).bank_used == 5000
 
 
 def test_crash_of_a_gateway_whose_heartbeats_never_arrived_is_not_seen() -> None:

@@ -9,7 +9,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
-from actors.shard.gateways import MAX_RESETS
+from actors.shard.gateways import CLOCK_STEP_EVIDENCE, MAX_RESETS
 from actors.shard.result import Disposition, Result
 from actors.shard.shard import Shard
 from statecharts.base.time import MILLISECOND
@@ -80,6 +80,7 @@ class SeatMachine(RuleBasedStateMachine):
         self.reset_counts = Counter[str]()
         self.bounds = Counter[str]()
         """The latest possible decision for each turn id, without a pause or a stop."""
+        self.second_minimum = 0
         self.stop = 0
         """For how long a turn's clock can stop. Only a gateway's event can cut a player off."""
 
@@ -112,16 +113,16 @@ class SeatMachine(RuleBasedStateMachine):
         assert (result.disposition is Disposition.REFUSED) == (result.refusal is not None)
         assert result.reason or result.disposition is Disposition.APPLIED
         self.was_paused |= name == "table.paused"
-        if self._is_recognizable(event, result.disposition):
+        if self._is_recognizable(event, result):
             self.repeatable.append(event)
         self.outputs += result.outputs
         self._check_act_by(result.outputs)
         self._fire(self.now)  # A delayed start can set deadlines that have already passed.
         return result.disposition is Disposition.APPLIED
 
-    def _is_recognizable(self, event: ModelEvent, disposition: Disposition) -> bool:
+    def _is_recognizable(self, event: ModelEvent, result: Result) -> bool:
         """Return whether the shard can tell a later copy of an event from a new one."""
-        if disposition is Disposition.REFUSED:
+        if result.refusal:
             return False
         is_future = event.timestamp > self.now
         # An engine that recovers twice repeats its pause on purpose, so a later resume does end it.
@@ -129,9 +130,11 @@ class SeatMachine(RuleBasedStateMachine):
             return is_future
         if event.type == "hand.ended":  # Once its time has come, it ends a hand with the same id.
             return not is_future
-        if event.type in ("table.closed", "protection.reset") and is_future:
+        if event.type in ("table.closed", "protection.reset", "gateway.heartbeat") and is_future:
             # One that arrives in the same microsecond as the last is ignored, and not remembered.
-            return disposition is Disposition.APPLIED
+            return result.disposition is Disposition.APPLIED
+        if event.data.get("by") == "player" and self.policy.advice:
+            return bool(result.outputs)  # One that closes no turn may not be remembered.
         return True
 
     def _repeat_earlier_events(self) -> None:
@@ -171,7 +174,11 @@ class SeatMachine(RuleBasedStateMachine):
             "turn.started", timing, source, seat, **data, turn_seconds=timer, time_bank_seconds=bank
         )
         timers = (timer + bank) * SECOND
-        self.bounds[ids["turn_id"]] += self.now + timers + self.policy.allowance(timer * SECOND)
+        allowance = self.policy.allowance(timer * SECOND)
+        self.bounds[ids["turn_id"]] += self.now + timers + allowance
+        # If the minimum time outlasts the grace period, a silent gateway can earn it a second time.
+        minimum = self.policy.min_after_reconnect
+        self.second_minimum = max(self.second_minimum, 2 * minimum - allowance)
 
     @rule(timing=TIMINGS, seat=SEATS, age=st.sampled_from([0, 0, 0, 0, -1, 1, 2]), source=ENGINES,
           by=st.sampled_from(["player", "decision", "fallback", "engine", None]))  # fmt: skip
@@ -237,21 +244,29 @@ class SeatMachine(RuleBasedStateMachine):
     def gateway_event(self, name: str, timing: Timing, gateway: str) -> None:
         self.stop = CUT_OFF_STOP
         self._send(name, timing, gateway, 0, gateway=gateway, ttl_seconds=2.5)
-        # Only a gateway's latest heartbeat is remembered. An older one that is still dated in the
-        # future looks like a new one from a clock that has stepped forward, and renews the TTL.
-        heartbeat = "gateway.heartbeat", gateway
-        self.repeatable[:-1] = (
-            event
-            for event in self.repeatable[:-1]
-            if event.timestamp <= self.now or (event.type, event.source) != heartbeat
-        )
-        if name == "gateway.reset":
-            self.reset_counts[gateway] += 1
+        if name == "gateway.heartbeat":
+            self._forget_heartbeats(gateway)
+            return
+        self.reset_counts[gateway] += 1
         if self.reset_counts[gateway] > MAX_RESETS:  # It may have forgotten any of them.
-            reset = "gateway.reset", gateway
-            self.repeatable = [
-                item for item in self.repeatable if (item.type, item.source) != reset
-            ]
+            self._forget(self._find_repeatable(name, gateway))
+
+    def _forget_heartbeats(self, gateway: str) -> None:
+        """Stop repeating the heartbeats that would look like those of a clock that has stepped."""
+        heartbeats = self._find_repeatable("gateway.heartbeat", gateway)
+        # Only the latest is remembered. An older one that is still dated in the future looks new.
+        self._forget([item for item in heartbeats[:-1] if item.timestamp > self.now])
+        # Two that are far enough apart, and are repeated with the same delay, keep pace with time.
+        newest = max((item.timestamp for item in heartbeats), default=0)
+        self._forget(
+            [item for item in heartbeats if item.timestamp <= newest - CLOCK_STEP_EVIDENCE]
+        )
+
+    def _find_repeatable(self, name: str, source: str) -> list[ModelEvent]:
+        return [item for item in self.repeatable if (item.type, item.source) == (name, source)]
+
+    def _forget(self, events: list[ModelEvent]) -> None:
+        self.repeatable = [item for item in self.repeatable if item not in events]
 
     def teardown(self) -> None:
         if not hasattr(self, "shard"):
@@ -260,9 +275,10 @@ class SeatMachine(RuleBasedStateMachine):
         decisions = decisions_in(self.outputs)
         assert len({decision.turn_id for decision in decisions}) == len(decisions)
         budget = self.policy.budget.capacity if self.policy.budget else 0
+        delay = self.stop + self.second_minimum if self.stop else 0
         for decision in decisions:
             assert decision.rule in possible_rules(self.policy)
-            assert self.was_paused or decision.at <= self.bounds[decision.turn_id] + self.stop
+            assert self.was_paused or decision.at <= self.bounds[decision.turn_id] + delay
             assert 0 <= (decision.budget_left_ms or 0) * MILLISECOND <= budget
             assert (decision.protection_left or 0) >= 0
         for seat in (1, 2):
@@ -357,3 +373,41 @@ def test_duplicate_of_a_forgotten_reset_is_applied_again() -> None:
     second = repeat(machine, "gateway.reset", START + 2 * SECOND, gateway="/a")
     assert first.disposition is Disposition.APPLIED
     assert second.disposition is not Disposition.APPLIED
+
+
+def test_duplicate_heartbeats_that_keep_pace_with_time_revive_their_gateway() -> None:
+    """They cannot be told from those of a gateway whose clock was set back."""
+    machine = begin()
+    for wait in (0, 5, 1):
+        machine.gateway_event("gateway.heartbeat", (wait, 0), "/a")
+    machine.table_event("table.resumed", (15, 0), "/engine", "h1")
+    first = ModelEvent("gateway.heartbeat", START, {"ttl_seconds": 2.5}, source="/a")
+    apply_event(machine.shard, first, machine.now)
+    second = replace(first, timestamp=START + 5 * SECOND)
+    apply_event(machine.shard, second, machine.now + 5 * SECOND)
+    assert not machine.shard.gateways.is_down("/a")
+
+
+def test_duplicate_of_an_action_that_closed_no_turn_restarts_the_count_for_advice() -> None:
+    """Nothing was being counted when the original arrived, so it was not remembered."""
+    machine = begin("pokermagnet")
+    machine.turn_closed(NOW, 1, -1, "/engine", "player")
+    start_turn(machine, NOW)
+    machine.turn_started(NOW, 1, "h1", "p", "/engine", FACING_BET, {"connected": False}, 1, 0)
+    machine.table_event("table.resumed", (15, 0), "/engine", "h1")
+    result = repeat(machine, "turn.acted", START, 1, hand_id="h1", turn_id="1-1", by="player")
+    assert result.disposition is Disposition.APPLIED
+
+
+# -- A counter-example to the bound
+
+
+def test_short_turn_gets_the_minimum_time_for_a_real_and_a_hidden_reconnect() -> None:
+    machine = begin("pokermagnet")
+    machine.gateway_event("gateway.heartbeat", NOW, "/a")
+    machine.connected(NOW, 1, "p", "a1", sole=False)
+    machine.turn_started(NOW, 1, "h1", "p", "/engine", FACING_BET, {}, timer=1, bank=0)
+    machine.connected(NOW, 1, "p", "a2", sole=False)
+    machine.teardown()
+    [decision] = decisions_in(machine.outputs)
+    assert decision.at == START + 10 * SECOND + CUT_OFF_STOP + 10 * SECOND
