@@ -5,7 +5,7 @@ No decision comes earlier, and nothing more is charged. Every turn ends within a
 time. Times are in milliseconds.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from random import Random

@@ -77,6 +77,7 @@ class SeatMachine(RuleBasedStateMachine):
         self.repeatable: list[ModelEvent] = []
         self.outputs: list[Output] = []
         self.turn_counts = Counter[int]()
+        self.players: dict[int, str] = {}
         self.reset_counts = Counter[str]()
         self.bounds = Counter[str]()
         """The latest possible decision for each turn id, without a pause or a stop."""
@@ -173,6 +174,11 @@ class SeatMachine(RuleBasedStateMachine):
         self._send(
             "turn.started", timing, source, seat, **data, turn_seconds=timer, time_bank_seconds=bank
         )
+        if self.policy.advice and self.players.get(seat) != player:
+            # An action names no player, so its duplicate counts for the one who now has the seat.
+            actions = [item for item in self.repeatable if item.data.get("by") == "player"]
+            self._forget([item for item in actions if item.seat == seat])
+        self.players[seat] = player
         timers = (timer + bank) * SECOND
         allowance = self.policy.allowance(timer * SECOND)
         self.bounds[ids["turn_id"]] += self.now + timers + allowance
@@ -394,6 +400,16 @@ def test_duplicate_of_an_action_that_closed_no_turn_restarts_the_count_for_advic
     machine.turn_closed(NOW, 1, -1, "/engine", "player")
     start_turn(machine, NOW)
     machine.turn_started(NOW, 1, "h1", "p", "/engine", FACING_BET, {"connected": False}, 1, 0)
+    machine.table_event("table.resumed", (15, 0), "/engine", "h1")
+    result = repeat(machine, "turn.acted", START, 1, hand_id="h1", turn_id="1-1", by="player")
+    assert result.disposition is Disposition.APPLIED
+
+
+def test_duplicate_of_the_previous_players_action_restarts_the_count_for_advice() -> None:
+    machine = begin("pokermagnet")
+    start_turn(machine, NOW)
+    machine.turn_closed(NOW, 1, 0, "/engine", "player")
+    machine.turn_started(NOW, 1, "h1", "q", "/engine", FACING_BET, {"connected": False}, 1, 0)
     machine.table_event("table.resumed", (15, 0), "/engine", "h1")
     result = repeat(machine, "turn.acted", START, 1, hand_id="h1", turn_id="1-1", by="player")
     assert result.disposition is Disposition.APPLIED
