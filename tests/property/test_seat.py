@@ -382,7 +382,7 @@ def test_duplicate_of_a_forgotten_reset_is_applied_again() -> None:
 
 
 def test_duplicate_heartbeats_that_keep_pace_with_time_revive_their_gateway() -> None:
-    """They cannot be told from those of a gateway whose clock was set back."""
+    """They look like those of a gateway whose clock was set back."""
     machine = begin()
     for wait in (0, 5, 1):
         machine.gateway_event("gateway.heartbeat", (wait, 0), "/a")
