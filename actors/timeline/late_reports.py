@@ -74,6 +74,8 @@ class Timeout(Stored, frozen=True):
     """When the service last lost contact with the player, if it has."""
     reconnected_at: int | None = None
     """The date of the latest reconnect that was recorded, if there has been one."""
+    is_lost: bool = False
+    """Whether the player no longer appeared connected at `decided_at`."""
 
     def is_reconnect(self, session: Session, date: int) -> bool:
         """Return whether a session's connect is the player's return, and should be recorded."""
@@ -82,8 +84,7 @@ class Timeout(Stored, frozen=True):
         if not session.is_live and date <= self.lost_at:  # Its disconnect has overtaken it.
             return False
         if self.reconnected_at is None:
-            was_lost_in_buffer = self.lost_at > self.ended_at
-            if not self.is_connected or was_lost_in_buffer:
+            if self.is_lost or not self.is_connected:
                 return True
             # A player who appeared connected may have left a dead socket that nobody had noticed.
             return self.started_at < date <= self.decided_at
@@ -186,6 +187,7 @@ def find_timeout(outcome: Outcome) -> Timeout | None:
         ended_at=ended_at,
         decided_at=outcome.at,
         lost_at=lost.since if lost else 0,
+        is_lost=seat.presence() is not Presence.CONNECTED,
     )
 
     context = outcome.context

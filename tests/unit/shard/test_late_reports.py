@@ -169,6 +169,7 @@ def test_which_reconnects_count(tmp_path: Path, case: str) -> None:
     [
         ([back(22, 24)], ["reconnect"]),
         ([back(23.5, 24)], []),
+        ([OTHER_SESSION, replace(LATE, seconds=21, arrives=21), back(30, 30, "s-33")], []),
         ([LATE, back(30, 30)], ["disconnect", "reconnect"]),
         ([back(22, 23.5), LATE], ["reconnect", "disconnect"]),
     ],
