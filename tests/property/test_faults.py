@@ -245,12 +245,13 @@ def without_hidden_delays(faults: Sequence[Fault]) -> list[Fault]:
     errors = [clock_error(fault) for fault in faults]
     if not any(errors):
         return list(faults)
+    wrong_from = min(fault.at for fault in faults if clock_error(fault))
     handovers = [fault for fault in faults if isinstance(fault, Handover)]
     to_slower_clock = [item for item in handovers if item.offset < 0 or max(errors) > 0]
 
     kept: list[Fault] = []
     for fault in faults:
-        if is_short_outage(fault):
+        if is_short_outage(fault) and fault.at + THRESHOLD > wrong_from:
             continue
         if isinstance(fault, BrokerDown) and any(overlap(fault, item) for item in to_slower_clock):
             kept.append(replace(fault, recovery=0))
@@ -370,7 +371,7 @@ def check_faults(policy: Policy, play: Play, *faults: Fault) -> Result:
 
 
 @pytest.mark.parametrize("name", POLICY_NAMES)
-@settings(max_examples=settings().max_examples * 3 // 5)
+@settings(max_examples=max(1, settings().max_examples * 3 // 5))
 @given(data=st.data(), rng=RANDOMS)
 def test_faults_cost_the_player_nothing_and_the_turn_ends(
     name: str, data: st.DataObject, rng: Random
@@ -379,7 +380,7 @@ def test_faults_cost_the_player_nothing_and_the_turn_ends(
 
 
 @pytest.mark.parametrize("name", POLICY_NAMES)
-@settings(max_examples=settings().max_examples // 5)
+@settings(max_examples=max(1, settings().max_examples // 5))
 @given(data=st.data(), rng=RANDOMS)
 def test_overload_costs_the_player_nothing_and_never_stops_the_clock(
     name: str, data: st.DataObject, rng: Random

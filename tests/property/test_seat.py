@@ -62,7 +62,7 @@ OPTIONS: st.SearchStrategy[dict[str, Any]] = st.sampled_from(
 )
 
 
-@settings(max_examples=settings().max_examples // 2)
+@settings(max_examples=max(1, settings().max_examples // 2))
 class SeatMachine(RuleBasedStateMachine):
     """Sends events to three shards, which must all publish the same messages.
 
