@@ -110,8 +110,8 @@ def run(policy: Policy, play: Play, *faults: Fault) -> Result:
 RANDOMS = st.randoms(use_true_random=True)
 POLICY_NAMES = [*sorted(POLICIES.by_name), "custom"]
 CAUSES = ("closed", "closed", "ping-timeout", "crash", "restart")
-CLOCK_ERRORS = (200, 1501, 10_004, 60_016)
-"""None is a multiple of 250, or a new owner's clock could show the very time of the last tick."""
+CLOCK_ERRORS = (200, 1502, 10_006, 60_020)
+"""They avoid exact ties with events and ticks, whose times are multiples of 250 or 1 more."""
 
 
 def draw_policy(data: st.DataObject, name: str) -> Policy:
@@ -194,7 +194,7 @@ def without_counter_examples(play: Play, faults: Sequence[Fault]) -> Play:
         paused, length = play.pause
         sockets = without_crashes_between(paused - TIMEOUT, paused + length, sockets)
     if play.acts:
-        delay = TICK_INTERVAL + sum(tick_delay(fault) for fault in faults)
+        delay = TICK_INTERVAL + sum(detection_delay(fault) for fault in faults)
         sockets = without_crashes_between(play.acts - TIMEOUT - delay, play.acts, sockets)
     if any(fault.at < TURN_START for fault in faults):
         sockets = without_crashes_left_behind(sockets)
@@ -297,6 +297,15 @@ def tick_delay(fault: Fault) -> int:
     if isinstance(fault, BrokerDown) and is_short_outage(fault):
         return fault.length
     return 0
+
+
+def detection_delay(fault: Fault) -> int:
+    """Return by how much a fault can delay the expiry of a heartbeat."""
+    if isinstance(fault, BrokerDown | Handover) and fault.length >= THRESHOLD:
+        return TICK_INTERVAL + fault.length + THRESHOLD
+    if isinstance(fault, Handover):
+        return TICK_INTERVAL + fault.length
+    return tick_delay(fault)
 
 
 def clock_error(fault: Fault) -> int:
@@ -648,6 +657,9 @@ def test_action_that_overtakes_the_detection_of_a_crash_is_charged() -> None:
     play = Play(online(23_000, cause="crash"), bank=5000, acts=25_500)
     assert run(ADDA52, play).bank_used == 0
     assert run(ADDA52, play, BrokerDown(23_750, 1750)).bank_used == 5000
+    play = Play(online(19_500, cause="crash"), bank=5000, acts=41_250)
+    assert run(ADDA52, play).bank_used == 0
+    assert run(ADDA52, play, BrokerDown(21_250, 30_000)).bank_used == 1001
 
 
 def test_crash_of_a_gateway_whose_heartbeats_never_arrived_is_not_seen() -> None:
@@ -672,6 +684,13 @@ def test_handover_to_a_clock_that_shows_the_time_of_the_last_tick_is_not_noticed
     assert run(RELAX, play).ended == 40_000
     assert run(RELAX, play, Handover(11_000, 500, -1500)).ended == 24_500
     assert run(RELAX, play, Handover(11_000, 500, -1501)).ended >= 40_000
+
+
+def test_disconnect_in_the_millisecond_before_a_fast_clocks_tick_is_within_the_turn() -> None:
+    """The turn ends 1 ms before the disconnect, but by its date that came earlier."""
+    play = Play(online(18_500), CAN_CHECK)
+    assert run(ADDA52, replace(play, starts=TURN_START - 1501)).ended == 21_499
+    assert run(ADDA52, play, Step(7000, 1501)).ended == 18_499
 
 
 def test_reconnect_that_overtakes_a_fast_clocks_tick_is_within_the_turn() -> None:
