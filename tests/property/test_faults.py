@@ -182,6 +182,8 @@ def without_counter_examples(play: Play, faults: Sequence[Fault]) -> Play:
     """Remove from a play what the counter-examples at the end of this file rely on."""
     causes = set[str]()
     for fault in faults:
+        if can_start_stop_early(play, fault):
+            causes |= {"crash", "restart"}
         if isinstance(fault, Overload) or is_short_outage(fault):
             causes |= {"ping-timeout", "restart"}
             play = replace(play, pause=None)
@@ -264,22 +266,15 @@ def overlap(outage: BrokerDown, handover: Handover) -> bool:
     return outage.at <= handover.at + handover.length and handover.at <= outage.at + outage.length
 
 
-def stop_used_early(play: Play, faults: Sequence[Fault]) -> int:
-    """Return how much of the one stop for a crash the faults can move to before the turn."""
+def can_start_stop_early(play: Play, fault: Fault) -> bool:
+    """Return whether a fault can move more of the one stop for a crash to before the turn."""
     crashes = [item.died for item in play.sockets if item.cause in ("crash", "restart")]
-    crashed = min(crashes, default=NEVER)
-    if crashed == NEVER or not play.heartbeats:
-        return 0
-    early = 0
-    for fault in faults:
-        if isinstance(fault, HeartbeatGap) and fault.at < crashed:
-            earliest_expiry = fault.at - PING_INTERVAL + TIMEOUT
-            early = max(early, TURN_START - earliest_expiry)
-        if crashed < TURN_START and fault.at < TURN_START:
-            # The ticks detect an expiry, and a fault can move them.
-            shortened_ttl = min(max(0, clock_error(fault)), TIMEOUT)
-            early = max(early, shortened_ttl + TICK_INTERVAL)
-    return early
+    if not crashes or not play.heartbeats or fault.at >= TURN_START:
+        return False
+    if min(crashes) < TURN_START:  # The ticks detect the crash, and the fault can move them.
+        return True
+    earliest_expiry = fault.at - PING_INTERVAL + TIMEOUT
+    return isinstance(fault, HeartbeatGap) and earliest_expiry < TURN_START
 
 
 def can_reconnect_gain(policy: Policy, play: Play, faults: Sequence[Fault], normal: Result) -> bool:
@@ -334,8 +329,7 @@ def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> Result:
             tolerance = min(max(0, faulty.start_error), policy.report_wait // MILLISECOND)
     normal = run(policy, play)
 
-    earliest_end = normal.ended - tolerance - stop_used_early(play, faults)
-    assert faulty.by_player or faulty.ended >= earliest_end
+    assert faulty.by_player or faulty.ended >= normal.ended - tolerance
     has_gained = faulty.ended > normal.ended or action(faulty) != action(normal)
     may_pay_for_gain = faulty.start_error or can_reconnect_gain(policy, play, faults, normal)
     if not (may_pay_for_gain and has_gained):
