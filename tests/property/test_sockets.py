@@ -11,7 +11,7 @@ from itertools import cycle
 from typing import NamedTuple
 
 import pytest
-from hypothesis import given, note
+from hypothesis import currently_in_test_context, given, note
 from hypothesis import strategies as st
 
 from actors.shard.shard import Shard
@@ -143,7 +143,7 @@ def play(
     shard = Shard(POLICIES)
     outputs: list[Output] = []
     for time, event in sorted(deliveries, key=lambda delivery: delivery[0]):
-        if event.type.startswith(("player.", "gateway.reset")):
+        if currently_in_test_context() and event.type.startswith(("player.", "gateway.reset")):
             note(f"{time}: {event.source} {event.type} dated {event.timestamp} {event.data}")
         arrival, timestamp = START + time * MILLISECOND, START + event.timestamp * MILLISECOND
         outputs += shard.fire(arrival).outputs
@@ -214,25 +214,56 @@ def is_clearly_connected(policy: Policy, turn: Turn, sockets: list[Socket]) -> b
     return settled < turn.end and socket.died > turn.end + REPORT_BOUND
 
 
-def may_be_impaired(turn: Turn, sockets: list[Socket], after_end: int = REPORT_BOUND) -> bool:
+def left_at(socket: Socket, sockets: list[Socket], network: Network) -> int:
+    """Return when the player stopped depending on a socket's gateway, by opening another."""
+    later = [other.opened for other in sockets if other.opened > socket.opened]
+    if socket.cause == "crash" and network.heartbeats:
+        # See test_connect_dated_like_the_last_heartbeat_does_not_leave_the_crashed_gateway.
+        later = [time for time in later if time - time % network.resolution >= socket.died]
+    return min(later, default=NEVER)
+
+
+def may_be_impaired(
+    turn: Turn, sockets: list[Socket], network: Network, after_end: int = REPORT_BOUND
+) -> bool:
     """Return whether a gateway failed while the player depended on it, in or near the turn."""
     start = turn.end - turn.bank - TURN_TIME
-    replaced = [*(socket.opened for socket in sockets[1:]), NEVER]
     return any(
         socket.cause in ("crash", "restart")
         and socket.died <= turn.end + after_end
-        and until >= start - REPORT_BOUND
-        for socket, until in zip(sockets, replaced, strict=True)
+        and left_at(socket, sockets, network) >= start - REPORT_BOUND
+        for socket in sockets
     )
 
 
-def latest_decision(policy: Policy, turn: Turn, sockets: list[Socket]) -> int:
+def latest_decision(policy: Policy, turn: Turn, sockets: list[Socket], network: Network) -> int:
     """Return the end of one grace period, or of the wait for reports if none can be owed."""
     extra = milliseconds(policy.buffer_seconds)
-    if may_be_impaired(turn, sockets) or not is_clearly_connected(policy, turn, sockets):
+    if may_be_impaired(turn, sockets, network) or not is_clearly_connected(policy, turn, sockets):
         extra += grace_period(policy, turn) + milliseconds(policy.min_seconds_after_return)
     extra = max(extra, REPORT_BOUND)
-    return turn.end + extra + may_be_impaired(turn, sockets, extra) * CUT_OFF_STOP // MILLISECOND
+    if may_be_impaired(turn, sockets, network, extra):
+        extra += CUT_OFF_STOP // MILLISECOND
+    return turn.end + extra
+
+
+def check_decisions(
+    policy: Policy, turns: list[Turn], sockets: list[Socket], network: Network
+) -> list[int]:
+    """Assert that each turn is decided within its bounds, and return the decisions' times."""
+    decisions = play(policy, turns, sockets, network)
+    times = [(decision.at - START) // MILLISECOND for decision in decisions]
+    for turn, decision, decided in zip(turns, decisions, times, strict=True):
+        if currently_in_test_context():
+            note(f"{turn}: {decision.action} at {decided} by {decision.rule}")
+        assert decided >= earliest_decision(policy, turn, sockets)
+        assert decided <= latest_decision(policy, turn, sockets, network)
+        is_connected = is_clearly_connected(policy, turn, sockets)
+        if is_connected and not may_be_impaired(turn, sockets, network):
+            assert decision.rule == "turn-timeout"
+        elif policy.all_in_protection and last_socket(turn.end, sockets).died <= turn.end:
+            assert (decision.action == "protect") == bool(turn.to_call and turn.contributed)
+    return times
 
 
 @pytest.mark.parametrize("name", sorted(POLICIES.by_name))
@@ -242,24 +273,10 @@ def test_player_gets_their_time_and_at_most_one_grace_period(
 ) -> None:
     policy = POLICIES.by_name[name]
     turns, sockets = data.draw(histories(policy))
-
-    decisions = play(policy, turns, sockets, network)
-
-    for turn, decision in zip(turns, decisions, strict=True):
-        decided = (decision.at - START) // MILLISECOND
-        note(f"{turn}: {decision.action} at {decided} by {decision.rule}")
-        assert decided >= earliest_decision(policy, turn, sockets)
-        assert decided <= latest_decision(policy, turn, sockets)
-        if is_clearly_connected(policy, turn, sockets) and not may_be_impaired(turn, sockets):
-            assert decision.rule == "turn-timeout"
-        elif policy.all_in_protection and last_socket(turn.end, sockets).died <= turn.end:
-            assert (decision.action == "protect") == bool(turn.to_call and turn.contributed)
+    check_decisions(policy, turns, sockets, network)
 
 
-def test_sole_connect_does_not_bring_an_old_crash_into_the_turn(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(f"{__name__}.note", print)  # It works only under Hypothesis.
+def test_sole_connect_does_not_bring_an_old_crash_into_the_turn() -> None:
     turn = Turn(end=130_000, bank=0, to_call=100, contributed=50, pot=450)
     sockets = [
         Socket(2000, 29_000, "crash", sole=False),
@@ -271,3 +288,18 @@ def test_sole_connect_does_not_bring_an_old_crash_into_the_turn(
     [decision] = play(POLICIES.by_name["ggpoker"], [turn], sockets, network)
 
     assert (decision.at - START) // MILLISECOND == turn.end + REPORT_BOUND
+
+
+def test_connect_dated_like_the_last_heartbeat_does_not_leave_the_crashed_gateway() -> None:
+    """Whole seconds hide which came first, so the player may still depend on the silent gateway."""
+    policy = POLICIES.by_name["adda52"]
+    turns = [Turn(end=130_000, bank=0, to_call=100, contributed=50, pot=450)]
+    sockets = [
+        Socket(2000, 30_399, "crash", sole=False),
+        Socket(30_400, NEVER, "closed", sole=False),
+    ]
+    exact = Network(heartbeats=True, resolution=1, ping_phase=0, restart_time=0, delays=[(0,)])
+    rounded = exact._replace(resolution=1000)
+
+    assert check_decisions(policy, turns, sockets, exact) == [133_000]
+    assert check_decisions(policy, turns, sockets, rounded) == [148_000]
