@@ -214,13 +214,22 @@ def is_clearly_connected(policy: Policy, turn: Turn, sockets: list[Socket]) -> b
     return settled < turn.end and socket.died > turn.end + REPORT_BOUND
 
 
-def left_at(socket: Socket, sockets: list[Socket], network: Network) -> int:
-    """Return when the player stopped depending on a socket's gateway, by opening another."""
-    later = [other.opened for other in sockets if other.opened > socket.opened]
-    if socket.cause == "crash" and network.heartbeats:
-        # See test_connect_dated_like_the_last_heartbeat_does_not_leave_the_crashed_gateway.
-        later = [time for time in later if time - time % network.resolution >= socket.died]
-    return min(later, default=NEVER)
+def last_effect(failed: Socket, sockets: list[Socket], network: Network) -> int:
+    """Return until when the failure of a socket's gateway can affect the player.
+
+    That is until they have moved to another socket, and the failure has been detected.
+    """
+    moves = [other.opened for other in sockets if other.opened > failed.opened]
+    if network.heartbeats and failed.cause == "crash":
+        # test_connect_that_ties_with_the_last_heartbeat_is_not_a_move
+        moves = [time for time in moves if time - time % network.resolution >= failed.died]
+    last = min(moves, default=NEVER) + REPORT_BOUND
+
+    can_reorder = len({copies[0] for copies in network.delays}) > 1
+    if network.heartbeats and failed.cause == "restart" and can_reorder:
+        # test_heartbeat_that_overtakes_a_reset_restores_the_session_until_then
+        last = max(last, failed.died + network.restart_time + MAX_DELAY)
+    return last
 
 
 def may_be_impaired(
@@ -231,7 +240,7 @@ def may_be_impaired(
     return any(
         socket.cause in ("crash", "restart")
         and socket.died <= turn.end + after_end
-        and left_at(socket, sockets, network) >= start - REPORT_BOUND
+        and last_effect(socket, sockets, network) >= start
         for socket in sockets
     )
 
@@ -290,7 +299,7 @@ def test_sole_connect_does_not_bring_an_old_crash_into_the_turn() -> None:
     assert (decision.at - START) // MILLISECOND == turn.end + REPORT_BOUND
 
 
-def test_connect_dated_like_the_last_heartbeat_does_not_leave_the_crashed_gateway() -> None:
+def test_connect_that_ties_with_the_last_heartbeat_is_not_a_move() -> None:
     """Whole seconds hide which came first, so the player may still depend on the silent gateway."""
     policy = POLICIES.by_name["adda52"]
     turns = [Turn(end=130_000, bank=0, to_call=100, contributed=50, pot=450)]
@@ -303,3 +312,18 @@ def test_connect_dated_like_the_last_heartbeat_does_not_leave_the_crashed_gatewa
 
     assert check_decisions(policy, turns, sockets, exact) == [133_000]
     assert check_decisions(policy, turns, sockets, rounded) == [148_000]
+
+
+def test_heartbeat_that_overtakes_a_reset_restores_the_session_until_then() -> None:
+    """The reset then cuts the player off in this turn, although they had moved before it."""
+    policy = POLICIES.by_name["partypoker-classic"]
+    turns = [Turn(end=30_400, bank=0, to_call=100, contributed=50, pot=450)]
+    sockets = [
+        Socket(2000, 5000, "restart", sole=False),
+        Socket(6000, NEVER, "closed", sole=False),
+    ]
+    ordered = Network(heartbeats=True, resolution=1, ping_phase=0, restart_time=6000, delays=[(0,)])
+    reordered = ordered._replace(delays=[(500,), (0,)])
+
+    assert check_decisions(policy, turns, sockets, ordered) == [33_400]
+    assert check_decisions(policy, turns, sockets, reordered) == [48_400]

@@ -144,6 +144,8 @@ class Truth:
     pauses: list[tuple[int, int]] = field(default_factory=list)
     turn_time: int = TURN_TIME
     """With the extensions and the time bank that the service has announced."""
+    extended_until: int = 0
+    """The clock's reading at which the extensions that were granted in extra time run out."""
     deadlines: list[int] = field(default_factory=list)
     """The deadlines that were announced to the engine."""
     has_extra_time: bool = False
@@ -192,8 +194,11 @@ class Truth:
     def extra_time(self) -> int:
         """The time after the turn that the player's own connection earned."""
         assert self.ended is not None
-        is_earned = self.has_extra_time and not self.impairment
-        return max(0, self.reading(self.ended) - self.turn_time) if is_earned else 0
+        if self.impairment or not self.has_extra_time:
+            return 0
+        # The unused rest of an extension does not make up for extra time that preceded it.
+        used = max(self.reading(self.ended), self.extended_until)
+        return max(0, used - self.turn_time)
 
 
 class Table:
@@ -438,6 +443,9 @@ class Table:
                 truth.deadlines.append(to_time(data["until"]))
             if data.get("trigger") == "turn.extended":
                 truth.turn_time += EXTENSION
+                if data["to"] in EXTRA_STATES:
+                    start = max(truth.reading(self.now), truth.extended_until)
+                    truth.extended_until = start + EXTENSION
             if data.get("to") == "time_bank" and not self._has_used_bank:
                 self._has_used_bank = True
                 truth.turn_time += self.script.time_bank
