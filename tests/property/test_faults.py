@@ -178,6 +178,14 @@ def uses_protection(policy: Policy, result: Result) -> bool:
     return bool(protection and decision and decision.protection_left != protection.uses)
 
 
+def is_charged_more(policy: Policy, faulty: Result, normal: Result, tolerance: int = 0) -> bool:
+    return (
+        faulty.bank_used > normal.bank_used
+        or faulty.budget_left < normal.budget_left - tolerance
+        or uses_protection(policy, faulty) > uses_protection(policy, normal)
+    )
+
+
 def without_counter_examples(play: Play, faults: Sequence[Fault]) -> Play:
     """Remove from a play what the counter-examples at the end of this file rely on."""
     causes = set[str]()
@@ -317,7 +325,12 @@ def is_short_outage(fault: Fault) -> bool:
 
 def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> Result:
     """Assert that the faults bring no decision forward and charge nothing more."""
-    faulty, tolerance = run(policy, play, *faults), 0
+    faulty = run(policy, play, *faults)
+    normal = run(policy, play)
+    if faulty.ended >= normal.ended and not is_charged_more(policy, faulty, normal):
+        return faulty
+
+    tolerance = 0
     if faulty.start_error:
         # Under a wrong clock, the turn is as good as one that really started a little earlier.
         starts = max(TURN_START - faulty.start_error, faulty.start_shard_time - MAX_CLOCK_LAG)
@@ -327,15 +340,13 @@ def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> Result:
         play = replace(play, sockets=without_crashes_left_behind(play.sockets))
         if policy.grace_starts_at == "disconnect":
             tolerance = min(max(0, faulty.start_error), policy.report_wait // MILLISECOND)
-    normal = run(policy, play)
+        normal = run(policy, play)
 
     assert faulty.by_player or faulty.ended >= normal.ended - tolerance
     has_gained = faulty.ended > normal.ended or action(faulty) != action(normal)
     may_pay_for_gain = faulty.start_error or can_reconnect_gain(policy, play, faults, normal)
     if not (may_pay_for_gain and has_gained):
-        assert faulty.bank_used <= normal.bank_used
-        assert faulty.budget_left >= normal.budget_left - tolerance
-        assert uses_protection(policy, faulty) <= uses_protection(policy, normal)
+        assert not is_charged_more(policy, faulty, normal, tolerance)
     return faulty
 
 
@@ -362,6 +373,8 @@ def check_bound(policy: Policy, play: Play, faults: Sequence[Fault], result: Res
     if policy.min_after_reconnect:  # It counts from when the reconnect is processed.
         overloads = [fault for fault in faults if isinstance(fault, Overload)]
         bound += sum(tick_delay(fault) + fault.lag for fault in overloads)
+        if any(clock_error(fault) for fault in faults):
+            bound += 1  # An event from the future follows the last tick by a microsecond.
     assert result.by_player or running_time <= bound
 
 
@@ -538,6 +551,24 @@ def test_forward_step_does_not_hold_the_table() -> None:
             Play(online(8250, 11_000, cause="restart")),
             [Step(7000, -10_000)],
             id="gateway reset in a turn that starts after the clock was set back",
+        ),
+        pytest.param(
+            build_policies({"disconnect_report_seconds": 8, "grace": [{"seconds": 2}]}).default,
+            Play(online(22_000, 26_000)),
+            [Step(21_000, -200)],
+            id="reconnect in a buffer that outlasts the impaired turn's grace period",
+        ),
+        pytest.param(
+            ADDA52,
+            Play([Socket(24_750, NEVER, "closed", sole=False)], bank=5000, pause=(16_250, 1000)),
+            [Step(7000, 1502)],
+            id="fast clock gives back in a pause what it took at the start",
+        ),
+        pytest.param(
+            POLICIES.by_name["pokermagnet"],
+            Play(online(20_500, 45_000), bank=5000),
+            [Step(14_000, -60_020)],
+            id="reconnect at the deadline is dated a microsecond later by a slow clock",
         ),
     ],
 )
