@@ -288,7 +288,8 @@ def can_start_stop_early(play: Play, fault: Fault) -> bool:
 def can_reconnect_gain(policy: Policy, play: Play, faults: Sequence[Fault], normal: Result) -> bool:
     """Return whether a delay can make a reconnect earn more than it would have."""
     delay = sum(tick_delay(fault) for fault in faults)
-    if delay and policy.max_seconds_after_return and not normal.by_player:
+    has_own_time = policy.min_seconds_after_return or policy.max_seconds_after_return
+    if delay and has_own_time and not normal.by_player:
         return True  # That time counts from when the reconnect is processed.
     return any(normal.ended < socket.opened <= normal.ended + delay for socket in play.sockets)
 
@@ -323,30 +324,42 @@ def is_short_outage(fault: Fault) -> bool:
     return isinstance(fault, BrokerDown) and fault.length < THRESHOLD
 
 
+def has_gained(faulty: Result, normal: Result) -> bool:
+    return faulty.ended > normal.ended or action(faulty) != action(normal)
+
+
+def with_early_start(play: Play, faulty: Result) -> Play:
+    """Return the play that a turn is as good as, if it started under a wrong clock."""
+    starts = max(TURN_START - faulty.start_error, faulty.start_shard_time - MAX_CLOCK_LAG)
+    starts = min(starts, faulty.start_arrival)
+    if starts < (play.acts or NEVER):
+        play = replace(play, starts=starts)
+    # A gateway's failure that was over before the real start must not impair that turn.
+    return replace(play, sockets=without_crashes_left_behind(play.sockets))
+
+
 def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> Result:
-    """Assert that the faults bring no decision forward and charge nothing more."""
+    """Assert that the faults bring no decision forward, and charge only for what they give."""
     faulty = run(policy, play, *faults)
     normal = run(policy, play)
     if faulty.ended >= normal.ended and not is_charged_more(policy, faulty, normal):
         return faulty
 
+    reference = play
     tolerance = 0
     if faulty.start_error:
-        # Under a wrong clock, the turn is as good as one that really started a little earlier.
-        starts = max(TURN_START - faulty.start_error, faulty.start_shard_time - MAX_CLOCK_LAG)
-        starts = min(starts, faulty.start_arrival)
-        play = replace(play, starts=starts) if starts < (play.acts or NEVER) else play
-        # A gateway's failure that was over before the real start must not impair that turn.
-        play = replace(play, sockets=without_crashes_left_behind(play.sockets))
+        reference = with_early_start(play, faulty)
+        normal = run(policy, reference)
         if policy.grace_starts_at == "disconnect":
             tolerance = min(max(0, faulty.start_error), policy.report_wait // MILLISECOND)
-        normal = run(policy, play)
-
     assert faulty.by_player or faulty.ended >= normal.ended - tolerance
-    has_gained = faulty.ended > normal.ended or action(faulty) != action(normal)
-    may_pay_for_gain = faulty.start_error or can_reconnect_gain(policy, play, faults, normal)
-    if not (may_pay_for_gain and has_gained):
-        assert not is_charged_more(policy, faulty, normal, tolerance)
+
+    if is_charged_more(policy, faulty, normal, tolerance):
+        assert faulty.start_error or can_reconnect_gain(policy, play, faults, normal)
+        # An action ends both turns at the same time, and so hides a gain.
+        offered = run(policy, replace(play, acts=None), *faults)
+        owed = run(policy, replace(reference, acts=None))
+        assert has_gained(faulty, normal) or has_gained(offered, owed)
     return faulty
 
 
@@ -626,6 +639,13 @@ def test_wrong_clock_charges_for_the_protection_that_it_grants() -> None:
     assert uses_protection(PARTYPOKER, run(PARTYPOKER, play, Step(3000, -10_000)))
 
 
+def test_wrong_clock_charges_for_a_grace_period_that_the_player_does_not_need() -> None:
+    """The action follows a disconnect in the buffer, which seems to be within the turn."""
+    play = Play(online(21_000), acts=22_000)
+    assert run(GGPOKER, play).budget_left == 120_000
+    assert check_no_loss(GGPOKER, play, Step(3000, -10_000)).budget_left == 118_000
+
+
 def test_report_that_overtakes_a_delayed_tick_is_not_waited_for() -> None:
     """The player is treated as if their gateway had reported the dead socket at once."""
     play = Play(online(18_500, cause="ping-timeout"), CAN_CHECK)
@@ -749,6 +769,15 @@ def test_delayed_reconnect_gets_and_pays_for_more_of_the_grace_period() -> None:
     assert (punctual.ended, punctual.budget_left) == (30_750, 12_250)
     delayed = run(policy, play, Overload(24_500, 10_000, 500))
     assert (delayed.ended, delayed.budget_left) == (31_250, 11_750)
+
+
+def test_delayed_reconnect_gets_a_later_minimum_time_and_pays_for_protection() -> None:
+    """The player has disconnected again by the end of that time."""
+    config = {"all_in_protection": {"uses": 1}, "min_seconds_after_return": 5}
+    policy = build_policies(config).default
+    play = Play(online(18_000, 19_750, 31_000))
+    assert action(run(policy, play)) == "fold"
+    assert uses_protection(policy, check_no_loss(policy, play, Overload(18_000, 2000, 20_000)))
 
 
 def test_slower_clock_of_the_next_owner_hides_an_outage_and_its_recovery_time() -> None:
