@@ -167,6 +167,7 @@ def random_faults(rng: Random) -> Iterator[Fault]:
 
 
 # -- The properties
+# Each exception names the counter-examples, at the end of this file, that make it necessary.
 
 
 def action(result: Result) -> str | None:
@@ -187,27 +188,34 @@ def is_charged_more(policy: Policy, faulty: Result, normal: Result, tolerance: i
 
 
 def without_counter_examples(play: Play, faults: Sequence[Fault]) -> Play:
-    """Remove from a play what the counter-examples at the end of this file rely on."""
+    """Remove from a play what the counter-examples rely on."""
     causes = set[str]()
     for fault in faults:
         if can_start_stop_early(play, fault):
             causes |= {"crash", "restart"}
         if isinstance(fault, Overload) or is_short_outage(fault):
+            # test_report_that_overtakes_a_delayed_tick_is_not_waited_for
             causes |= {"ping-timeout", "restart"}
+            # test_short_delay_of_a_resume_moves_the_end_of_the_turn
             play = replace(play, pause=None)
             if play.extended and play.extended > TURN_END:
+                # test_extension_that_overtakes_a_tick_replaces_the_grace_period
                 play = replace(play, extended=None)
     sockets = [
         item._replace(cause="closed") if item.cause in causes else item for item in play.sockets
     ]
     if play.pause and any(isinstance(fault, BrokerDown | Handover) for fault in faults):
+        # test_outage_stops_the_ttl_that_a_pause_alone_would_have_run_down
         paused, length = play.pause
         sockets = without_crashes_between(paused - TIMEOUT, paused + length, sockets)
     if play.acts:
+        # test_action_that_overtakes_the_detection_of_a_crash_is_charged
         delay = TICK_INTERVAL + sum(detection_delay(fault) for fault in faults)
         sockets = without_crashes_between(play.acts - TIMEOUT - delay, play.acts, sockets)
     if any(fault.at < TURN_START for fault in faults):
+        # test_crash_that_is_detected_before_the_turn_gives_nothing_to_a_player_who_is_back
         sockets = without_crashes_left_behind(sockets)
+    # test_crash_of_a_gateway_whose_heartbeats_never_arrived_is_not_seen
     return without_unseen_crashes(replace(play, sockets=sockets), faults)
 
 
@@ -262,8 +270,12 @@ def without_hidden_delays(faults: Sequence[Fault]) -> list[Fault]:
     kept: list[Fault] = []
     for fault in faults:
         if is_short_outage(fault) and fault.at + THRESHOLD > wrong_from:
+            # test_reconnect_that_overtakes_a_fast_clocks_tick_is_within_the_turn
+            # test_disconnect_that_overtakes_a_slow_clocks_tick_is_within_the_turn
+            # test_fast_clock_and_short_outage_make_a_running_gateway_seem_silent
             continue
         if isinstance(fault, BrokerDown) and any(overlap(fault, item) for item in to_slower_clock):
+            # test_slower_clock_of_the_next_owner_hides_an_outage_and_its_recovery_time
             kept.append(replace(fault, recovery=0))
         else:
             kept.append(fault)
@@ -280,7 +292,10 @@ def can_start_stop_early(play: Play, fault: Fault) -> bool:
     if not crashes or not play.heartbeats or fault.at >= TURN_START:
         return False
     if min(crashes) < TURN_START:  # The ticks detect the crash, and the fault can move them.
+        # test_fast_clock_detects_a_crash_sooner_so_less_of_the_stop_is_in_the_turn
+        # test_moved_ticks_detect_a_crash_before_its_reset_does
         return True
+    # test_lost_heartbeats_use_up_the_stop_that_a_later_crash_would_get
     earliest_expiry = fault.at - PING_INTERVAL + TIMEOUT
     return isinstance(fault, HeartbeatGap) and earliest_expiry < TURN_START
 
@@ -290,7 +305,10 @@ def can_reconnect_gain(policy: Policy, play: Play, faults: Sequence[Fault], norm
     delay = sum(tick_delay(fault) for fault in faults)
     has_own_time = policy.min_seconds_after_return or policy.max_seconds_after_return
     if delay and has_own_time and not normal.by_player:
+        # test_delayed_reconnect_gets_and_pays_for_more_of_the_grace_period
+        # test_delayed_reconnect_gets_a_later_minimum_time_and_pays_for_protection
         return True  # That time counts from when the reconnect is processed.
+    # test_reconnect_that_overtakes_the_decision_earns_protection_and_uses_it
     return any(normal.ended < socket.opened <= normal.ended + delay for socket in play.sockets)
 
 
@@ -348,15 +366,19 @@ def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> Result:
     reference = play
     tolerance = 0
     if faulty.start_error:
+        # test_turn_that_starts_early_also_ends_at_a_different_moment
         reference = with_early_start(play, faulty)
         normal = run(policy, reference)
         if policy.grace_starts_at == "disconnect":
+            # test_fast_clock_starts_a_grace_period_early
             tolerance = min(max(0, faulty.start_error), policy.report_wait // MILLISECOND)
     assert faulty.by_player or faulty.ended >= normal.ended - tolerance
 
     if is_charged_more(policy, faulty, normal, tolerance):
+        # test_wrong_clock_charges_for_the_protection_that_it_grants
         assert faulty.start_error or can_reconnect_gain(policy, play, faults, normal)
-        # An action ends both turns at the same time, and so hides a gain.
+        # An action ends both turns at the same time, and so hides a gain:
+        # test_wrong_clock_charges_for_a_grace_period_that_the_player_does_not_need
         offered = run(policy, replace(play, acts=None), *faults)
         owed = run(policy, replace(reference, acts=None))
         assert has_gained(faulty, normal) or has_gained(offered, owed)
@@ -384,6 +406,7 @@ def check_bound(policy: Policy, play: Play, faults: Sequence[Fault], result: Res
     bound = TURN_TIME + play.bank + (EXTENSION if play.extended else 0) + allowance
     running_time = result.ended - result.start_arrival - longest_stop(play, faults)
     if policy.min_after_reconnect:  # It counts from when the reconnect is processed.
+        # test_reconnect_that_overtakes_the_decision_earns_the_minimum_time
         overloads = [fault for fault in faults if isinstance(fault, Overload)]
         bound += sum(tick_delay(fault) + fault.lag for fault in overloads)
         if any(clock_error(fault) for fault in faults):
