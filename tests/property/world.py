@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from enum import Enum, auto
 from typing import Any, NamedTuple
 
-from hypothesis import note
+from hypothesis import currently_in_test_context, note
 
 from actors.audit.ending import find_ending
 from actors.audit.facts import count_extra_ms
@@ -316,7 +316,7 @@ class _Run:
         self.advance(arrival)
         self._count += 1
         dated = message.sent if message.dated is None else message.dated
-        if message.type != "gateway.heartbeat":
+        if message.type != "gateway.heartbeat" and currently_in_test_context():
             note(f"{arrival}: {message.source} {message.type} dated {dated} {message.data}")
         # Like the clients, give the events of one instant increasing timestamps.
         timestamp = _instant(dated) + self._count
@@ -344,7 +344,8 @@ class _Run:
         action = self.decision.action if self.decision else None
         is_held = self.decision is not None and self.decision.at < _instant(self.decided - 1)
         ending = Ending(self.decided, action, charges, data["facts"]["impairment"], is_held)
-        note(str(ending))
+        if currently_in_test_context():
+            note(str(ending))
         return ending
 
 
