@@ -45,6 +45,7 @@ from tests.property.harness import POLICIES, build_policies
 from tests.property.model import ModelEvent
 from tests.property.strategies import CUSTOM_POLICIES
 
+CONNECTED_AT = 2000
 TURN_START = 10_000
 TURN_TIME = 10_000
 TURN_END = TURN_START + TURN_TIME
@@ -120,7 +121,7 @@ def draw_policy(data: st.DataObject, name: str) -> Policy:
 
 def online(*times: int, cause: str = "closed") -> list[Socket]:
     """Return the sockets of a player who alternately disconnects and reconnects at these times."""
-    changes = [2000, *times, NEVER]
+    changes = [CONNECTED_AT, *times, NEVER]
     return [
         Socket(opened, died, cause, sole=False)
         for opened, died in zip(changes[::2], changes[1::2], strict=False)
@@ -304,7 +305,8 @@ def can_reconnect_gain(policy: Policy, play: Play, faults: Sequence[Fault], norm
     """Return whether a delay can make a reconnect earn more than it would have."""
     delay = sum(tick_delay(fault) for fault in faults)
     has_own_time = policy.min_seconds_after_return or policy.max_seconds_after_return
-    if delay and has_own_time and not normal.by_player:
+    reconnects = any(socket.opened > CONNECTED_AT for socket in play.sockets)
+    if delay and has_own_time and reconnects and not normal.by_player:
         # test_delayed_reconnect_gets_and_pays_for_more_of_the_grace_period
         # test_delayed_reconnect_gets_a_later_minimum_time_and_pays_for_protection
         return True  # That time counts from when the reconnect is processed.
