@@ -107,7 +107,10 @@ class Settings(BaseSettings):
     commit_interval_seconds: float = Field(COMMIT_INTERVAL_SECONDS, ge=0, le=0.5)
     """Time between batches under load. Deadlines do not wait for it."""
     max_clock_lag: float = Field(2.0, ge=0, le=600)
-    """A turn's timer starts at most this many seconds before its `turn.started` arrived."""
+    """A turn's timer starts at most this many seconds before its `turn.started` arrived.
+
+    A pause, resume or extension that arrives later than this can impair the turn.
+    """
     outage_threshold_seconds: float = Field(3.0, ge=0.5, le=60)
     """The gap in processing that counts as an outage, and the recovery time added after one."""
     heartbeat_seconds: int = Field(2, ge=1, le=60)

@@ -11,7 +11,7 @@ from itertools import combinations_with_replacement, pairwise, product
 
 import pytest
 
-from tests.simulation.turn import TURN_SECONDS, Fault, Kind, Played, play, to_seconds
+from tests.simulation.turn import DROPS, TURN_SECONDS, Fault, Kind, Played, Player, play, to_seconds
 from tests.support.profiles import LONG
 
 GRACE, PROTECTION, NEITHER = "adda52", "partypoker-classic", "gridpoker"
@@ -79,7 +79,7 @@ def check_engine_stalls(played: Played) -> None:
 
 
 def check(policy: str, faults: Sequence[Fault], *, drops: bool) -> None:
-    played = play(policy, faults, drops=drops)
+    played = play(policy, faults, DROPS if drops else Player())
     print(f"{policy=} {drops=} {played.faults=} {played.shown=} {played.end=}")  # noqa: T201 - shown on failure
     check_countdowns(played)
     check_engine_stalls(played)
@@ -88,7 +88,7 @@ def check(policy: str, faults: Sequence[Fault], *, drops: bool) -> None:
     if sum(fault.seconds for fault in select(played, *SERVICE_FAILURES)) <= BRIEF_FAILURE_SECONDS:
         assert played.outcome.by == "decision"
         if drops:
-            undisturbed = play_once(policy, (), drops=True)
+            undisturbed = play_once(policy, (), DROPS)
             assert played.outcome.action == undisturbed.outcome.action
             assert played.end >= undisturbed.end - TOLERANCE_SECONDS
 
@@ -104,7 +104,7 @@ def test_pair(pair: tuple[Kind, Kind], variant: int) -> None:
     policy, drops = SEATS[(PAIRS.index(pair) + variant) % len(SEATS)]
     kind, other = rng.sample(pair, 2)
     first = Fault(kind, rng.choice((2.3, 9.3, 15.3, 18.3)), rng.choice(LENGTHS[kind]))
-    end = play_once(policy, (first,), drops=drops).end
+    end = play_once(policy, (first,), DROPS if drops else Player()).end
     starts = first.start + 1.1, first.start + 3.6, first.end + 1.1, end - 4.2, end - 1.2
     second = Fault(other, rng.choice([at for at in starts if at < end]), rng.choice(LENGTHS[other]))
     check(policy, (first, second), drops=drops)
@@ -118,7 +118,7 @@ def test_pause_while_a_cut_off_players_clock_is_stopped(kind: Kind) -> None:
 @pytest.mark.parametrize("kind", GATEWAY_FAILURES)
 def test_slow_worker_at_the_end_of_a_cut_off_players_turn(kind: Kind) -> None:
     cut_off = Fault(kind, 2.3, 12)
-    end = play_once(PROTECTION, (cut_off,), drops=True).end
+    end = play_once(PROTECTION, (cut_off,), DROPS).end
     check(PROTECTION, (cut_off, Fault(Kind.SLOW_WORKER, end - 0.1, 2.7)), drops=True)
 
 

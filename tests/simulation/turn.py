@@ -5,6 +5,7 @@ Times are in seconds from the start of the turn.
 
 import asyncio
 import logging
+import math
 import random
 from collections import Counter
 from collections.abc import Callable, Coroutine, Sequence
@@ -19,7 +20,15 @@ import structlog
 from actors.policy import load_bundled
 from actors.worker.options import Options
 from actors.worker.worker import Worker
-from seatwarden_client import BettingTurn, Engine, Gateway, Outcome, TablePaused, TableResumed, Turn
+from seatwarden_client import (
+    BettingTurn,
+    Engine,
+    Gateway,
+    Outcome,
+    TablePaused,
+    TableResumed,
+    Turn,
+)
 from statecharts.base.time import SECOND
 from tests.simulation.clients import EPOCH, simulated_clients
 from tests.simulation.loop import LoopClock, SimLoop, process_context
@@ -30,8 +39,6 @@ URL, TABLE, ENGINE = "amqp://broker/", "t1", "engine"
 LATENCY_SECONDS = 0.002
 SETUP_SECONDS = 6
 TURN_SECONDS = 20
-DROP_AT = 5
-"""When the network of a player who drops fails, for good."""
 
 _T = TypeVar("_T")
 
@@ -62,6 +69,22 @@ class Fault(NamedTuple):
         return self.start + self.seconds
 
 
+class Player(NamedTuple):
+    """What the player does. By default they stay connected and never act."""
+
+    drops_at: float = math.inf
+    """When their network fails."""
+    returns_at: float = math.inf
+    """When they open a new socket."""
+    calls_at: float = math.inf
+    bank_seconds: float = 0
+    is_closed: bool = False
+    """Whether the gateway sees the first socket close, instead of waiting for a pong."""
+
+
+DROPS = Player(drops_at=5)
+
+
 @dataclass(frozen=True)
 class Played:
     """A turn as its player saw it."""
@@ -72,6 +95,7 @@ class Played:
     """When each countdown appeared, and its deadline."""
     faults: list[Fault]
     """Those that began during the turn, in order. A stalled engine pauses and extends late."""
+    bank_used_ms: int
 
 
 def to_seconds(date: datetime) -> float:
@@ -80,12 +104,12 @@ def to_seconds(date: datetime) -> float:
 
 
 class Site:
-    """A broker, a worker, an engine and a gateway with one player, who never acts."""
+    """A broker, a worker, an engine and a gateway with one player."""
 
-    def __init__(self, loop: SimLoop, *, drops: bool) -> None:
+    def __init__(self, loop: SimLoop, player: Player) -> None:
         self.transports: dict[str, SimTransport] = {}
         self._loop = loop
-        self._drops = drops
+        self._player = player
         self._clock = LoopClock(loop, int(EPOCH.timestamp()) * SECOND)
         self._broker = SimBroker(self._clock, lag=None)
         self._engine = Engine(URL)
@@ -104,6 +128,8 @@ class Site:
         await asyncio.sleep(-self._now())
         async with asyncio.timeout(600), asyncio.TaskGroup() as group:
             tasks = [group.create_task(self._schedule(fault)) for fault in faults]
+            tasks.append(group.create_task(self._return()))
+            tasks.append(group.create_task(self._call()))
             played = await self._run(ENGINE, self._play_turn(policy))
             for task in tasks:
                 task.cancel()
@@ -114,6 +140,7 @@ class Site:
             table_id=TABLE, seat=1, hand_id="h1", turn_id="u1", player_id="p1", policy=policy,
             format=min(POLICIES.by_name[policy].covers_formats), turn_seconds=TURN_SECONDS,
             to_call=100, contributed=50, pots=[450], big_blind=100,
+            time_bank_seconds=self._player.bank_seconds,
         )  # fmt: skip
         shown: list[tuple[float, float | None]] = []
 
@@ -121,7 +148,21 @@ class Site:
             shown.append((self._now(), to_seconds(deadline) if deadline else None))
 
         self._turn = self._engine.start_turn(event, on_deadline=show)
-        return Played(await self._turn, self._now(), shown, [*self._faults])
+        outcome = await self._turn
+        end = self._now()
+        faults = list(self._faults)
+        return Played(outcome, end, list(shown), faults, await self._turn.time_bank_used_ms())
+
+    # -- The player
+
+    async def _return(self) -> None:
+        await asyncio.sleep(self._player.returns_at - self._now())
+        process, gateway = self._gateway
+        self._loop.call_soon(self._watch, gateway, math.inf, context=process_context(process))
+
+    async def _call(self) -> None:
+        await asyncio.sleep(self._player.calls_at - self._now())
+        self._loop.call_soon(self._turn.act, "call", context=process_context(ENGINE))
 
     # -- Faults
 
@@ -198,17 +239,21 @@ class Site:
         self._run(name, self._serve(self._gateway[1]))
 
     async def _serve(self, gateway: Gateway) -> None:
+        await gateway.start()
+        if self._now() < self._player.drops_at:
+            self._watch(gateway, self._player.drops_at)
+        elif self._now() >= self._player.returns_at:
+            self._watch(gateway, math.inf)
+
+    def _watch(self, gateway: Gateway, dies_at: float) -> None:
         def ping() -> None:
-            if self._is_online():
+            if self._now() < dies_at:
                 self._loop.call_later(0.02, session.pong)
 
-        await gateway.start()
-        if self._is_online():
-            session = gateway.watch("p1", ping)
-            session.join(TABLE, 1)
-
-    def _is_online(self) -> bool:
-        return not self._drops or self._now() < DROP_AT
+        session = gateway.watch("p1", ping)
+        session.join(TABLE, 1)
+        if self._player.is_closed and dies_at < math.inf:
+            self._loop.call_later(dies_at - self._now(), session.close)
 
     def _add_process(self, name: str) -> str:
         self.transports[name] = SimTransport(self._broker, lambda: LATENCY_SECONDS, name)
@@ -221,10 +266,10 @@ class Site:
         return self._loop.time() - SETUP_SECONDS
 
 
-def play(policy: str, faults: Sequence[Fault], *, drops: bool) -> Played:
-    """Play a turn that faces a bet, for a player who stays connected unless `drops` is set."""
+def play(policy: str, faults: Sequence[Fault], player: Player) -> Played:
+    """Play a turn that faces a bet."""
     with closing(SimLoop(random.Random(0), fifo=True, max_steps=600_000)) as loop:
-        site = Site(loop, drops=drops)
+        site = Site(loop, player)
         with simulated_clients(loop, site.transports):
             try:
                 played = loop.run_until_complete(site.play(policy, faults))
