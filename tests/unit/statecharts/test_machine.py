@@ -92,7 +92,7 @@ def build_nested(chart: Sequence[Node]) -> HierarchicalMachine:
                 transition.signal.value,
                 NESTED_NAMES[name],
                 NESTED_NAMES[transition.target] if transition.target else None,
-                conditions=[guard.test for guard in transition.guards],
+                conditions=[holds(guard.label) for guard in transition.guards],
                 after=partial(finish, transition),
             )
         for signal in path[-1].ignores:
