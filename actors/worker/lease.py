@@ -40,6 +40,7 @@ from actors.worker.journal.records import policies_in_use
 from actors.worker.lease_watchdog import LeaseWatchdog
 from actors.worker.mailbox import Mailbox
 from actors.worker.outbox import Outbox
+from actors.worker.outbox.routing import is_decision
 from actors.worker.processor import Commit, DeliveryProcessor
 from actors.worker.tasks import unwrap_group
 from actors.worker.ticks import Ticker, is_tick
@@ -60,6 +61,11 @@ threshold, a worker that is only busy would stop every turn's clock and impair t
 """
 MIN_BATCH_EVENTS = 16
 """Fewer events are not worth a commit of their own, however slow the machine."""
+GIVE_WAY_SHARE = 0.1
+"""The share of the rest of the lease for which a batch may wait in a storm.
+
+By default that is up to half a second, so the shard can still answer a client's query in time.
+"""
 POISON_RETRY_SECONDS = 0.25
 """How long after a takeover a suspected poison message is retried. Doubles with each attempt."""
 DRAIN_SECONDS = 2.0
@@ -106,7 +112,7 @@ class Lease:
             slots,
         )
         self._outbox = Outbox(
-            context.connection, context.outputs, context.log, context.metrics, clock
+            context.connection, context.outputs, context.log, context.metrics, clock, context.storm
         )
         self._outbox.restore(restored.outbox, restored.sent_through)
         self._watchdog = LeaseWatchdog(
@@ -200,6 +206,7 @@ class Lease:
             deliveries: What to acknowledge.
         """
         self._reschedule_tick.set()
+        self._report_decisions(messages)
         commit = self._processor.take_commit(self._journal.entries_to_rewrite)
         record = self._complete_record(commit, messages)
 
@@ -215,6 +222,12 @@ class Lease:
         # 3. Acknowledge.
         if deliveries:
             await self._acknowledge(deliveries)
+
+    def _report_decisions(self, messages: list[Message]) -> None:
+        tick = self._processor.last_tick
+        if tick is not None and any(is_decision(message) for message in messages):
+            has_more = self._processor.unfinished_tick is not None
+            self._context.storm.record_decisions(tick, has_more=has_more)
 
     def _complete_record(self, commit: Commit, messages: list[Message]) -> Record:
         """Add the messages and their audit records to the outbox, and return what to journal."""
@@ -282,6 +295,8 @@ class Lease:
 
     async def _process_next_batch(self) -> None:
         await self._outbox.wait_for_capacity()
+        max_wait = from_seconds(self._watchdog.seconds_left * GIVE_WAY_SHARE)
+        await self._context.storm.give_way(self._processor.shard.deadlines, max_wait)
         batch, suspects = self._next_batch()
         if suspects:
             await self._process_suspect_batch(batch, suspects)

@@ -26,6 +26,11 @@ class LeaseWatchdog:
         self._is_waiting = is_waiting
         self.reset()
 
+    @property
+    def seconds_left(self) -> float:
+        """The time in which the shard must commit, not counting waits for the broker."""
+        return self._seconds - self._elapsed()
+
     def reset(self) -> None:
         """Restart the timer."""
         self._last = asyncio.get_running_loop().time()

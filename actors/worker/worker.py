@@ -34,6 +34,7 @@ from actors.worker.options import Options
 from actors.worker.publisher import OutputPublisher
 from actors.worker.replies import ReplyPublisher
 from actors.worker.roster import Roster
+from actors.worker.storm import Storm
 from actors.worker.supervisor import ShardSupervisor, UnreadyShard, live_shards, rebalance
 from actors.worker.tasks import run_unless_stopped, sleep_unless_stopped, unwrap_group
 from actors.worker.telemetry.metrics import Metrics, describe_policies
@@ -224,6 +225,7 @@ class Worker:
             self._outputs,
             self._replies,
             self._heartbeat_stream,
+            Storm(self._clock),
         )
         self.supervisors = [
             ShardSupervisor(

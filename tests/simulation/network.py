@@ -71,6 +71,7 @@ class SimBroker(FaultyBroker):
         self._lag = lag
         self.readers: dict[MemoryConnection, list[SimPipe]] = defaultdict(list)
         """The pipes of each connection's stream consumers."""
+        self.readers_by_stream: dict[str, list[SimPipe]] = defaultdict(list)
         self.history: dict[str, list[Enqueued]] = defaultdict(list)
         self.acknowledged: dict[str, list[Message]] = defaultdict(list)
 
@@ -103,6 +104,7 @@ class SimBroker(FaultyBroker):
         channel = SimPipe(self._lag, process_context(""))
         if since is not None:
             self.readers[connection].append(channel)
+            self.readers_by_stream[name].append(channel)
         return super().subscribe(connection, name, prefetch, partial(channel.put, deliver), since)
 
     def acknowledge(

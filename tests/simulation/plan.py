@@ -43,6 +43,7 @@ FAULT_KINDS = (
     "clock-step",
 )
 PREFETCH = "actors.worker.options.Options.prefetch"
+MAX_DEADLINES = "actors.worker.processor.MAX_DEADLINES"
 SIZES = {
     "actors.worker.journal.records.MAX_PART_BYTES": 500,
     "actors.worker.journal.reader.FIRST_WINDOW": 3,
@@ -126,12 +127,14 @@ def generate(seed: int, kinds: tuple[str, ...] = FAULT_KINDS) -> Plan:
     is_small = rng.random() < 0.5
     fifo = rng.random() < 0.4
     skew = rng.choice((0, 0, 0, 20 * MILLISECOND, 10 * SECOND))
+    policies = _policies(rng)
+    messages = _messages(rng) + _heartbeats(seed) + _storm(seed)
     return Plan(
         seed,
         options,
         workers,
-        _policies(rng),
-        _batched(sorted(_messages(rng) + _heartbeats(seed), key=lambda message: message.at), seed),
+        policies,
+        _batched(sorted(messages, key=lambda message: message.at), seed),
         tuple(_faults(rng, workers, shards, kinds)),
         latency,
         rng.choice(((0.0, 0.0), (0.0, 0.005), (0.0, 0.1))),
@@ -139,6 +142,7 @@ def generate(seed: int, kinds: tuple[str, ...] = FAULT_KINDS) -> Plan:
         tuple(rng.randint(-skew, skew) for _ in range(workers)),
         rng.random() < 0.3,
         {PREFETCH: prefetch}
+        | ({MAX_DEADLINES: 2} if has_storm(seed) else {})
         | {
             name: size
             for name, size in SIZES.items()
@@ -221,6 +225,16 @@ class _TableGenerator:
         while at < dies_at:
             self._emit(at, "gateway.heartbeat", "-", data, source=gateway, key=BROADCAST_KEY)
             at = _round(at + rng.choice((1, 1, 1, 1, 2.5, 5)))
+
+    def generate_expiry(self, ends_at: float) -> None:
+        """Start a disconnected player's turn that ends at a given time."""
+        data = {
+            "hand_id": "h1", "turn_id": f"{self._table}-u1", "player_id": f"{self._table}-p1",
+            "turn_seconds": 2, "format": "cash", "connected": False, "batch_decision": True,
+            "to_call": self._rng.choice((0, 0, 100)), "contributed": 50, "pots": [150],
+            "big_blind": 100,
+        }  # fmt: skip
+        self._emit(_round(ends_at - 2), "turn.started", f"{self._table}/1", data)
 
     def _generate_seat(self, seat: int) -> None:
         rng, player = self._rng, f"{self._table}-p{seat}"
@@ -368,6 +382,25 @@ def _heartbeats(seed: int) -> list[ScheduledMessage]:
     for gateway in rng.choice(((), (), ("/g1",), ("/g1", "/g2"))):
         generator.generate_heartbeats(gateway)
     return generator.messages
+
+
+def has_storm(seed: int) -> bool:
+    """Return whether a seed's plan has more turns that end together than fit into a commit."""
+    return seed % 3 == 2
+
+
+def _storm(seed: int) -> list[ScheduledMessage]:
+    if not has_storm(seed):
+        return []
+    rng = random.Random(f"storm {seed}")
+    ends_at = rng.uniform(3, HORIZON)
+    spread = rng.choice((0, 0.01, 0.3))
+    messages: list[ScheduledMessage] = []
+    for table in range(rng.choice((8, 20))):
+        generator = _TableGenerator(rng, f"s{table}")
+        generator.generate_expiry(ends_at + rng.uniform(0, spread))
+        messages += generator.messages
+    return messages
 
 
 def _batched(messages: list[ScheduledMessage], seed: int) -> tuple[ScheduledMessage, ...]:

@@ -112,12 +112,14 @@ class Lane:
             self._others.waiting.append(copy)
 
     def take(self, *, only_urgent: bool) -> list[Copy]:
-        """Return the messages to publish next, in order, and count them as in flight."""
+        """Return the messages to publish next, in order, and count them as in flight.
+
+        Retries are never held back. They may be decisions, and their wait would look like a stall.
+        """
         copies = self._urgent.take()
-        if only_urgent:
-            return copies
-        next_urgent = self._urgent.waiting[0].number if self._urgent.waiting else math.inf
-        copies += self._others.take(before=next_urgent)
+        if not only_urgent:
+            next_urgent = self._urgent.waiting[0].number if self._urgent.waiting else math.inf
+            copies += self._others.take(before=next_urgent)
         copies += self._retries.take()
         return sorted(copies, key=attrgetter("number"))
 

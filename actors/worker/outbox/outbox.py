@@ -36,6 +36,7 @@ from actors.worker.outbox.routing import (
 )
 from actors.worker.outbox.stalls import StallDetector
 from actors.worker.publisher import OutputPublisher
+from actors.worker.storm import Storm
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.messages.batches import load_all
@@ -57,6 +58,7 @@ class Outbox:
         log: The logger.
         metrics: The worker's metrics.
         clock: The worker's clock.
+        storm: The worker's storm, during which only urgent messages are sent.
     """
 
     def __init__(
@@ -66,12 +68,16 @@ class Outbox:
         log: FilteringBoundLogger,
         metrics: Metrics,
         clock: Clock,
+        storm: Storm,
     ) -> None:
         self._connection = connection
         self._publisher = publisher
         self._log = log
         self._metrics = metrics
         self._clock = clock
+        self._storm = storm
+        self._is_awaited = False
+        """Whether the lease is waiting for confirms."""
         self._last = 0
         """The number of the latest message."""
         self._uncommitted: list[OutboxEntry] = []
@@ -169,7 +175,12 @@ class Outbox:
 
     async def _wait_for_progress(self) -> None:
         self._progress.clear()
-        await self._progress.wait()
+        self._is_awaited = True
+        self._to_send.set()
+        try:
+            await self._progress.wait()
+        finally:
+            self._is_awaited = False
 
     # -- Publishing
 
@@ -185,15 +196,19 @@ class Outbox:
         self._publisher.connect()
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._retry())
+            held_until = None
             while True:
-                await self._to_send.wait()
+                await self._clock.wait(self._to_send, held_until)
                 self._to_send.clear()
+                # A lease that waits for confirms would expire, or delay its handover, in a storm.
+                held_until = None if self._is_awaited else self._storm.until
                 # A channel sends one message per pass of the event loop, and a pass is long while
                 # shards fire deadlines. Behind their own countdowns, a storm's decisions would wait
                 # for its end.
                 decisions_follow = any(is_decision(entry.message) for entry in self._uncommitted)
+                only_urgent = decisions_follow or held_until is not None
                 for lane in self._lanes.values():
-                    if copies := lane.take(only_urgent=decisions_follow):
+                    if copies := lane.take(only_urgent=only_urgent):
                         task = tasks.create_task(self._send(lane, copies, check_lease))
                         lane.tasks.add(task)
                         task.add_done_callback(lane.tasks.discard)

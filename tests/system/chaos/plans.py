@@ -57,6 +57,18 @@ def mixed_turns(
     ]
 
 
+def storm_turns(turns: int, ends_at: float) -> list[Plan]:
+    """Return disconnected players' turns that all end together. A third get a grace period."""
+    rng = Random(1)
+    kinds = ("check is free", "nothing in pot", "disconnects at the start")
+    plans = []
+    for number in range(turns):
+        start_time = round(rng.uniform(0, ends_at / 2), 3)
+        seconds = round(ends_at - start_time, 3)
+        plans.append(single_turn(f"s{number}", kinds[number % 3], start_time, rng, seconds))
+    return plans
+
+
 def grace_period_turns(
     turns: int, reconnect_window: tuple[float, float], seed: int = 1
 ) -> list[Plan]:

@@ -11,7 +11,7 @@ from tests.support.service import Service
 from tests.system.chaos import crash_points
 from tests.system.chaos.crash_points import KINDS, CrashPoint
 from tests.system.chaos.harness import Harness
-from tests.system.chaos.plans import mixed_turns, single_turn
+from tests.system.chaos.plans import mixed_turns, single_turn, storm_turns
 
 
 async def run_until_crash(worker: Service, point: CrashPoint) -> None:
@@ -44,6 +44,22 @@ async def test_one_of_two_workers_killed(harness: Harness, turns: int, seconds: 
     victim.kill()
     await harness.verify()
     await harness.wait_for_owners()
+
+
+@pytest.mark.parametrize("is_graceful", [False, True], ids=["killed", "stopped"])
+async def test_worker_leaves_in_a_storm(harness: Harness, *, is_graceful: bool) -> None:
+    leaving = await harness.start_worker()
+    staying = await harness.start_worker()
+    await harness.wait_for_owners(balanced=True)
+    harness.backend.play(storm_turns(1200, ends_at=12))
+    await leaving.wait_for("decision")
+    if is_graceful:
+        assert await leaving.stop() == 0
+    else:
+        leaving.kill()
+    await harness.verify()
+    await harness.wait_for_owners()
+    assert not staying.logged("lease_lost")
 
 
 async def test_only_worker_killed_and_restarted(harness: Harness) -> None:

@@ -13,8 +13,11 @@ from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DECISIONS, ENGIN
 from actors.broker.transport import Message, PublishResult
 from actors.worker.outbox.lanes import MAX_WINDOW, URGENT_WINDOW
 from actors.worker.outbox.outbox import MAX_REFUSALS, Outbox
+from actors.worker.storm import LULL, Storm
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.time import to_rfc3339
+from tests.support.clock import VirtualClock
+from tests.support.workers import START
 
 DECISION = Message(DECISIONS, "decision.made.t1", json.dumps({"time": to_rfc3339(0)}).encode())
 REROUTED = Message(ENGINE_EVENTS, "55", b"{}")
@@ -28,7 +31,9 @@ class SlowBroker:
 
     def __init__(self) -> None:
         broker = Mock(publish=self.publish, positions=count(1), answered=Counter())
-        self.outbox = Outbox(broker, broker, Mock(), Metrics(), Mock(now=lambda: 0))
+        self.clock = VirtualClock(START)
+        self.storm = Storm(self.clock)
+        self.outbox = Outbox(broker, broker, Mock(), Metrics(), self.clock, self.storm)
         self.confirming = asyncio.Event()
         self._published: list[Message] = []
 
@@ -72,6 +77,21 @@ async def test_decisions_in_flight_do_not_starve_other_messages(slow: SlowBroker
 async def test_other_messages_wait_while_further_decisions_are_committed(slow: SlowBroker) -> None:
     assert await slow.commit([COUNTDOWN, DECISION], uncommitted=[DECISION]) == [DECISION]
     assert await slow.commit([]) == [COUNTDOWN, DECISION]
+
+
+async def test_other_messages_wait_for_another_shards_storm(slow: SlowBroker) -> None:
+    slow.storm.record_decisions(START, has_more=True)
+    assert await slow.commit([COUNTDOWN, RECORD, DECISION]) == [DECISION]
+    slow.clock.advance(LULL)
+    assert await slow.commit([]) == [COUNTDOWN, RECORD]
+
+
+async def test_storm_holds_nothing_back_from_a_lease_that_waits(slow: SlowBroker) -> None:
+    slow.storm.record_decisions(START, has_more=True)
+    slow.confirming.set()
+    assert await slow.commit(3 * MAX_WINDOW * [COUNTDOWN]) == []
+    await asyncio.wait_for(slow.outbox.flush(), 30)
+    assert len(slow.outbox) == 0
 
 
 async def test_refusals_hold_up_nothing_and_are_bounded(slow: SlowBroker) -> None:

@@ -1,0 +1,72 @@
+"""Letting decisions go first while more deadlines are due than a worker can decide at once.
+
+All of a worker's shards share one event loop and one channel for outputs. A shard that has decided
+its own turns would fill both with its countdowns and the engine's replies, and the other shards'
+last decisions would wait behind those. So during a *storm*, the outboxes send only urgent messages,
+and a shard without an overdue deadline *gives way*. The order within a shard does not change.
+
+Every wait has a limit, so that nothing starves:
+
+- A storm ends `LULL` after its last decision, so a shard that cannot commit holds up no other.
+- It lasts at most `MAX_DURATION`, and the next one needs a `CALM` first. Under a sustained
+  overload, the shards therefore share the worker equally again.
+- A shard gives way only for a small part of its lease before each batch.
+
+Times are in microseconds since the epoch.
+"""
+
+import asyncio
+
+from actors.broker.clock import Clock
+from actors.shard.store import DeadlineQueue
+from statecharts.base.time import MILLISECOND, SECOND
+
+LULL = 200 * MILLISECOND
+MAX_DURATION = 5 * SECOND
+"""Well below the 15 s by which a client's fallback follows the last deadline that it was sent."""
+CALM = MAX_DURATION
+"""The time without an overflow that separates two storms."""
+
+
+class Storm:
+    """Whether a worker's shards are still deciding turns that *overflowed* a commit."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._started_at = 0
+        self._overflowed_at = 0
+        self._decided_at = 0
+
+    @property
+    def until(self) -> int | None:
+        """When the storm ends unless more of its turns are decided, or None if there is none."""
+        end = min(self._decided_at + LULL, self._started_at + MAX_DURATION)
+        # Without the lower bound, a clock that is set back would prolong the storm by as much.
+        if self._decided_at <= self._clock.now() < end:
+            return end
+        return None
+
+    def record_decisions(self, tick: int, *, has_more: bool) -> None:
+        """Record that the tick sent at `tick` has decided turns, and whether more are due."""
+        now = self._clock.now()
+        if has_more:
+            if not self._started_at <= now < self._overflowed_at + CALM:
+                self._started_at = now
+            self._overflowed_at = now
+        # If later ticks counted too, the decisions of ordinary play would keep a storm going.
+        if has_more or tick <= self._overflowed_at <= now:
+            self._decided_at = now
+
+    async def give_way(self, deadlines: DeadlineQueue, max_wait: int) -> None:
+        """Wait until the storm ends or a shard's deadline is due, for at most `max_wait`."""
+        started = self._clock.now()
+        limit = started + max_wait
+        # Gateways' expiries do not count. Behind a backlog they only seem to be due.
+        if earliest := deadlines.next():
+            due, _ = earliest
+            limit = min(limit, due)
+
+        while until := self.until:
+            if not started <= self._clock.now() < limit:  # The clock may have been set back.
+                return
+            await self._clock.wait(asyncio.Event(), min(until, limit))
