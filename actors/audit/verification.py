@@ -54,7 +54,7 @@ def verify(
         db: A transaction from `Archive.read`.
         saved: The result of an earlier check. The chain must still contain it, and only the
             records after it are read.
-        full: Whether to read the records before `saved` too.
+        full: Whether to check the hashes and player references of the records up to `saved` too.
         progress: Called after each batch of records.
 
     Raises:
@@ -65,12 +65,14 @@ def verify(
     last = db.scalar(sa.select(sa.func.max(records.c.seq))) or 0
     if first is not None:
         _follow(start, _read(db, first))
+    checked = 0
     if saved:
         _check_saved(db, saved, start, last)
+        checked = saved.seq
         if not full:
             start = saved
 
-    head = check_records(db, start, last, progress)
+    head = check_records(db, start, last, progress, checked=checked)
     _check_players(db)
     _check_contents(db)
     _check_state(db, head)
@@ -92,9 +94,18 @@ def _check_state(db: sa.Connection, head: Head) -> None:
 
 
 def check_records(
-    db: sa.Connection, start: Head, last: int, progress: Progress | None = None
+    db: sa.Connection, start: Head, last: int, progress: Progress | None = None, *, checked: int = 0
 ) -> Head:
     """Check the records after `start` up to the number `last`, and return the last one's head.
+
+    Args:
+        db: A transaction from `Archive.read`.
+        start: The head before the first record.
+        last: The number of the last record.
+        progress: Called after each batch of records.
+        checked: The number of a head that an earlier check returned, and that still has its hash.
+            That hash covers every column and body up to it, so while the chain holds, they are
+            still valid. Player ids are outside the chain, and are always checked.
 
     Raises:
         VerificationError: For the first record that is altered, invalid or missing.
@@ -105,10 +116,8 @@ def check_records(
         for batch in rows.partitions():
             for row in batch:
                 head = _follow(head, row)
-                try:
-                    check_explainable(row["kind"], check_record(row))
-                except MALFORMED as error:
-                    raise invalid_record(row, error) from error
+                if head.seq > checked:
+                    _check_body(row)
                 if any(head.seq > find_limit(ref) for ref in chain.referenced_players(row)):
                     raise VerificationError(
                         "player_altered", head.seq, "has a player id that was changed or deleted"
@@ -116,6 +125,14 @@ def check_records(
             if progress:
                 progress(head.seq - start.seq, last - start.seq)
     return head
+
+
+def _check_body(row: sa.RowMapping) -> None:
+    """Check that a record's body can be shown, and that its columns follow from it."""
+    try:
+        check_explainable(row["kind"], check_record(row))
+    except MALFORMED as error:
+        raise invalid_record(row, error) from error
 
 
 def summarize(db: sa.Connection) -> str:

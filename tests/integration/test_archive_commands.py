@@ -15,9 +15,9 @@ import pytest
 import sqlalchemy as sa
 import zstandard
 
-from actors.audit import chain, database, retention
+from actors.audit import chain, database, retention, verification
 from actors.audit.database import Archive, ArchiveError
-from actors.audit.records import VerificationError, notice_id, to_record
+from actors.audit.records import VerificationError, check_record, notice_id, to_record
 from actors.audit.schema import Kind, players, records, state, unreadable
 from actors.audit.verification import Head, verify
 from actors.timeline import audit_messages
@@ -78,14 +78,14 @@ def prune(archive: Archive, before: int, now: int = NOW) -> None:
 
 
 def failure(
-    archive: Archive, *edits: sa.Executable, saved: Head | None = None
+    archive: Archive, *edits: sa.Executable, saved: Head | None = None, full: bool = False
 ) -> tuple[str, int | None]:
     """Return how verification fails after edits, which are then rolled back."""
     with archive.write() as db:
         for statement in edits:
             db.execute(statement)
         with pytest.raises(VerificationError) as raised:
-            verify(db, saved)
+            verify(db, saved, full=full)
         db.rollback()
     return raised.value.code, raised.value.seq
 
@@ -191,6 +191,94 @@ def test_a_saved_head_is_checked_onward_with_progress(archive: Archive) -> None:
     assert (result.exit_code, f"{total} of {total}" in result.stderr) == (0, True)
     result = invoke("archive", "verify", "--head", str(saved), "--full")
     assert (result.exit_code, "record_altered" in result.stderr) == (1, True)
+
+
+def rechain(stored: dict[int, dict[str, Any]], seq: int, **values: object) -> list[sa.Executable]:
+    """Return the edits that change a record and recompute the chain from it to the head."""
+    previous = stored[seq]["prev_hash"]
+    edits = []
+    for number in range(seq, max(stored) + 1):
+        row = stored[number] | {"prev_hash": previous}
+        if number == seq:
+            row |= values
+        previous = chain.record_hash(row)
+        edits.append(edit(number, **row | {"hash": previous}))
+    return [*edits, state.update().values(head_hash=previous)]
+
+
+@pytest.mark.parametrize("is_pruned", [False, True])
+@pytest.mark.parametrize("is_before_head", [False, True])
+def test_a_full_check_detects_tampering_on_either_side_of_the_head(
+    archive: Archive, *, is_before_head: bool, is_pruned: bool
+) -> None:
+    saved = head_of(archive)
+    append(archive, turn(70, "dan", other={"player_id": "second"}), turn(71, "gone"))
+    content = unreadable.c.id == set_aside(archive, b"text", 72)
+    retention.erase(archive, "gone", NOW, BY)
+    if is_pruned:
+        prune(archive, 40)
+    if is_before_head:
+        saved = head_of(archive, saved)
+    append(archive, turn(80))
+    with archive.read() as db:
+        assert verify(db, saved, full=True) == verify(db)
+
+    def check(*edits: sa.Executable) -> tuple[str, int | None]:
+        return failure(archive, *edits, saved=saved, full=True)
+
+    for column in set(records.c) - {records.c.seq}:
+        value: object = 7 if isinstance(column.type, sa.Integer) else "x"
+        value = b"x" if isinstance(column.type, sa.LargeBinary) else value
+        assert check(edit(7, **{column.name: value})) == ("record_altered", 7), column
+    stored = rows(archive)
+    last = max(stored)
+    assert check(edit(7, seq=0)) == ("record_altered", 0)
+    assert check(delete(7)) == ("record_missing", 7)
+    assert check(delete(min(stored))) == ("record_missing", min(stored))
+    assert check(delete(last)) == ("tail_truncated", last)
+
+    for forgery in ({"rule": "x"}, {"body": b"x"}, {"body": zlib.compress(b"{}")}):
+        edits = rechain(stored, 7, **forgery)
+        if is_before_head:
+            assert check(edits[0]) == ("record_altered", 7)
+            assert check(*edits) == ("head_mismatch", saved.seq)
+        else:
+            assert check(edits[0]) == check(*edits) == ("record_invalid", 7)
+
+    for player in ("dan", "second"):
+        for change in (
+            players.delete(),
+            players.update().values(player_id="eve"),
+            players.update().values(salt=b"x"),
+        ):
+            assert check(change.where(players.c.player_id == player)) == ("player_altered", 7)
+    planted = players.insert().values(player_id="eve", salt=b"")
+    assert check(planted.values(ref=stored[8]["player_ref"])) == ("player_altered", 8)
+    assert check(planted.values(ref="x")) == ("player_altered", None)
+
+    assert check(unreadable.update().where(content).values(content=b"x")) == ("content_altered", 9)
+    assert check(unreadable.delete().where(content)) == ("content_altered", 9)
+    assert check(unreadable.insert().values(id="x", content=b"")) == ("content_altered", None)
+    assert check(state.update().values(head_hash=b"x")) == ("record_altered", last)
+    assert check(state.update().values(covered_until=2**57)) == ("coverage_altered", None)
+
+
+def test_each_body_is_checked_once_and_no_head_passes_an_invalid_one(
+    archive: Archive, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    saved = head_of(archive)
+    append(archive, turn(70), turn(71))
+    spy = Mock(wraps=check_record)
+    monkeypatch.setattr(verification, "check_record", spy)
+    with archive.read() as db:
+        saved = verify(db, saved, full=True)
+    assert [row["seq"] for (row,), _ in spy.call_args_list] == [7, 8]
+
+    append(archive, turn(72, sessions=[1]))  # Its columns are right, but it cannot be shown.
+    for options in ((), ("--full",)):
+        result = invoke("archive", "verify", "--head", str(saved), *options)
+        assert (result.exit_code, result.stdout) == (1, "")
+        assert "record_invalid" in result.stderr
 
 
 def test_a_saved_head_is_valid_until_pruned(
