@@ -35,7 +35,7 @@ RUN apt-get update \
 RUN groupadd --gid 10001 seatwarden \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin seatwarden
 COPY --from=installed /opt/seatwarden /opt/seatwarden
-# With the archive in PostgreSQL no files are written, so the root filesystem can be read-only.
+# With the archive in PostgreSQL the root filesystem can be read-only. Only a large export needs /tmp.
 ENV PATH=/opt/seatwarden/bin:$PATH \
     PYTHONDONTWRITEBYTECODE=1 \
     PYTHONUNBUFFERED=1 \

@@ -166,6 +166,11 @@ services:
       <<: *settings
       SEATWARDEN_ARCHIVE_URL_FILE: /run/secrets/archive_reader
     secrets: [seatwarden, archive_reader]
+    volumes:
+      - ./policies:/etc/seatwarden/policies:ro
+      - ./secrets/tls:/etc/seatwarden/tls:ro
+      # For an export's waiting output, which in a tmpfs would count against the memory limit.
+      - operator:/tmp
     # Commands are needed most when the broker is unhealthy, and must not start a stopped one.
     depends_on: []
 
@@ -232,6 +237,7 @@ networks:
 volumes:
   broker: {}
   database: {}
+  operator: {}
   prometheus: {}
   grafana: {}
 

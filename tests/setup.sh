@@ -13,7 +13,7 @@
 #   go              Go and Go's AMQP library
 #   namespaces      iproute2 and nftables, for the tests that root can run in network namespaces
 #   promtool        Prometheus's checker, for the alert rules
-#   tools           Graphviz, Node.js, promtool and systemd-analyze
+#   tools           Graphviz, Node.js, promtool, sqlite3 and systemd-analyze
 #
 # Debian packages are installed only for root. A component that cannot be installed is reported and
 # its tests are skipped; with CI=true it is an error.
@@ -178,6 +178,7 @@ for component; do
     tools)
         require dot graphviz
         require npm npm
+        require sqlite3 sqlite3
         [ "$(uname)" != Linux ] || require systemd-analyze systemd
         require_promtool
         ;;

@@ -26,6 +26,7 @@ WRITER_ROLE = "archive_writer"
 _WRITER_RIGHTS = ("INSERT ON records, players, unreadable", "UPDATE ON state")
 _ADVISORY_LOCK = int.from_bytes(b"seatward")
 _INSUFFICIENT_PRIVILEGE = "42501"
+_LOG_BYTES = 8_000_000  # twice the size at which SQLite starts a checkpoint
 _MIGRATION_LOCK = threading.Lock()  # Alembic keeps its context in global variables.
 _ROLES = (
     f"the archiver needs the role {WRITER_ROLE}, and the tables that `seatwarden archive migrate`"
@@ -223,6 +224,8 @@ def _sqlite_engine(path: Path, *, writable: bool) -> sa.Engine:
             if writable:
                 _enable_wal(connection)
                 connection.executescript("PRAGMA synchronous = FULL; PRAGMA secure_delete = ON")
+                # The log grows during a long check or backup, and would otherwise keep that size.
+                connection.execute(f"PRAGMA journal_size_limit = {_LOG_BYTES}").close()
         except sqlite3.Error:
             connection.close()
             raise

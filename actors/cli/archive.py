@@ -52,6 +52,7 @@ from actors.cli.common import (
 from actors.cli.connection import AmqpOption, JsonOption, create_transport
 from actors.cli.run import ReadyFile, require_service_settings
 from actors.cli.settings import Settings, load_settings
+from actors.cli.spool import spool_output
 from actors.cli.watchdog import feed_watchdog
 from actors.worker.tasks import run_unless_stopped
 from actors.worker.telemetry.endpoint import listen, parse_address
@@ -112,6 +113,17 @@ def require_archive(url: str | None, *, writable: bool = False) -> Iterator[Arch
 
 
 @contextmanager
+def _read_snapshot(archive: Archive) -> Iterator[sa.Connection]:
+    """Provide a read-only transaction that ends without waiting for the command's output.
+
+    A pager can hold up output for days. An open snapshot would meanwhile make SQLite's log grow
+    and `erase` fail, and keep PostgreSQL from vacuuming.
+    """
+    with spool_output(), archive.read() as db:
+        yield db
+
+
+@contextmanager
 def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connection]:
     """Provide a read-only transaction on the archive or, without one, on an updated local one."""
     settings = load_settings(amqp_url, archive_url=url)
@@ -122,7 +134,7 @@ def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connectio
             typer.echo(f"Reading {url} in the current directory.", err=True)
     if not url:
         url = _update_local_archive(settings)
-    with require_archive(url) as archive, archive.read() as db:
+    with require_archive(url) as archive, _read_snapshot(archive) as db:
         try:
             yield db
         finally:
@@ -383,9 +395,11 @@ def verify(
     url: ArchiveOption = None,
     head: Annotated[
         str | None,
-        typer.Option(metavar="HASH", help="An earlier head hash, from which to check onward."),
+        typer.Option(metavar="HASH", help="A head hash from an earlier run, to check onward from."),
     ] = None,
-    full: Annotated[bool, flag("--full", help="Also check the records before --head.")] = False,
+    full: Annotated[
+        bool, flag("--full", help="Also check that the records before --head are unchanged.")
+    ] = False,
 ) -> None:
     """Check the records and their hash chain, and print a head hash to keep elsewhere.
 
@@ -397,7 +411,7 @@ def verify(
         if match is None:
             exit_with_error("--head: must be NUMBER:HASH, exactly as this command printed it")
         saved = verification.Head(int(match[1]), bytes.fromhex(match[2]))
-    with require_archive(url) as archive, archive.read() as db:
+    with require_archive(url) as archive, _read_snapshot(archive) as db:
         try:
             current = verification.verify(db, saved, full=full, progress=_show_progress())
         except VerificationError as error:
@@ -437,7 +451,7 @@ def export_records(
     conditions = turns.conditions()
     if kind:
         conditions.append(records.c.kind.in_(kind))
-    with require_archive(url) as archive, archive.read() as db:
+    with require_archive(url) as archive, _read_snapshot(archive) as db:
         count = export(db, sys.stdout.buffer, format_, *conditions)
         typer.echo(f"Records exported: {count}. {coverage(db).describe()}", err=True)
         if _warn_of_skipped(db):
@@ -466,7 +480,7 @@ def prune(
     by = _require_attribution(user, reason)
     with require_archive(url, writable=True) as archive:
         try:
-            with archive.read() as db:
+            with _read_snapshot(archive) as db:
                 plan = retention.plan_prune(db, cutoff, now)
                 if check:
                     start = verification.find_pruned(db)

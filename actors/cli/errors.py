@@ -8,11 +8,12 @@ from actors.admin.dead_letters import QueueUnavailableError
 from actors.audit.database import ArchiveError
 from actors.broker.node import NodeError
 from actors.cli.settings import SettingsError
+from actors.cli.spool import SpoolError
 from actors.policy import PolicyError
 from actors.policy.diagrams import GraphvizError
 from actors.worker.telemetry.endpoint import ListenError
 
-INVALID_INPUT = (ArchiveError, PolicyError, SettingsError)
+INVALID_INPUT = (ArchiveError, PolicyError, SettingsError, SpoolError)
 FAILURES = (
     *BROKER_ERRORS,
     GraphvizError,

@@ -49,6 +49,7 @@ spec:
             - {name: secrets, mountPath: /etc/seatwarden/secrets, readOnly: true}
             - {name: policies, mountPath: /etc/seatwarden/policies, readOnly: true}
             - {name: tls, mountPath: /etc/seatwarden/tls, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
       volumes:
         - name: secrets
           secret:
@@ -61,3 +62,6 @@ spec:
           configMap: {name: seatwarden-policies}
         - name: tls
           secret: {secretName: seatwarden-tls, defaultMode: 0440, optional: true}
+        # For an export's waiting output.
+        - name: tmp
+          emptyDir: {}

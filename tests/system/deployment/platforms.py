@@ -234,6 +234,8 @@ def _pod(site: Site, spec: Document, objects: Mapping[str, Mapping[str, Path]]) 
     )
     volumes = {volume["name"]: volume for volume in spec["volumes"]}
     for mount in container["volumeMounts"]:
+        if "emptyDir" in volumes[mount["name"]]:
+            continue
         volume = volumes[mount["name"]].get("secret") or volumes[mount["name"]]["configMap"]
         files = objects[volume.get("secretName") or volume["name"]]
         for item in volume.get("items") or [{"key": key, "path": key} for key in files]:

@@ -65,7 +65,7 @@ def test_backups_are_hidden_from_other_users_and_from_git() -> None:
     """They hold every password, and are written into the checkout."""
     section = GUIDE.partition("## Back up")[2].partition("## Restore")[0]
     (folder,) = re.findall(r"^install -d -m 700 (\S+)$", section, re.MULTILINE)
-    files = re.findall(r"(?:>|-czP?f|\.backup) (\S+)", section)
+    files = re.findall(r"(?:>|-czP?f|VACUUM INTO) '?([^\s']+)", section)
     assert {Path(file).parent.name for file in files} == {folder}
     assert f"/{folder}/" in (DEPLOY.parent / ".gitignore").read_text().splitlines()
 

@@ -1,0 +1,143 @@
+"""Output that never makes a command wait for a pager, a slow pipe or a paused terminal."""
+
+import io
+import sys
+import threading
+from collections import deque
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout, suppress
+from tempfile import SpooledTemporaryFile
+from typing import Any, NamedTuple, Self, TextIO
+
+MEMORY_BYTES = 8 << 20
+"""More waiting output than this goes to a temporary file."""
+_CHUNK_BYTES = 256 << 10
+
+
+class SpoolError(Exception):
+    """Waiting output cannot be stored."""
+
+
+class _Segment(NamedTuple):
+    """Consecutive output for one stream."""
+
+    stream: TextIO
+    content: SpooledTemporaryFile[bytes]
+
+    def discard(self) -> None:
+        with suppress(OSError):  # Closing repeats a write that a full disk has already failed.
+            self.content.close()
+
+
+class _Spool:
+    """A queue of output, which a thread writes to its streams in the original order."""
+
+    def __init__(self) -> None:
+        self._segments = deque[_Segment]()
+        self._changed = threading.Condition()
+        self._is_closed = False
+        self._is_cancelled = False
+        self._error: Exception | None = None
+        self._thread = threading.Thread(target=self._deliver)
+        self._thread.start()
+
+    def add(self, stream: TextIO, data: bytes) -> None:
+        """Queue output. Raise the error of a failed stream, so that `| head` ends an export."""
+        with self._changed:
+            if self._error:
+                raise self._error
+            if not self._segments or self._segments[-1].stream is not stream:
+                content = SpooledTemporaryFile(MEMORY_BYTES)  # noqa: SIM115 - closed on delivery
+                self._segments.append(_Segment(stream, content))
+            try:
+                self._segments[-1].content.write(data)
+                self._segments[-1].content.flush()
+            except OSError as error:
+                self._segments.pop().discard()
+                self._error = SpoolError(
+                    f"cannot keep waiting output in a temporary file: {error.strerror}; set TMPDIR"
+                    " to a directory with enough space"
+                )
+                raise self._error from error
+            self._changed.notify()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
+        """Wait until all output is written, and raise the error if any was lost.
+
+        Ctrl-C, before or during the wait, drops the rest. It could scroll past for hours.
+        """
+        with self._changed:
+            self._is_cancelled = isinstance(error, KeyboardInterrupt)
+            self._is_closed = True
+            self._changed.notify()
+        try:
+            self._thread.join()
+        finally:
+            self._is_cancelled = True
+        for segment in self._segments:
+            segment.discard()
+        if self._error:
+            raise self._error
+
+    def _deliver(self) -> None:
+        try:
+            while segment := self._take():
+                with segment.content as content:
+                    content.seek(0)
+                    while chunk := content.read(_CHUNK_BYTES):
+                        if self._is_cancelled:
+                            return
+                        segment.stream.buffer.write(chunk)
+                segment.stream.flush()
+        except Exception as error:  # noqa: BLE001 - the command's thread raises it
+            with self._changed:
+                self._error = error
+
+    def _take(self) -> _Segment | None:
+        with self._changed:
+            self._changed.wait_for(lambda: self._segments or self._is_closed)
+            return self._segments.popleft() if self._segments else None
+
+
+class _SpooledStream(io.RawIOBase):
+    """Stands in for a stream, and is a terminal if that is one."""
+
+    def __init__(self, spool: _Spool, stream: TextIO) -> None:
+        self._spool = spool
+        self._stream = stream
+        self.name = "<spool>"
+
+    def writable(self) -> bool:
+        return True
+
+    def isatty(self) -> bool:
+        return self._stream.isatty()
+
+    def fileno(self) -> int:
+        return self._stream.fileno()
+
+    def write(self, data: Any) -> int:  # noqa: ANN401 - any buffer
+        self._spool.add(self._stream, data)
+        return len(data)
+
+
+@contextmanager
+def spool_output() -> Iterator[None]:
+    """Queue standard output and standard error. Only leaving the block waits for their readers.
+
+    Raises:
+        SpoolError: If the temporary directory is unusable or full.
+    """
+    with ExitStack() as stack:
+        spool = stack.enter_context(_Spool())
+        for stream, redirect in ((sys.stdout, redirect_stdout), (sys.stderr, redirect_stderr)):
+            if stream is None:  # The process was started with this stream closed.
+                continue
+            stream.flush()
+            spooled = _SpooledStream(spool, stream)
+            text = io.TextIOWrapper(spooled, stream.encoding, stream.errors, write_through=True)
+            stack.enter_context(redirect(text))
+        yield

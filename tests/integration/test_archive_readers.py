@@ -1,0 +1,215 @@
+"""Long reads of an SQLite archive: output that has to wait, and the guide's backup."""
+
+import io
+import re
+import sqlite3
+import subprocess
+import sys
+import tempfile
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from actors.audit import chain, database, retention
+from actors.audit.database import Archive
+from actors.audit.records import to_record
+from actors.audit.schema import records
+from actors.cli import spool
+from actors.cli.app import build_app
+from statecharts.base.time import to_rfc3339
+from tests.integration.test_archive_commands import NOW, POLICY, append, head_of, set_aside, turn
+from tests.support.archiver import BY, new_archive
+from tests.support.cli import invoke
+from tests.support.timelines import FOLDED, play
+from tests.support.tools import require_program, run_tool
+
+GUIDE = (Path(__file__).parents[2] / "deploy/upgrades.md").read_text()
+SINCE = f"--since {to_rfc3339(0)}"
+WAIT_SECONDS = 60
+
+
+class Pager(io.BytesIO):
+    """A stream that accepts nothing until `wait` returns."""
+
+    def __init__(self, wait: Callable[[], object]) -> None:
+        super().__init__()
+        self.wait = wait
+
+    def write(self, data: Any) -> int:
+        if data:
+            self.wait()
+        return super().write(data)
+
+
+@pytest.fixture
+def archive(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Archive]:
+    monkeypatch.setenv("SEATWARDEN_ARCHIVE_URL", str(tmp_path / "archive.db"))
+    driver = play(*FOLDED)
+    events = [*driver.records, *(output.cloudevent() for output in driver.outputs)]
+    with new_archive(tmp_path / "archive.db") as opened:
+        append(opened, POLICY, *map(turn, range(10, 20)), *filter(None, map(to_record, events)))
+        yield opened
+
+
+def run_paged(command: str, wait: Callable[[], object]) -> tuple[int, str]:
+    """Run a command with `2>&1` into a pager, and return its status and output."""
+    pager = Pager(wait)
+    stream = io.TextIOWrapper(pager, "utf-8", write_through=True)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sys, "stdout", stream)
+        patch.setattr(sys, "stderr", stream)
+        arguments = command.split()
+        status = build_app(arguments[0])(arguments, standalone_mode=False)
+    return status or 0, pager.getvalue().decode()
+
+
+@pytest.mark.parametrize(
+    ("command", "is_damaged", "status"),
+    [
+        ("explain --player bob", False, 0),
+        ("explain --player bob --json --limit 2", False, 0),
+        ("explain --player bob --policy-text", False, 0),
+        ("explain --player nobody", False, 1),
+        (f"explain {SINCE}", False, 0),
+        (f"explain {SINCE} --unapplied", False, 1),
+        (f"explain {SINCE} --moved", False, 1),
+        ("archive report", False, 0),
+        ("archive export --player bob", False, 0),
+        ("archive export --format csv", False, 0),
+        ("archive export", True, 1),
+        ("archive verify", False, 0),
+        ("archive verify", True, 1),
+        (f"archive prune --before {to_rfc3339(15)} --reason test --yes", True, 1),
+    ],
+)
+def test_waiting_output_holds_no_snapshot_and_stays_complete(
+    archive: Archive,
+    monkeypatch: pytest.MonkeyPatch,
+    command: str,
+    status: int,
+    *,
+    is_damaged: bool,
+) -> None:
+    monkeypatch.setattr(spool, "MEMORY_BYTES", 1000)
+    monkeypatch.setattr(chain, "BATCH_SIZE", 2)
+    monkeypatch.setattr("actors.cli.archive.PROGRESS_SECONDS", 0)
+    monkeypatch.setattr(database, "TIMEOUT_SECONDS", WAIT_SECONDS)
+    archive.engine.dispose()  # The timeout applies to new connections.
+    if is_damaged:
+        with archive.write() as db:
+            db.execute(records.update().where(records.c.seq == 3).values(rule="x"))
+    expected = run_paged(command, lambda: None)
+    log_sizes: list[int] = []
+
+    def erase_once() -> None:
+        if not log_sizes:
+            append(archive, turn(90))
+            assert retention.erase(archive, "bob", NOW, BY)
+            log_sizes.append(Path(f"{archive.path}-wal").stat().st_size)
+
+    assert run_paged(command, erase_once) == expected
+    assert (expected[0], log_sizes) == (status, [0])
+
+
+@pytest.mark.usefixtures("archive")
+def test_export_fails_if_waiting_output_cannot_be_stored(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "missing"))
+    assert invoke("archive", "export").exit_code == 0  # It fits in memory.
+    monkeypatch.setattr(spool, "MEMORY_BYTES", 1000)
+    result = invoke("archive", "export")
+    assert (result.exit_code, "TMPDIR" in result.stderr) == (2, True)
+
+
+def test_a_failed_stream_stops_the_command(monkeypatch: pytest.MonkeyPatch) -> None:
+    def quit_pager() -> None:
+        raise BrokenPipeError
+
+    def print_forever() -> None:
+        with spool.spool_output():
+            while True:
+                sys.stdout.write("line\n")
+
+    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(Pager(quit_pager), "utf-8"))
+    with pytest.raises(BrokenPipeError):
+        print_forever()
+
+
+def test_ctrl_c_drops_waiting_output(monkeypatch: pytest.MonkeyPatch) -> None:
+    is_joined = threading.Event()
+    join = threading.Thread.join
+
+    def release_and_join(thread: threading.Thread) -> None:
+        is_joined.set()
+        join(thread)
+
+    def print_until_interrupted() -> None:
+        with spool.spool_output():
+            sys.stdout.write("x" * 1_000_000)
+            raise KeyboardInterrupt
+
+    pager = Pager(lambda: is_joined.wait(WAIT_SECONDS))
+    monkeypatch.setattr(threading.Thread, "join", release_and_join)
+    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(pager, "utf-8"))
+    with pytest.raises(KeyboardInterrupt):
+        print_until_interrupted()
+    assert len(pager.getvalue()) < 1_000_000
+
+
+def test_the_log_shrinks_after_a_long_read(archive: Archive) -> None:
+    log = Path(f"{archive.path}-wal")
+    with archive.read() as db:
+        db.execute(records.select()).all()
+        set_aside(archive, bytes(12_000_000))
+    grown = log.stat().st_size
+    for time in range(100, 103):
+        append(archive, turn(time))
+    assert log.stat().st_size < 12_000_000 < grown
+
+
+def test_the_guides_backup_finishes_under_writes(archive: Archive, tmp_path: Path) -> None:
+    require_program("sqlite3", "tools")
+    (command,) = re.findall(r"^.*sqlite3 FILE .*VACUUM INTO.*$", GUIDE, re.MULTILINE)
+    (restore,) = re.findall(r"`sqlite3 FILE '(\.restore \S+)'`", GUIDE)
+    argv = "sh", "-c", command.replace("FILE", "archive.db")
+    (tmp_path / "backup").mkdir()
+    (tmp_path / "backup/archive.new").write_text("left by an interrupted backup")
+    set_aside(archive, bytes(20_000_000))  # Copying this takes longer than a write.
+    saved = head_of(archive)
+    stop = threading.Event()
+    is_writing = threading.Event()
+
+    def write() -> None:
+        times = count(100)
+        while not stop.is_set():
+            append(archive, turn(next(times)))
+            is_writing.set()
+
+    with ThreadPoolExecutor() as pool:
+        writing = pool.submit(write)
+        try:
+            assert is_writing.wait(WAIT_SECONDS)
+            subprocess.run(argv, cwd=tmp_path, check=True, timeout=WAIT_SECONDS)
+        finally:
+            stop.set()
+        writing.result()
+
+    with Archive(tmp_path / "backup/archive.backup") as copy:
+        copied = head_of(copy, saved)
+    assert copied.seq > saved.seq
+    append(archive, turn(99))
+    archive.engine.dispose()
+    run_tool("sqlite3", "archive.db", restore, cwd=tmp_path)
+    assert head_of(archive) == copied
+    append(archive, turn(99))
+    with closing(sqlite3.connect(tmp_path / "archive.db")) as db:
+        assert db.execute("PRAGMA journal_mode").fetchone() == ("wal",)
+        # Lookups depend on these statistics.
+        assert db.execute("SELECT idx FROM sqlite_stat1").fetchall() == [("records_by_kind",)]
