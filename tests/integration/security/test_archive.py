@@ -283,7 +283,7 @@ def test_the_period_covered_cannot_reach_into_the_future(site: Site) -> None:
 @on_postgresql
 def test_the_recommended_check_detects_an_edit_of_an_old_record(site: Site, tmp_path: Path) -> None:
     guide = (Path(__file__).parents[3] / "deploy/README.md").read_text()
-    first, daily = re.findall(r"^\$SW archive verify.*", guide, re.MULTILINE)
+    first, daily, weekly = re.findall(r"^\$SW archive verify.*", guide, re.MULTILINE)
     command = Path(sys.executable).with_name("seatwarden")
     environment = {"SW": str(command), "SEATWARDEN_ARCHIVE_URL": site.reader, "PATH": os.defpath}
 
@@ -294,17 +294,19 @@ def test_the_recommended_check_detects_an_edit_of_an_old_record(site: Site, tmp_
         )
 
     assert run(first).returncode == 0
+    assert run(daily).returncode == 0
+    assert run(weekly).returncode == 0
     with Archive(site.owner, writable=True) as archive, archive.write() as db:
         [row] = map(dict, chain.scan(db, records.c.seq == 3))
         text = zlib.decompress(row["body"]).replace(b'"fold"', b'"check"')
         row |= {"body": zlib.compress(text), "action": "check"}
         row["hash"] = chain.record_hash(row)
         db.execute(records.update().where(records.c.seq == 3).values(row))
-    result = run(daily)
+    result = run(weekly)
     assert (result.returncode, b"record_altered" in result.stderr) == (1, True)
 
     # The quick check cannot see the edit, so it must name the records that it left out.
-    saved = (tmp_path / "heads.txt").read_text()
+    saved = (tmp_path / "heads.txt").read_text().splitlines()[-1]
     quick, last_unread = (
         site.run("archive", "verify", "--head", saved),
         int(saved.split(":")[0]) - 1,
