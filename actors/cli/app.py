@@ -20,6 +20,7 @@ from typer.core import TyperGroup
 
 from actors.broker.pamqp_patch import patch_pamqp
 from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, exit_with_error, flag
+from actors.worker.telemetry import standard_error
 
 HELP_SECTIONS = {
     "Getting started": {
@@ -174,13 +175,15 @@ class _StandardOutput(io.FileIO):
 def run(command: Callable[[], object]) -> None:
     """Run a command, exiting with status 2 and no traceback if standard output fails.
 
-    A full disk or a closed file is reported. A closed pipe, as after `| head`, is not.
+    A full disk or a closed file is reported. A closed pipe, as after `| head`, is not. A failure
+    of standard error is ignored.
     """
     sys.stdin = sys.stdin or open(os.devnull)  # noqa: PTH123, SIM115 - a closed input is empty
     # If standard output is closed, a read-only file takes its place, so that writes fail.
     original = sys.stdout or open(os.devnull)  # noqa: PTH123, SIM115 - open until the process exits
     file = _StandardOutput(original.fileno(), "w", closefd=False)
     sys.stdout = io.TextIOWrapper(io.BufferedWriter(file), original.encoding, original.errors)
+    standard_error.install()
     try:
         command()
     finally:

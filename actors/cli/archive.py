@@ -57,6 +57,7 @@ from actors.cli.watchdog import feed_watchdog
 from actors.worker.tasks import run_unless_stopped
 from actors.worker.telemetry.endpoint import listen, parse_address
 from actors.worker.telemetry.logs import create_logger
+from actors.worker.telemetry.metrics import DroppedLogLines
 from statecharts.base.digests import digest128
 from statecharts.base.formatting import format_time_of_day
 
@@ -354,6 +355,7 @@ async def _serve(archive: Archive, settings: Settings, *, once: bool, new_broker
         if settings.health:
             from actors.worker.health import serve_probes  # noqa: PLC0415 - optional dependency
 
+            archiver.registry.register(DroppedLogLines("seatwarden_archive"))
             probes = serve_probes(
                 listen(*parse_address(settings.health)),
                 lambda: {"ready": ready.is_set(), "reason": archiver.problem},

@@ -8,6 +8,7 @@ from typing import Literal, TextIO, cast
 import structlog
 from structlog.typing import EventDict, ExcInfo, FilteringBoundLogger, Processor, WrappedLogger
 
+from actors.worker.telemetry import standard_error
 from statecharts.base.formatting import escape_unprintable
 
 _TRACEBACKS = structlog.processors.ExceptionRenderer(
@@ -36,12 +37,13 @@ class StructlogHandler(logging.Handler):
 def create_logger(
     log_format: Literal["auto", "console", "json"], level: str
 ) -> FilteringBoundLogger:
-    """Create a logger without changing any global configuration.
+    """Create a logger. From now on, the process drops lines if its log is not being read.
 
     Args:
         log_format: `auto` selects `console` on a terminal and `json` otherwise.
         level: The minimum level, such as `info`.
     """
+    standard_error.limit_waiting()
     is_terminal = sys.stderr.isatty()
     renderers: list[Processor]
     if log_format == "console" or (log_format == "auto" and is_terminal):

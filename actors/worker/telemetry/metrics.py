@@ -5,6 +5,7 @@ come from a small set: never use a table, player, session, hand or turn id.
 """
 
 import collections
+from collections.abc import Iterator
 from enum import StrEnum
 from functools import partial
 
@@ -17,10 +18,13 @@ from prometheus_client import (
     ProcessCollector,
     disable_created_metrics,
 )
+from prometheus_client.core import CounterMetricFamily
 from prometheus_client.parser import text_string_to_metric_families
+from prometheus_client.registry import Collector
 
 from actors.timeline.gaps import GapReason
 from actors.worker.journal import LeaseLossReason
+from actors.worker.telemetry.standard_error import count_dropped_lines
 from statecharts.base.digests import digest128
 from statecharts.base.formatting import process_name
 from statecharts.base.states import Impairment, Trigger
@@ -70,6 +74,16 @@ def read_policy_state(page: str) -> tuple[dict[str, str], bool]:
     return samples[f"{NAMESPACE}_policies_info"].labels, has_failed
 
 
+class DroppedLogLines(Collector):
+    """Exports the number of log lines that this process could not write."""
+
+    def __init__(self, namespace: str) -> None:
+        self._name = f"{namespace}_dropped_log_lines"
+
+    def collect(self) -> Iterator[CounterMetricFamily]:
+        yield CounterMetricFamily(self._name, "Log lines not written", count_dropped_lines())
+
+
 class Metrics:
     """The metrics of one worker, in their own registry so that workers can share a process."""
 
@@ -86,6 +100,7 @@ class Metrics:
             "policies", "The active policies", namespace=NAMESPACE, registry=self.registry
         )
         ProcessCollector(registry=self.registry)
+        self.registry.register(DroppedLogLines(NAMESPACE))
 
     def _declare_counters(self) -> None:
         counter = partial(Counter, namespace=NAMESPACE, registry=self.registry)
