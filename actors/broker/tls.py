@@ -95,7 +95,7 @@ def _load_client_certificate(context: ssl.SSLContext, files: Mapping[str, str]) 
 def read_secret(file: Path, content: str = "password") -> str:
     """Read a one-line file, or raise a `ValueError` that never includes its content."""
     try:
-        lines = file.read_text().splitlines()
+        lines = file.read_text("utf-8").splitlines()
     except OSError as error:
         raise ValueError(f"{file} cannot be read: {error.strerror}") from None
     except UnicodeDecodeError:

@@ -182,7 +182,8 @@ def run(command: Callable[[], object]) -> None:
     # If standard output is closed, a read-only file takes its place, so that writes fail.
     original = sys.stdout or open(os.devnull)  # noqa: PTH123, SIM115 - open until the process exits
     file = _StandardOutput(original.fileno(), "w", closefd=False)
-    sys.stdout = io.TextIOWrapper(io.BufferedWriter(file), original.encoding, original.errors)
+    # The locale may lack a character of a player's id. JSON and exports do not depend on it.
+    sys.stdout = io.TextIOWrapper(io.BufferedWriter(file), original.encoding, "backslashreplace")
     standard_error.install()
     try:
         command()
