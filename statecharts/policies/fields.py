@@ -315,7 +315,9 @@ class Advice(Section):
     """Advises the engine, through `seat.advice`, to sit out or remove a player who times out.
 
     Each entry sets either `after_decisions` or `after_hands`. Its advice is repeated at every
-    timeout that counts, from that threshold until an action by the player resets the counts.
+    timeout that counts, from that threshold until an action by the player resets the counts. If
+    several entries are due, each is published, in the order of the list. An engine applies only
+    the first `sit_out`, so list the one with the highest threshold first.
     """
 
     advise: Literal["sit_out", "vacate"]

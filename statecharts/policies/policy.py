@@ -436,7 +436,11 @@ def _check_advice(policy: Policy) -> Iterator[NestedProblem]:
                 continue
             if advice.comes_before(other) and index < other_index:
                 continue  # Of two simultaneous entries, report only the second.
-            if other.advise in (advice.advise, "vacate"):
+            # A later `sit_out` with another limit changes how long the seat is reserved.
+            is_repeated = (
+                other.advise == advice.advise and other.at_most_seconds == advice.at_most_seconds
+            )
+            if is_repeated or other.advise == "vacate":
                 reason = f"has no effect because advice[{other_index}] applies first; remove it"
                 yield NestedProblem(("advice", index), reason)
                 break
@@ -450,8 +454,14 @@ def _check_without_grace(policy: Policy) -> Iterator[NestedProblem]:
     if policy.time_bank_while_disconnected == "if_grace_eligible":
         reason = "must be always, never or with_money_in_pot when `grace` is empty"
         yield NestedProblem(("time_bank_while_disconnected",), reason)
+    no_effect = "has no effect because `grace` is empty; remove it"
+    # `voluntary_chip` also decides who has money in the pot for protection and for a time bank.
+    has_bank_for_money = policy.time_bank_while_disconnected == "with_money_in_pot"
+    needs_money = policy.all_in_protection or has_bank_for_money
+    is_used = policy.grace_eligibility == "voluntary_chip" and needs_money
+    if policy.grace_eligibility != "any_chip" and not is_used:
+        yield NestedProblem(("grace_eligibility",), no_effect)
     for key in (
-        "grace_eligibility",
         "grace_pot_basis",
         "buffer_for",
         "min_seconds_after_return",
@@ -463,7 +473,7 @@ def _check_without_grace(policy: Policy) -> Iterator[NestedProblem]:
         "budget",
     ):
         if getattr(policy, key) != Policy.model_fields[key].default:
-            yield NestedProblem((key,), "has no effect because `grace` is empty; remove it")
+            yield NestedProblem((key,), no_effect)
 
 
 def is_set(name: str, keys: Mapping[Any, Any]) -> bool:

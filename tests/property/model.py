@@ -96,7 +96,9 @@ class Player:
         self.grace_in_hand, budget = 0, self.policy["budget"]
         if budget and self.spent:
             self.hands_since_refill += 1
-            if budget["per"] == "hand" or self.hands_since_refill == budget["refill_every_hands"]:
+            if budget["per"] == "hand":
+                self.spent = self.hands_since_refill = 0
+            elif self.hands_since_refill == budget["refill_every_hands"]:
                 refill = seconds(budget["refill_seconds"] or budget["seconds"])
                 self.spent, self.hands_since_refill = max(0, self.spent - refill), 0
 
