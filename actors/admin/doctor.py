@@ -64,6 +64,10 @@ STALLED_SECONDS = 10
 """A shard counts as stalled after this long without processing a clock tick."""
 PROGRESS_SECONDS = 2.0
 """A working shard commits within this time, even if its ticks wait behind a backlog."""
+CHANNELS_PER_SHARD = 4
+"""A worker consumes from, and publishes to, each shard's queue and its journal."""
+SHARED_CHANNELS = 5
+"""The other channels on a worker's main connection."""
 _LOOKUP_NEEDS_CONFIGURE = re.compile(r"(4\.2\.6|4\.3\.0)(?!\d)")
 """Earlier releases allow any passive declaration, and later ones accept any permission."""
 _GRANT_PERMISSIONS = (
@@ -446,8 +450,11 @@ async def check_journals(connection: Connection, context: CheckContext) -> list[
 
 
 async def check_workers(connection: Connection, context: CheckContext) -> list[Finding]:
-    """Check that every shard has a working owner."""
+    """Check that the broker lets a worker run every shard, and that each has a working owner."""
     active = await layout.find(connection)
+    shards = active.shards if active else context.options.shards
+    if findings := _assess_channels(connection.channel_max, shards):
+        return findings
     if active is None:
         return []
     started = context.clock.now()  # A slow read must not count as the workers' lag.
@@ -461,6 +468,19 @@ async def check_workers(connection: Connection, context: CheckContext) -> list[F
         later = await owners.read_ownership(connection, active)
         return [_assess_lag(lagging, later, started), *_assess_heartbeats(later)]
     return [_assess_ownership(ownership, context.clock.now()), *_assess_heartbeats(ownership)]
+
+
+def _assess_channels(channel_max: int, shards: int) -> list[Finding]:
+    """Report a limit that one worker would exceed, as it must run every shard if the rest fail."""
+    needed = CHANNELS_PER_SHARD * shards + SHARED_CHANNELS
+    if channel_max == 0 or channel_max >= needed:
+        return []
+    message = (
+        f"the broker's channel_max is {channel_max}, but a worker needs at least {needed} channels"
+        f" for {pluralize(shards, 'shard')}"
+    )
+    remedy = "Raise channel_max in rabbitmq.conf, preferably to 2047, and restart each node."
+    return [Finding("workers", Level.ERROR, message, remedy)]
 
 
 def _assess_heartbeats(ownership: Ownership) -> list[Finding]:

@@ -491,6 +491,7 @@ class MemoryConnection:
         self.sent = sent
         self.received = received
         self.server_properties: Mapping[str, object] = {}
+        self.channel_max = 0
         self.missing_replicas: set[str] = set()
         self.lost: asyncio.Future[str] = asyncio.Future()
         # Kept apart from `lost`, which is cancelled along with a task that awaits it.

@@ -227,6 +227,8 @@ class Connection(Protocol):
     """The version that the broker announced, such as `3.10.8`."""
     server_properties: Mapping[str, object]
     """Everything that the broker announced about itself."""
+    channel_max: int
+    """How many channels the broker allows on this connection, or 0 for no limit."""
     missing_replicas: set[str]
     """The streams of which the node had no running replica when this connection last asked."""
 

@@ -106,6 +106,7 @@ class RabbitConnection:
         self.user = session.user
         self.server_properties = session.server_properties
         self.broker_version = str(session.server_properties["version"])
+        self.channel_max = session.channel_max
         self.missing_replicas: set[str] = set()
         self._session = session
         self._transport = transport

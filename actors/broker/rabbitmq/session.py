@@ -65,6 +65,7 @@ class Session:
         lost: Resolves to the reason when the session ends.
         user: The authenticated user.
         server_properties: What the broker announced about itself.
+        channel_max: How many channels the broker allows, or 0 for no limit.
     """
 
     def __init__(self, connection: aio_pika.Connection, socket: asyncio.WriteTransport) -> None:
@@ -77,6 +78,7 @@ class Session:
         self.lost: asyncio.Future[str] = self._loop.create_future()
         self.user = connection.url.user or "guest"
         self.server_properties: Mapping[str, object] = self._underlay.server_properties
+        self.channel_max = self._underlay.connection_tune.channel_max
         # Kept apart from `lost`, which is cancelled along with any task that awaits it.
         self._reason: str | None = None
         self._blocked = False

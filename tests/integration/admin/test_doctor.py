@@ -371,3 +371,19 @@ def test_invalid_settings_or_policies_exit_with_status_2(broker: Broker, tmp_pat
     assert result.exit_code == 2
     assert "error    policies" in result.stdout
     assert "ok       broker" in result.stdout, "the broker checks still run"
+
+
+async def test_channel_limit_that_stops_a_worker_is_named(broker: Broker) -> None:
+    await create_topology(broker)
+    needed = 13  # for two shards
+    with broker.node.configured(channel_max=needed - 1):
+        [finding] = await check("workers", broker)
+    assert finding.level is Level.ERROR
+    assert f"channel_max is {needed - 1}" in finding.message
+    assert str(needed) in finding.message
+
+    with broker.node.configured(channel_max=needed):
+        async with Service(broker.url) as service:
+            await service.wait_for("ready")
+            [finding] = await check("workers", broker)
+    assert finding.level is Level.WARNING  # There is only one worker.

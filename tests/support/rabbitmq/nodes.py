@@ -5,7 +5,7 @@ import signal
 import socket
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from typing import Literal
 
 import pamqp.commands
@@ -132,10 +132,13 @@ class Node(node.Node):
         finally:
             self.eval(f"rabbit_alarm:clear_alarm({alarm}), rabbit_alarm:get_alarms()")
 
-    @contextmanager
-    def consumer_timeout(self, seconds: float) -> Iterator[None]:
+    def consumer_timeout(self, seconds: float) -> AbstractContextManager[None]:
         """Set the acknowledgement timeout for new channels, and enforce it every second."""
-        settings = {"consumer_timeout": round(seconds * 1000), "channel_tick_interval": 1000}
+        return self.configured(consumer_timeout=round(seconds * 1000), channel_tick_interval=1000)
+
+    @contextmanager
+    def configured(self, **settings: int) -> Iterator[None]:
+        """Change settings for new connections and channels."""
         previous = {
             key: self.eval(f"element(2, application:get_env(rabbit, {key}))") for key in settings
         }
