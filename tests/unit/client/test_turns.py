@@ -224,3 +224,23 @@ def test_many_lost_decisions_are_recovered_promptly(loop: SimLoop) -> None:
             return await asyncio.gather(*(turns.add(event).outcome for event in started))
 
     assert {outcome.by for outcome in loop.run_until_complete(play_turns())} == {"decision"}
+
+
+def test_stalls_are_logged_at_a_limited_rate(
+    loop: SimLoop, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def play() -> None:
+        lag = _lag.LoopLag(lambda: True, lambda: asyncio.sleep(0))
+        lag.start()
+        for seconds in (0.3, 2, 1, 3):  # The first is too short to be deducted.
+            await stall(seconds)
+            await asyncio.sleep(1)
+        assert len(caplog.records) == 1
+        await asyncio.sleep(3 * _lag.WARNING_INTERVAL_SECONDS)
+        lag.stop()
+
+    loop.run_until_complete(play())
+    assert [(record.levelname, record.args) for record in caplog.records] == [
+        ("WARNING", (1, pytest.approx(2, abs=0.2))),
+        ("WARNING", (2, pytest.approx(4, abs=0.3))),
+    ]

@@ -8,16 +8,21 @@ const SAMPLE_MS = 100;
 const STALL_MS = 500; // A longer lag is a stall.
 const MAX_CATCH_UP_MS = 15_000;
 const REMEMBERED_STALLS = 10_000; // Enough for a turn of 100 minutes that consists of stalls.
+const WARNING_INTERVAL_MS = 60_000;
 
 /** Measures how long the event loop has failed to run, while `isNeeded` returns true. */
 export class LoopLag {
   #dueAt = Infinity;
   #caughtUpAt = -Infinity;
   #stalls = []; // The `start` and `end` of each stall that has been sampled, newest first.
+  #unloggedMs = []; // The length of each stall since the last warning.
+  #warnedAt = -Infinity;
   #isNeeded;
+  #warn;
 
-  constructor(isNeeded) {
+  constructor(isNeeded, warn) {
     this.#isNeeded = isNeeded;
+    this.#warn = warn;
   }
 
   start() {
@@ -57,10 +62,27 @@ export class LoopLag {
 
   #sample() {
     const stall = this.#unsampledStall();
-    if (stall) this.#stalls.unshift(stall);
+    if (stall) {
+      this.#stalls.unshift(stall);
+      this.#unloggedMs.push(stall.end - stall.start);
+    }
     if (this.#stalls.length > REMEMBERED_STALLS) this.#stalls.pop();
     this.#caughtUpAt = now() + this.catchUpMs();
     this.#dueAt = Infinity;
     if (this.#isNeeded()) this.start();
+    this.#warnOfStalls();
+  }
+
+  /** Log the stalls, which no record shows. A player may be causing them to save time bank. */
+  #warnOfStalls() {
+    if (!this.#unloggedMs.length || now() < this.#warnedAt + WARNING_INTERVAL_MS) return;
+    const count = this.#unloggedMs.length;
+    const seconds = this.#unloggedMs.reduce((total, milliseconds) => total + milliseconds) / 1000;
+    this.#unloggedMs = [];
+    this.#warnedAt = now();
+    this.#warn(
+      `The engine stalled ${count} time(s), for ${seconds.toFixed(1)} s in all, which open turns are not charged for: ` +
+        'look for blocking calls, and for sockets that flood this process',
+    );
   }
 }

@@ -131,3 +131,24 @@ test('many lost decisions are recovered promptly', async ({ mock }) => {
   for (; Date.now() < 22_000; mock.timers.tick(STEP_MS)) await new Promise(setImmediate);
   assert.deepEqual(reported, Array(100).fill('decision'));
 });
+
+test('stalls are logged at a limited rate', async ({ mock }) => {
+  mock.timers.enable({ apis: ['setTimeout', 'Date'] });
+  mock.method(performance, 'now', () => Date.now());
+  const logged = [];
+  const _log = (level, message) => logged.push([level, ...message.match(/[\d.]*\d/g).map(Math.round)]);
+  const turns = new OpenTurns({ _log, _queue() {}, _options: { allowanceSeconds: 30 } });
+  turns.add({ ...IDS, turn_seconds: 600, to_call: 100 }, { id: 'start' });
+  const run = (seconds) => {
+    const end = Date.now() + seconds * 1000;
+    while (Date.now() < end) mock.timers.tick(STEP_MS);
+  };
+  // The first is too short to be deducted.
+  for (const seconds of [0.3, 2, 1, 3]) {
+    await stall(mock, { seconds });
+    run(1);
+  }
+  assert.equal(logged.length, 1);
+  run(180);
+  assert.deepEqual(logged, [['warn', 1, 2], ['warn', 2, 4]]);
+});

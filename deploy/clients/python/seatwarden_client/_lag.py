@@ -12,7 +12,7 @@ from contextlib import suppress
 from itertools import chain
 from time import monotonic
 
-from seatwarden_client._connection import start_task
+from seatwarden_client._connection import log, start_task
 
 SAMPLE_SECONDS = 0.1
 MIN_LAG_SECONDS = 0.05
@@ -22,6 +22,7 @@ STALL_SECONDS = 0.5
 MAX_CATCH_UP_SECONDS = 15
 REMEMBERED_STALLS = 10_000
 """Enough for a turn of 100 minutes that consists of stalls."""
+WARNING_INTERVAL_SECONDS = 60
 
 
 class LoopLag:
@@ -42,6 +43,9 @@ class LoopLag:
         self._stalls: deque[tuple[float, float]] = deque(maxlen=REMEMBERED_STALLS)
         """The start and end of each stall that has been sampled, newest first."""
         self._sampler: asyncio.Task[None] | None = None
+        self._unlogged_seconds: list[float] = []
+        """The length of each stall since the last warning."""
+        self._warned_at = -math.inf
 
     def start(self) -> None:
         """Start measuring, unless that is under way."""
@@ -94,9 +98,25 @@ class LoopLag:
         while self._due < math.inf:
             await asyncio.sleep(self._due - monotonic())
             await self._wait_until_running()
-            self._stalls.extendleft(self._unsampled_stalls())
+            for start, end in self._unsampled_stalls():
+                self._stalls.appendleft((start, end))
+                self._unlogged_seconds.append(end - start)
             self._caught_up_at = monotonic() + self.catch_up_seconds()
             if self._is_needed():
                 self._due = monotonic() + SAMPLE_SECONDS
             else:
                 self._due = math.inf
+            self._warn_of_stalls()
+
+    def _warn_of_stalls(self) -> None:
+        """Log the stalls, which no record shows. A player may be causing them to save time bank."""
+        if not self._unlogged_seconds or monotonic() < self._warned_at + WARNING_INTERVAL_SECONDS:
+            return
+        log.warning(
+            "the engine stalled %d time(s), for %.1f s in all, which open turns are not charged"
+            " for; look for blocking calls, and for sockets that flood this process",
+            len(self._unlogged_seconds),
+            sum(self._unlogged_seconds),
+        )
+        self._unlogged_seconds.clear()
+        self._warned_at = monotonic()
