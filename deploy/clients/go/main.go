@@ -31,6 +31,7 @@ func main() {
 	}
 
 	// A real gateway writes a ping to the socket here, and calls pong when the player answers.
+	// It also sends each new socket the open turn and the last deadline passed to show (duty 6).
 	session := gateway.open(seat, "p9", func(*session) {})
 	hand := newID()
 	t := &turn{

@@ -1,8 +1,8 @@
 """A threaded poker server with no timer of its own. Usage: python backend.py AMQP_URL PORT.
 
 The game is heads-up: each seat in turn may call or fold, and there is no showdown. A player
-connects over TCP and sends the line `TABLE SEAT`, then `call` or `fold`, and `pong` after each
-`ping`. An empty seat always calls. A real server would authenticate the player.
+connects over TCP and sends the line `TABLE SEAT`, then `TURN_ID call` or `TURN_ID fold`, and `pong`
+after each `ping`. An empty seat always calls. A real server would authenticate the player.
 """
 
 import os
@@ -13,7 +13,7 @@ import time
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import count
-from threading import Lock, Thread
+from threading import Lock, RLock, Thread
 from typing import TextIO
 from uuid import uuid4
 
@@ -50,10 +50,15 @@ class Table:
         self.seats: dict[int, socket.socket] = {}
         self.turn: sync.Turn | None = None
         self.dealing = Lock()
+        self.showing = RLock()  # Keeps a returning player's lines in order with everyone's.
 
     def sit(self, seat: int, connection: socket.socket) -> None:
         """Give a seat to a connection. The first player starts the game."""
-        self.seats[seat] = connection
+        with self.showing:
+            self.seats[seat] = connection
+            if turn := self.turn:  # A player who returns may have missed both lines.
+                send(connection, f"turn {turn.event.turn_id} {turn.event.seat}")
+                send(connection, f"deadline {turn.deadline}")
         if self.dealing.acquire(blocking=False):
             Thread(target=self.run, daemon=True).start()
 
@@ -87,17 +92,30 @@ class Table:
             hand_id=hand_id, turn_id=uuid4().hex, turn_seconds=TURN_SECONDS, big_blind=BIG_BLIND,
             to_call=max(bets) - bets[position], contributed=bets[position], pots=[sum(bets)],
         )  # fmt: skip
-        self.turn = self.engine.start_turn(event, on_deadline=lambda at: self.show("deadline", at))
-        self.show("turn", event.turn_id, seat)
-        outcome = self.turn.wait()
+        with self.showing:
+            turn = self.engine.start_turn(event, on_deadline=lambda at: self.show("deadline", at))
+            self.turn = turn
+            self.show("turn", event.turn_id, seat)
+        outcome = turn.wait()
+        self.turn = None
         self.show("end", event.turn_id, outcome.action, outcome.by)
         return outcome.action
 
     def show(self, *words: object) -> None:
         """Send a line to the table's players."""
         line = " ".join(str(word) for word in words)
-        for connection in list(self.seats.values()):
-            send(connection, line)
+        with self.showing:
+            for connection in self.seats.values():
+                send(connection, line)
+
+    def act(self, seat: int, line: str) -> None:
+        """Pass on an action, unless it was meant for an earlier turn."""
+        turn_id, _, action = line.partition(" ")
+        turn = self.turn
+        if turn is None or turn.event.turn_id != turn_id:
+            return
+        if turn.event.seat == seat and action in ("call", "fold"):
+            turn.act(action)
 
 
 def serve(url: str, listener: socket.socket) -> None:
@@ -119,11 +137,10 @@ def serve(url: str, listener: socket.socket) -> None:
             session.join(table.id, seat)
             table.sit(seat, connection)  # Only now, so that the first turn has a session.
             for line in lines:
-                turn = table.turn
                 if line == "pong":
                     session.pong()
-                elif line in ("call", "fold") and turn and turn.event.seat == seat:
-                    turn.act(line)
+                else:
+                    table.act(seat, line)
 
     with sync.Engine(url) as engine, sync.Gateway(url) as gateway:
         # One write, newline included, so that the lines of forked workers cannot interleave.

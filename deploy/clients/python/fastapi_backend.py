@@ -1,7 +1,7 @@
 """An engine and a gateway in a FastAPI server. Usage: python fastapi_backend.py AMQP_URL PORT.
 
-A player opens a WebSocket to `/TABLE/SEAT`, then sends `call` or `fold`, and `pong` after each
-`ping`. Two seats take turns. A real server would authenticate the player.
+A player opens a WebSocket to `/TABLE/SEAT`, then sends `TURN_ID call` or `TURN_ID fold`, and
+`pong` after each `ping`. Two seats take turns. A real server would authenticate the player.
 """
 
 import asyncio
@@ -63,18 +63,30 @@ async def play(
         if table_id not in dealers:
             dealers[table_id] = asyncio.create_task(deal(table_id))
         try:
+            if turn := turns.get(table_id):  # A player who returns may have missed both messages.
+                await send(socket, "turn", turn.event.turn_id, turn.event.seat)
+                await send(socket, "deadline", turn.deadline)
             async for text in socket.iter_text():
-                turn = turns.get(table_id)
                 if text == "pong":
                     session.pong()
-                elif text in ("call", "fold") and turn and turn.event.seat == seat:
-                    turn.act(text)
+                else:
+                    act(table_id, seat, text)
         finally:
             sockets[table_id].discard(socket)
             # Uvicorn closes the sockets before the lifespan ends. Its close code, 1012, proves
             # nothing, because a player can send it too.
             if server.should_exit:
                 session.close("server-restart")
+
+
+def act(table_id: str, seat: int, text: str) -> None:
+    """Pass on an action, unless it was meant for an earlier turn."""
+    turn_id, _, action = text.partition(" ")
+    turn = turns.get(table_id)
+    if turn is None or turn.event.turn_id != turn_id:
+        return
+    if turn.event.seat == seat and action in ("call", "fold"):
+        turn.act(action)
 
 
 async def deal(table_id: str) -> None:
@@ -92,18 +104,23 @@ async def deal(table_id: str) -> None:
             )  # fmt: skip
             turn = engine.start_turn(event, on_deadline=lambda at: show(table_id, "deadline", at))
             turns[table_id] = turn
-            await show(table_id, "turn", seat)
+            await show(table_id, "turn", event.turn_id, seat)
             outcome = await turn
+            del turns[table_id]
             await show(table_id, "end", outcome.action, outcome.by)
             engine.publish(HandEnded(table_id=table_id, hand_id=event.hand_id))
 
 
 async def show(table_id: str, *words: object) -> None:
-    """Send a message to the table's players. If a socket has failed, its reader finds out."""
-    text = " ".join(str(word) for word in words)
+    """Send a message to the table's players."""
     for socket in list(sockets[table_id]):
-        with suppress(WebSocketDisconnect, RuntimeError):
-            await socket.send_text(text)
+        await send(socket, *words)
+
+
+async def send(socket: WebSocket, *words: object) -> None:
+    """Send a message. If the socket has failed, its reader finds out."""
+    with suppress(WebSocketDisconnect, RuntimeError):
+        await socket.send_text(" ".join(str(word) for word in words))
 
 
 class LimitedProtocol(WebSocketsSansIOProtocol):

@@ -70,6 +70,10 @@ class Bot:
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.reader, self.writer = reader, writer
+        self.turn_id = ""
+
+    def act(self, action: str) -> None:
+        self.writer.write(f"{self.turn_id} {action}\n".encode())
 
     async def next(self, pattern: str, *, pong: bool = True) -> str:
         """Return the next line that matches, answering pings meanwhile."""
@@ -84,7 +88,7 @@ async def seated(port: int, table_id: str) -> AsyncIterator[Bot]:
     bot = Bot(*await asyncio.open_connection("127.0.0.1", port))
     with closing(bot.writer):
         bot.writer.write(f"{table_id} 0\n".encode())
-        await bot.next("turn .* 0")
+        _, bot.turn_id, _ = (await bot.next("turn .* 0")).split()
         yield bot
 
 
@@ -92,7 +96,7 @@ async def seated(port: int, table_id: str) -> AsyncIterator[Bot]:
 async def test_tables_keep_playing(server: str, seatwarden: Seatwarden) -> None:
     async def act(port: int, table_id: str) -> None:
         async with seated(port, table_id) as bot:
-            bot.writer.write(b"call\n")
+            bot.act("call")
             assert (await bot.next("end")).endswith("call player")
             assert datetime.fromisoformat((await bot.next("deadline")).partition(" ")[2]).tzinfo
             assert (await bot.next("end")).endswith("check decision")
@@ -126,6 +130,17 @@ async def test_tables_keep_playing(server: str, seatwarden: Seatwarden) -> None:
             )
             await proxy.refuse()
             await fall_back(min(ports.values()), "outage")
+
+
+async def test_returning_player_is_sent_the_open_turn(seatwarden: Seatwarden) -> None:
+    async with asyncio.timeout(60), running("threads", seatwarden.amqp_url) as ports:
+        (port,) = ports.values()
+        async with seated(port, "t1") as first, seated(port, "t1") as second:
+            assert second.turn_id == first.turn_id
+            assert datetime.fromisoformat((await second.next("deadline")).partition(" ")[2]).tzinfo
+            second.writer.write(b"earlier fold\n")
+            second.act("call")
+            assert (await second.next("end")).endswith("call player")
 
 
 async def test_inherited_pause_is_ended(seatwarden: Seatwarden) -> None:
@@ -165,7 +180,7 @@ async def test_termination_leaves_no_turn_open(seatwarden: Seatwarden) -> None:
 async def test_overlapping_deployment_on_the_shipped_broker(installation: Installation) -> None:
     async def call(port: int, table_id: str) -> None:
         async with seated(port, table_id) as bot:
-            bot.writer.write(b"call\n")
+            bot.act("call")
             assert (await bot.next("end")).endswith("call player")
             assert (await bot.next("end")).endswith("check decision")
 

@@ -71,14 +71,15 @@ async def test_fastapi_recipe(url: str) -> None:
         """Return how the first turn ended, and after how many seconds."""
         started, socket = time.monotonic(), await connect(f"/{table_id}/0")
         while not (text := str(await socket.recv())).startswith("end"):
-            if text in replies:
-                await socket.send(replies[text])
+            kind, *words = text.split()
+            if kind in replies:
+                await socket.send(replies[kind].format(*words))
         await socket.close()
         return text, time.monotonic() - started
 
     async with fastapi_backend(url) as (_, connect):
         acted, lost = await asyncio.gather(
-            play("acted", {"turn 0": "call", "ping": "pong"}), play("lost", {})
+            play("acted", {"turn": "{} call", "ping": "pong"}), play("lost", {})
         )
     assert (acted[0], lost[0]) == ("end call player", "end fold decision")
     assert lost[1] >= 6 + (3 + 15) / 5  # The turn, and the scaled buffer and grace period.
