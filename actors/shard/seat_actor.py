@@ -48,6 +48,17 @@ class SeatActor(Struct, gc=False):
         sessions = self.seat.sessions
         return not self.seat.turn and all(item.status is SessionStatus.GONE for item in sessions)
 
+    def is_finished(self, closed_at: int) -> bool:
+        """Return whether the seat has no turn or session that outlasts its table's closing.
+
+        A gateway may report a player's leaving just after the closing, so a session that had begun
+        by then counts as over whenever it ended. A later one may be for the table's next hand, in
+        which a player without a session would count as connected, and get no grace period.
+        """
+        sessions = (item for item in self.seat.sessions if item.status is not SessionStatus.GONE)
+        has_session = any(item.is_open or item.began > closed_at for item in sessions)
+        return not self.seat.turn and not has_session
+
     def receive(
         self, cause: Cause, at: int, policy: Policy, context: ShardContext, *, with_routine: bool
     ) -> Response:

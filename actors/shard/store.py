@@ -21,6 +21,12 @@ EVICT_AFTER = 25 * 3600 * SECOND
 """Seats and tables are evicted after this long without events, unless a timer is running."""
 EVICT_EMPTY_AFTER = 3600 * SECOND
 """The same if they are kept only to detect duplicates. Must be at least `STALE_AFTER`."""
+EVICT_CLOSED_AFTER = 900 * SECOND
+"""The same if the table has been closed. Fast-fold games close one after every hand.
+
+It must be at least `STALE_AFTER`, or a repeated start would be decided again, and at least
+`late_reports.RETENTION`, or a disconnect that was reported late would get no audit record.
+"""
 
 
 _SLACK = 64
@@ -37,6 +43,30 @@ class StoredTable(Struct, gc=False):
     state: Table
     seats: dict[int, SeatActor]
     last_arrival: int
+
+    def has_expired(self, now: int) -> bool:
+        """Return whether the table's own state is no longer needed."""
+        if self.state.paused_at is not None or self.state.accounts:
+            limit = EVICT_AFTER
+        elif self.state.closed_at is None:
+            limit = EVICT_EMPTY_AFTER
+        else:
+            limit = EVICT_CLOSED_AFTER
+        return self.last_arrival < now - limit
+
+    def is_idle(self, actor: SeatActor, now: int) -> bool:
+        """Return whether to evict a seat. One with something to remember stays with its table."""
+        closed_at = self.state.closed_at
+        if closed_at is not None:
+            # A seat's last event can be minutes older than its last timeout. The closing is not.
+            last_arrival = max(self.last_arrival, actor.last_arrival)
+            if last_arrival < now - EVICT_CLOSED_AFTER and actor.is_finished(closed_at):
+                return True
+
+        if actor.last_arrival >= now - EVICT_EMPTY_AFTER or actor.seat.deadline is not None:
+            return False
+        is_abandoned = self.last_arrival < now - EVICT_AFTER
+        return is_abandoned or actor.is_vacant
 
 
 class SeatStore:
@@ -131,15 +161,10 @@ class SeatStore:
             self._by_gateway[session.source].add(key)
 
     def find_idle(self, now: int) -> list[SeatActor]:
-        """Return the seats to evict. One with something to remember stays as long as its table."""
-        idle = []
+        """Return the seats to evict."""
+        idle: list[SeatActor] = []
         for entry in self.tables.values():
-            is_abandoned = entry.last_arrival < now - EVICT_AFTER
-            for actor in entry.seats.values():
-                if actor.last_arrival >= now - EVICT_EMPTY_AFTER or actor.seat.deadline is not None:
-                    continue
-                if is_abandoned or actor.is_vacant:
-                    idle.append(actor)
+            idle += (actor for actor in entry.seats.values() if entry.is_idle(actor, now))
         return idle
 
     def evict(self, actors: Iterable[SeatActor], now: int) -> list[Key]:
@@ -155,9 +180,7 @@ class SeatStore:
             evicted.append(actor.key)
 
         for table_id, entry in list(self.tables.items()):
-            is_empty = entry.state.paused_at is None and not entry.state.accounts
-            limit = EVICT_EMPTY_AFTER if is_empty else EVICT_AFTER
-            if not entry.seats and entry.last_arrival < now - limit:
+            if not entry.seats and entry.has_expired(now):
                 del self.tables[table_id]
                 evicted.append(table_id)
         return evicted

@@ -78,10 +78,13 @@ def forget_departed(step: Step, admission: Admission) -> None:
         else:
             sessions.append(session)
     seat.sessions = tuple(sessions)
-    if is_outdated:
-        return
 
     data = step.event.data
+    if is_outdated:
+        if not isinstance(data, payloads.SeatVacated):  # A later turn has overtaken the closing.
+            step.table = step.table.reopen()
+        return
+
     if isinstance(data, payloads.SeatVacated):
         account = accounts.find(step.table.accounts, digest64(data.player_id))
         step.store(account.after_departure())

@@ -85,6 +85,14 @@ class Table(Stored, frozen=True):
     """When the table was paused, or None if it is running."""
     future_events: tuple[tuple[int, int], ...] = ()
     """The timestamps and checksums of recent events that were dated after their arrival."""
+    closed_at: int | None = None
+    """The date of the table's closing, or None if it is open or has been played again."""
+
+    def reopen(self) -> "Table":
+        """Return the same table once a turn has started after its closing."""
+        if self.closed_at is None:
+            return self
+        return replace(self, closed_at=None)
 
     def shift(self, offset: int) -> "Table":
         """Return the same table for a shard whose time has been moved by `offset`."""
@@ -144,7 +152,7 @@ def _close(table: Table, event: Event, arrival: int, date: int) -> Table:
     if closings is table.closings:
         return table
     resumed = _resume(table, arrival)
-    return replace(resumed, closings=closings, accounts=())
+    return replace(resumed, closings=closings, accounts=(), closed_at=date)
 
 
 def _reset_protection(table: Table, event: Event, date: int) -> Table:
