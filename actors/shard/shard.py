@@ -12,7 +12,12 @@ from itertools import chain
 from typing import Literal
 
 from actors.shard.allowances import describe_allowances
-from actors.shard.gateways import GatewayMonitor, find_without_heartbeats
+from actors.shard.gateways import (
+    GatewayMonitor,
+    GatewayStatus,
+    find_sources,
+    find_without_heartbeats,
+)
 from actors.shard.published import user_of
 from actors.shard.result import (
     Disposition,
@@ -95,8 +100,8 @@ class Shard:
 
     def without_heartbeats(self, now: int) -> Counter[str]:
         """Return the result of `find_without_heartbeats` for this shard."""
-        sessions = (session for actor in self._store.actors() for session in actor.seat.sessions)
         gateways = self.gateways.snapshot()
+        sessions = self._store.sessions(except_gateways=find_sources(gateways, GatewayStatus.LIVE))
         resets = self.gateways.resets
         return find_without_heartbeats(sessions, gateways, resets, self.outages, now)
 

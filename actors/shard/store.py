@@ -3,7 +3,7 @@
 import heapq
 import math
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 
 from msgspec import Struct
 
@@ -12,7 +12,7 @@ from actors.shard.snapshots import Key, SeatKey, ShardSnapshot, SnapshotEntry
 from statecharts.base.states import State
 from statecharts.base.time import SECOND
 from statecharts.messages.events import Event
-from statecharts.model.presence import Sessions
+from statecharts.model.presence import Session, Sessions
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
 
@@ -27,6 +27,8 @@ EVICT_CLOSED_AFTER = 900 * SECOND
 It must be at least `STALE_AFTER`, or a repeated start would be decided again, and at least
 `late_reports.RETENTION`, or a disconnect that was reported late would get no audit record.
 """
+SETTLED_AFTER = 60 * SECOND
+"""A gateway's failure does not concern a closed table whose last event is this much older."""
 
 
 _SLACK = 64
@@ -54,15 +56,18 @@ class StoredTable(Struct, gc=False):
             limit = EVICT_CLOSED_AFTER
         return self.last_arrival < now - limit
 
+    def has_finished(self, actor: SeatActor, before: int) -> bool:
+        """Return whether the table is closed, and was finished with a seat before a time."""
+        closed_at = self.state.closed_at
+        # A seat's last event can be minutes older than its last timeout. The table's is not.
+        if closed_at is None or max(self.last_arrival, actor.last_arrival) >= before:
+            return False
+        return actor.is_finished(closed_at)
+
     def is_idle(self, actor: SeatActor, now: int) -> bool:
         """Return whether to evict a seat. One with something to remember stays with its table."""
-        closed_at = self.state.closed_at
-        if closed_at is not None:
-            # A seat's last event can be minutes older than its last timeout. The closing is not.
-            last_arrival = max(self.last_arrival, actor.last_arrival)
-            if last_arrival < now - EVICT_CLOSED_AFTER and actor.is_finished(closed_at):
-                return True
-
+        if self.has_finished(actor, before=now - EVICT_CLOSED_AFTER):
+            return True
         if actor.last_arrival >= now - EVICT_EMPTY_AFTER or actor.seat.deadline is not None:
             return False
         is_abandoned = self.last_arrival < now - EVICT_AFTER
@@ -106,8 +111,7 @@ class SeatStore:
     def affected_actors(self, event: Event) -> list[SeatActor]:
         """Return the existing actors that an event affects, ordered by table and seat."""
         if not event.table_id:
-            keys = sorted(self._by_gateway.get(event.gateway, ()))
-            return [self.tables[table_id].seats[number] for table_id, number in keys]
+            return self._actors_of_gateway(event)
         entry = self.tables.get(event.table_id)
         if entry is None:
             return []
@@ -115,6 +119,27 @@ class SeatStore:
             return [actor for _, actor in sorted(entry.seats.items())]
         actor = entry.seats.get(event.seat)
         return [actor] if actor else []
+
+    def _actors_of_gateway(self, event: Event) -> list[SeatActor]:
+        # A fast-fold pool has 60 seats at closed tables for each player. Stepping them all would
+        # hold up the worker for seconds, just when the gateway's players have been cut off.
+        date = min(event.timestamp, self.last_sweep)  # The timestamp may be in the future.
+        actors = []
+        for table_id, number in self._by_gateway.get(event.gateway, ()):
+            table = self.tables[table_id]
+            actor = table.seats[number]
+            if not table.has_finished(actor, before=date - SETTLED_AFTER):
+                actors.append(actor)
+        return sorted(actors, key=lambda actor: actor.key)
+
+    def sessions(self, except_gateways: Container[str]) -> Iterator[Session]:
+        """Yield the sessions of all but some gateways, without reading the other seats."""
+        for source, keys in self._by_gateway.items():
+            if source in except_gateways:
+                continue
+            for table_id, number in keys:
+                seat = self.tables[table_id].seats[number].seat
+                yield from (session for session in seat.sessions if session.source == source)
 
     def register_arrival(self, event: Event, arrival: int) -> list[SeatActor]:
         """Record an event's arrival, and return the actors that it affects, which may be new.

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from statecharts.machine import Outcome
 from statecharts.messages.outputs import DecisionMade, EventRefused
 from tests.support.timelines import NEW_SESSION, SESSION, TURN, ShardDriver, TimedEvent
 
@@ -144,3 +145,14 @@ def test_late_disconnect_is_recorded_for_as_long_as_at_an_open_table() -> None:
     driver.send(TimedEvent("table.resumed", 1499, {}, subject="other"))
     driver.send(replace(LEFT, seconds=599, arrives=1500))
     assert [report["data"]["missed"] for report in driver.late_reports] == ["grace"]
+
+
+@pytest.mark.parametrize(("seconds", "tables"), [(30, ["open", "t1"]), (5 * MINUTE, ["open"])])
+def test_gateway_failure_skips_tables_that_closed_long_before(
+    seconds: int, tables: list[str]
+) -> None:
+    driver = ShardDriver().send(CONNECTED, replace(CONNECTED, subject="open/1"), CLOSED, LEFT)
+    driver.shard.steps.clear()
+    driver.send(TimedEvent("gateway.reset", seconds, {"gateway": "/gw"}, subject=""))
+    outcomes = [step for step in driver.shard.steps if isinstance(step, Outcome)]
+    assert [outcome.seat.table_id for outcome in outcomes] == tables
