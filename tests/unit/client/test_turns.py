@@ -244,3 +244,18 @@ def test_stalls_are_logged_at_a_limited_rate(
         ("WARNING", (1, pytest.approx(2, abs=0.2))),
         ("WARNING", (2, pytest.approx(4, abs=0.3))),
     ]
+
+
+def test_choices_that_no_event_will_clear_are_forgotten(loop: SimLoop) -> None:
+    async def choose_after_each_closing() -> list[str]:
+        turns = _turns.OpenTurns(Mock(), Mock(), lambda: True, allowance_seconds=30, shadow=False)
+        turns.observe_input(events.TablePaused(table_id="paused"), None)
+        for number in range(10):
+            table_id = f"t{number}"
+            choice = events.CardChosen(table_id=table_id, seat=1, hand_id="h1", card="As")
+            turns.observe_input(events.TableClosed(table_id=table_id), None)
+            turns.observe_input(choice, None, asyncio.Future[str]())
+            await asyncio.sleep(2400)
+        return list(turns._tables)  # noqa: SLF001 - only memory is affected
+
+    assert loop.run_until_complete(choose_after_each_closing()) == ["paused", "t7", "t8", "t9"]

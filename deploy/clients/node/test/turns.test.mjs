@@ -152,3 +152,18 @@ test('stalls are logged at a limited rate', async ({ mock }) => {
   run(180);
   assert.deepEqual(logged, [['warn', 1, 2], ['warn', 2, 4]]);
 });
+
+test('choices that no event will clear are forgotten', ({ mock }) => {
+  mock.timers.enable({ apis: ['setTimeout', 'Date'] });
+  mock.method(performance, 'now', () => Date.now());
+  const turns = new OpenTurns({ _log() {}, _queue() {}, _options: { allowanceSeconds: 30, shadow: true } });
+  turns.observeInput('table.paused', { table_id: 'paused' });
+  for (const table_id of ['t0', 't1', 't2']) {
+    mock.timers.tick(3_601_000);
+    turns.observeInput('table.closed', { table_id });
+    turns.observeInput('card.chosen', { ...IDS, table_id, card: 'As' }, undefined, new Promise(() => {}));
+  }
+  const countChoices = (table_id) => turns.add({ ...IDS, table_id, turn_seconds: 20 }, {}).table.choices.size;
+  assert.deepEqual(['t0', 't1', 't2'].map(countChoices), [0, 1, 1]);
+  assert.ok(turns.isPaused('paused'));
+});
