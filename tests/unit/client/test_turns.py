@@ -13,6 +13,7 @@ from unittest.mock import Mock
 import pytest
 
 from seatwarden_client import (
+    Engine,
     Outcome,
     TableState,
     UnavailableError,
@@ -259,3 +260,10 @@ def test_choices_that_no_event_will_clear_are_forgotten(loop: SimLoop) -> None:
         return list(turns._tables)  # noqa: SLF001 - only memory is affected
 
     assert loop.run_until_complete(choose_after_each_closing()) == ["paused", "t7", "t8", "t9"]
+
+
+async def test_cancelled_recovery_is_forgotten() -> None:
+    async with Engine("amqp://127.0.0.1:1", drain_seconds=0) as engine:
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(engine.recover("t1"), 0.01)
+        assert not engine._recovering  # noqa: SLF001 - only memory is affected
