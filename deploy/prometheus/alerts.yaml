@@ -73,6 +73,15 @@ groups:
           summary: "{{ $value }} messages are waiting for shard {{ $labels.shard }}."
           runbook: deploy/runbooks.md#backloghigh
 
+      # Compose and Kubernetes limit a worker to 512 MiB. Change this threshold with that limit.
+      - alert: WorkerMemoryHigh
+        expr: process_resident_memory_bytes{job="seatwarden"} > 320 * 1024 * 1024
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanize1024 }}B of memory, and may be killed at 512 MiB."
+          runbook: deploy/runbooks.md#workermemoryhigh
+
       - alert: InternalErrors
         expr: increase(seatwarden_internal_errors_total[10m]) > 0
         labels: {severity: page}

@@ -13,6 +13,8 @@ tests:
       - {series: 'seatwarden_shards{instance="w2", state="live"}', values: 0x60}
       - {series: 'seatwarden_shards{instance="w2", state="standby"}', values: 8x60}
       - {series: 'seatwarden_backlog_messages{instance="w1", shard="0"}', values: 12x60}
+      - {series: 'process_resident_memory_bytes{job="seatwarden", instance="w1"}', values: 280000000x60}
+      - {series: 'process_resident_memory_bytes{job="prometheus", instance="p"}', values: 900000000x60}
       - {series: 'seatwarden_unroutable_decisions_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x60}
@@ -40,6 +42,7 @@ tests:
       - {eval_time: 20m, alertname: DecisionsLate}
       - {eval_time: 20m, alertname: BrokerBlocked}
       - {eval_time: 20m, alertname: BacklogHigh}
+      - {eval_time: 20m, alertname: WorkerMemoryHigh}
       - {eval_time: 20m, alertname: InternalErrors}
       - {eval_time: 20m, alertname: MessagesDropped}
       - {eval_time: 20m, alertname: OutputsStalled}
@@ -244,6 +247,15 @@ tests:
         eval_time: 2m
         exp_samples: [{labels: '{}', value: 1}]
       - {expr: 'ALERTS{alertname="DecisionsUnapplied"}', eval_time: 13m}
+
+  - name: a worker grows by 7 MiB a minute, and would reach its limit after an hour
+    interval: 1m
+    input_series:
+      - {series: 'process_resident_memory_bytes{job="seatwarden", instance="w1"}', values: 96468992+7340032x60}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="WorkerMemoryHigh", alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{instance="w1"}', value: 1}]
 
   - name: the archiver disappears
     interval: 1m
