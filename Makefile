@@ -101,7 +101,7 @@ fuzz: .venv/ready ## Fuzz the decoder and the worker loop (MINUTES=n each)
 	.venv/bin/python -m tests.property.fuzz loop --minutes $(or $(MINUTES),10)
 
 bench: .venv/bench/ready ## Run the benchmark, installing Celery and Dramatiq for comparison
-	@tests/setup.sh rabbitmq postgresql
+	@tests/setup.sh rabbitmq postgresql node
 	.venv/bin/python -m tests.bench $(ARGS)
 
 lint: .venv/ready ## Check style, types, import contracts and generated files

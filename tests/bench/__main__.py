@@ -32,6 +32,11 @@ QUICK = Size(
     backlog_turns=2000,
     storm_turns=50,
     archived_turns=100,
+    room_tables=6,
+    room_turn_interval=0.2,
+    room_growth=(2,),
+    room_seconds=1,
+    sockets=20,
 )
 
 

@@ -1,11 +1,15 @@
-"""The space that turns take in the archive, including its indexes."""
+"""The space that turns take in the audit stream, and in the archive with its indexes."""
 
 import tempfile
+from collections import defaultdict
 from collections.abc import Iterator
+from typing import Any
 
 from actors.audit.chain import append
 from actors.audit.database import Archive
 from actors.audit.records import to_record
+from actors.policy import load_bundled
+from actors.timeline import audit_messages
 from statecharts.base.time import SECOND
 from tests.bench.report import BenchmarkError, Result
 from tests.support.archiver import new_archive, simulated_records
@@ -13,16 +17,26 @@ from tests.support.postgres import Postgres, find_postgres
 from tests.support.workload import MixedWorkload
 
 START = 1_767_225_600 * SECOND
+TURNS_PER_DAY = 235 * 86_400
+"""At 1,000 tables."""
+RECORDED_SHARE = 0.07
+DECIDED_SHARE = RECORDED_SHARE / 5
+STREAM = "audit stream"
+STREAM_BYTES = 64 << 30
 
 
 def sizes(turns: int) -> Iterator[Result]:
-    """Store simulated turns of two kinds in SQLite and PostgreSQL."""
+    """Store simulated turns of two kinds in SQLite and PostgreSQL, and project their growth."""
+    per_turn = defaultdict[str, list[float]](list)
     if (programs := find_postgres()) is None:
         raise BenchmarkError("PostgreSQL is not installed; run `tests/setup.sh postgresql`")
     with tempfile.TemporaryDirectory() as directory, Postgres.running(programs) as server:
         for kind, share in (("played in time", 0), ("decided", 1)):
             mix = MixedWorkload(turns, seconds=600, timeout_share=share, table_interval=60)
-            records = list(filter(None, map(to_record, simulated_records(mix.events(START)))))
+            events = simulated_records(mix.events(START))
+            per_turn[STREAM].append(_stream_size(events) / turns)
+            yield Result(f"{STREAM}, turns {kind}", per_turn[STREAM][-1], "bytes/turn")
+            records = list(filter(None, map(to_record, events)))
             urls = {"SQLite": f"{directory}/{share}.db", "PostgreSQL": server.create_database()}
             for database, url in urls.items():
                 with new_archive(url) as archive:
@@ -32,6 +46,27 @@ def sizes(turns: int) -> Iterator[Result]:
                     size = _size(archive) - empty
                 yield Result(f"{database}, turns {kind}", size / len(records), "bytes/record")
                 yield Result(f"{database}, turns {kind}", size / turns, "bytes/turn")
+                per_turn[database].append(size / turns)
+    for store, (played, decided) in per_turn.items():
+        yield from _project(store, played, decided)
+
+
+def _project(store: str, played: float, decided: float) -> Iterator[Result]:
+    """Yield the sizing guide's figures, given the bytes of a recorded turn of each kind."""
+    for share in (RECORDED_SHARE, 1):
+        name = f"{store}, 1,000 tables, {share:.0%} of turns recorded"
+        per_day = TURNS_PER_DAY * ((share - DECIDED_SHARE) * played + DECIDED_SHARE * decided)
+        if store == STREAM:
+            yield Result(name, STREAM_BYTES / per_day, "days in 64 GiB")
+        else:
+            yield Result(name, 365 * per_day / 1e9, "GB/year")
+
+
+def _stream_size(events: list[Any]) -> int:
+    """Return the size of a message for each record. A busy worker compresses several together."""
+    policies = load_bundled().by_digest
+    messages = (message for event in events for message in audit_messages.encode([event], policies))
+    return sum(len(message.body) for message in messages)
 
 
 def _size(archive: Archive) -> int:

@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from datetime import datetime
 from itertools import count
 from random import Random
 from typing import Any
@@ -159,6 +160,20 @@ class Backend:
         )  # fmt: skip
         return self.engine.start_turn(event)
 
+    def start(
+        self,
+        event: BettingTurn,
+        *,
+        decision: str | None,
+        on_deadline: Callable[[datetime | None], object] | None = None,
+    ) -> Turn:
+        """Start any turn, given the action that must be decided, or None if the player will act."""
+        if decision:
+            self._expected[event.turn_id] = decision
+        self.turns += 1
+        self.events += 1
+        return self.engine.start_turn(event, on_deadline=on_deadline)
+
     async def await_decision(self, turn: Turn, due: float | None = None) -> None:
         """Record when a turn is decided. The client then closes it with one more event.
 
@@ -230,9 +245,7 @@ class Backend:
         await asyncio.sleep(self._rng.uniform(0.1, 0.9) * SHORT_TURN_SECONDS)
 
     def _connect(self, table: Table, seat: int) -> None:
-        session = table.sessions[seat] = self.gateway.watch(table.player(seat), bool)
-        for task in (session._ping_task, session._timeout_task):  # noqa: SLF001 - pings would take the service's share of the CPU
-            task.cancel()
+        session = table.sessions[seat] = watch_without_pings(self.gateway, table.player(seat))
         session.join(table.id, seat)
         self.events += 1
 
@@ -245,6 +258,14 @@ class Backend:
     def _on_engine_event(self, event: OutputEvent) -> None:
         if isinstance(event, Decision):
             self._decided.append((event.turn_id, event.action))
+
+
+def watch_without_pings(gateway: Gateway, player_id: str) -> Session:
+    """Open a session that stays alive. Pings would take the service's share of the CPU."""
+    session = gateway.watch(player_id, bool)
+    for task in (session._ping_task, session._timeout_task):  # noqa: SLF001 - they have no switch
+        task.cancel()
+    return session
 
 
 @asynccontextmanager

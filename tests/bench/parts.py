@@ -14,7 +14,7 @@ from typing import Any, NamedTuple, TypeVar
 
 import uvloop
 
-from tests.bench import archive, baselines
+from tests.bench import archive, baselines, mixed_storm, pings, room
 from tests.bench.backend import EVENTS_PER_TURN, TURNS_AHEAD, Table, open_backend
 from tests.bench.harness import Counters, Service, open_service, wait_for
 from tests.bench.peers import task_queues
@@ -25,6 +25,7 @@ LATENCY_SHARE = 1 / 3
 DISTURBED = "disturbed by"
 QUIET_SECONDS = 5
 """The time between the start of a storm's last turn and its first deadline."""
+STORM_TARGETS = {"Celery with one UPDATE": 0.45, "Celery": 0.85, "Dramatiq": 0.6}
 
 T = TypeVar("T")
 Results = Iterator[Result | Figure]
@@ -40,6 +41,12 @@ class Size:
     backlog_turns: int = 25_000
     storm_turns: int = 5000
     archived_turns: int = 3000
+    room_tables: int = 1000
+    room_growth: tuple[float, ...] = (1.5, 2, 2.5, 3, 3.5, 4, 5)
+    """The multiples of `room_tables` to try in turn, until the worker falls behind."""
+    room_seconds: float = 20
+    room_turn_interval: float = room.TURN_INTERVAL
+    sockets: int = 1000
 
 
 class Play(NamedTuple):
@@ -137,9 +144,28 @@ class Benchmark:
             for design, results in designs.items():
                 yield from results
                 fastest = min(results, key=lambda result: result.value)
-                yield Figure(f"Storm ÷ {design}", service, fastest, 0.6)
+                yield Figure(f"Storm ÷ {design}", service, fastest, STORM_TARGETS[design])
         name = f"Storm ÷ aio-pika publishing {turns:,} confirmed messages"
         yield Figure(name, service, Result("aio-pika", seconds * 1000, "ms"), 2.5)
+
+    def mixed(self) -> Results:
+        deadlines = _storm_deadlines(self.size.storm_turns, self.load)
+        results, usage = self._measure(partial(mixed_storm.play, deadlines=deadlines))
+        yield from results
+        yield from _disturbances("mixed storm", usage)
+
+    def room(self) -> Results:
+        size = self.size
+        timing = room.Timing(size.warm_up_seconds, size.room_seconds, size.room_turn_interval)
+        steps = [round(size.room_tables * factor) for factor in (1, *size.room_growth)]
+        yield from self._measure(partial(room.play_ring_games, steps=steps, timing=timing))
+        players = size.room_tables
+        yield from self._measure(partial(room.play_fast_fold, players=players, timing=timing))
+
+    def pings(self) -> Results:
+        yield from self._measure(
+            partial(pings.measure, sockets=self.size.sockets, seconds=self.size.seconds)
+        )
 
     def throughput(self) -> Results:
         bare = asyncio.run(baselines.consume_rate(self.node, self.size.backlog_turns))
@@ -285,8 +311,11 @@ PARTS = {
     for part in (
         Benchmark.capacity,
         Benchmark.storm,
+        Benchmark.mixed,
         Benchmark.latency,
         Benchmark.throughput,
+        Benchmark.room,
+        Benchmark.pings,
         Benchmark.archive,
     )
 }

@@ -67,5 +67,5 @@ def test_quick_run_reports_every_part_and_figure(tmp_path: Path) -> None:
     assert [part for part, results in report.items() if results] == list(PARTS)
     targets = [each["target"] for part in report.values() for each in part if "target" in each]
     has_peers = task_queues.are_installed()
-    assert targets == [0.6] * 3 * has_peers + [2.5, 3, 2.1]
+    assert targets == [0.45, 0.85, 0.6] * has_peers + [2.5, 3, 2.1]
     assert ("`make bench`" in printed) != has_peers

@@ -1,0 +1,1 @@
+"""Gateways that only ping their sockets, one for each client."""
