@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import inspect
 import re
 from itertools import chain
 from pathlib import Path
 
 import pytest
 
+import seatwarden_client
+from seatwarden_client import sync
 from statecharts.messages.errors import RefusalCode
 from statecharts.policies.rules import Action
+from tests.support import client_reference
 from tests.support.settings import render_reference
 
 ROOT = Path(__file__).parents[2]
@@ -84,6 +88,27 @@ def test_references_in_deployment_files_exist() -> None:
 
 def test_settings_reference_is_current() -> None:
     assert (ROOT / "deploy/settings.md").read_text("utf-8") == render_reference(), "make schemas"
+
+
+def test_client_reference_is_current() -> None:
+    page = (ROOT / "deploy/clients/python/reference.md").read_text("utf-8")
+    assert page == client_reference.render_reference(), "make schemas"
+
+
+def test_client_reference_has_every_public_class_and_method() -> None:
+    page = (ROOT / "deploy/clients/python/reference.md").read_text("utf-8")
+    sections = dict(re.findall(r"^### (\S+)\n(.*?)(?=^##|\Z)", page, re.MULTILINE | re.DOTALL))
+    classes = {name: getattr(seatwarden_client, name) for name in seatwarden_client.__all__}
+    for name in ("Engine", "Turn", "Gateway", "Session"):
+        classes[f"sync.{name}"] = getattr(sync, name)
+    assert sections.keys() >= classes.keys()
+
+    for title, cls in classes.items():
+        text = sections[title] + "".join(sections.get(base.__name__, "") for base in cls.__mro__)
+        for name, member in inspect.getmembers_static(cls):
+            function = member.fget if isinstance(member, property) else member
+            if inspect.isfunction(function) and function.__module__.startswith("seatwarden_"):
+                assert name.startswith("_") or f".{name}" in text, (title, name)
 
 
 def test_every_refusal_code_is_documented() -> None:

@@ -6,6 +6,7 @@ from typing import Literal
 from seatwarden_client import events, outputs
 
 Reason = Literal["uncovered", "refused", "unavailable"]
+"""The policy does not cover the turn, the service refused it, or no decision came in time."""
 
 
 @dataclass(frozen=True)

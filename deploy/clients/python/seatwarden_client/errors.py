@@ -18,4 +18,4 @@ class AccessDeniedError(ClientError):
 
 
 class UnavailableError(ClientError, TimeoutError):
-    """The broker or the service did not respond in time."""
+    """The broker or the service did not respond in time. It is also a `TimeoutError`."""

@@ -11,7 +11,13 @@ from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, field_validator
 
 
 class OutputEvent(BaseModel):
-    """Any event that the service publishes. `name` is its short type, such as `seat.changed`."""
+    """Base class of what `on_event` receives. A type that the client does not know has this class.
+
+    Attributes:
+        event_id: The id, which a duplicate shares.
+        name: The short type, such as `seat.changed`.
+        time: When the service created it.
+    """
 
     model_config = ConfigDict(frozen=True, extra="allow")
 
@@ -33,10 +39,17 @@ class TurnOutput(OutputEvent):
 
 
 class Decision(TurnOutput):
-    """The action to take for a player whose time has run out."""
+    """The service's action for a player whose time has run out. Apply only the turn's `Outcome`.
+
+    Attributes:
+        action: `check`, `fold`, `discard`, `post`, `stand_pat` or `protect`, which adds no chips.
+        rule: The id of the rule that applied, such as `grace-expired`.
+        connected: Whether the player was known to be connected at the deadline.
+        deadline: When the player's time ran out.
+        late_ms: How long after `deadline` the service decided.
+    """
 
     action: str
-    """`check`, `fold`, `discard`, `post`, `stand_pat` or `protect`, which adds no chips."""
     rule: str
     connected: bool
     deadline: datetime
@@ -47,7 +60,15 @@ class Decision(TurnOutput):
 
 
 class SeatChanged(TurnOutput):
-    """The seat's state or deadline changed. `until` and `act_by` are as in `SeatState`."""
+    """The seat's state or deadline changed. Use it to show the table that a grace period runs.
+
+    Attributes:
+        from_: The previous state.
+        to: The new state, such as `disconnection_grace`.
+        trigger: What caused the change.
+        until: When the new state ends.
+        act_by: When the service will decide the turn if nothing else happens.
+    """
 
     from_: str = Field(alias="from")
     to: str
@@ -63,6 +84,10 @@ class SeatAdvice(TurnOutput):
     """The player reached the policy's timeout limit, and should sit out or leave the seat.
 
     It repeats until they act. Ignore it if `player_id` is gone, and a `sit_out` if they sit out.
+
+    Attributes:
+        advice: `sit_out` or `vacate`.
+        when: `at_once` or `hand_end`.
     """
 
     advice: str
@@ -79,7 +104,7 @@ class TurnUncovered(TurnOutput):
 
 
 class EventRefused(OutputEvent):
-    """The service refused the event with the id `refused_id`."""
+    """The service refused the event with the id `refused_id`. The client logs it as an error."""
 
     refused_source: str | None
     refused_id: str | None
@@ -134,7 +159,7 @@ class Allowance(BaseModel):
 
 
 class TableState(OutputEvent):
-    """The reply to a query. An unknown table has no seats."""
+    """What `Client.query` returns. An unknown table has no seats."""
 
     table_id: str
     paused: bool

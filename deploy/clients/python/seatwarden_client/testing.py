@@ -37,7 +37,7 @@ _OPTIONS = {
 
 @dataclass(frozen=True)
 class Seatwarden:
-    """A running service that no other test uses.
+    """The value of the `seatwarden` fixture: a running service that no other test uses.
 
     Attributes:
         amqp_url: The URL for engines and gateways.
