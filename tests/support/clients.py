@@ -1,6 +1,7 @@
 """Helpers for testing the clients in deploy/clients."""
 
 import asyncio
+import re
 import shutil
 import subprocess
 import sys
@@ -20,6 +21,14 @@ MODELS: dict[tuple[str, str | None], Any] = {
     for model in vars(events).values()
     if isinstance(model, type) and issubclass(model, InputEvent) and not model.__subclasses__()
 }
+
+
+def guide_section(title: str) -> list[str]:
+    """Return the code blocks in a section of the integration guide."""
+    guide = (CLIENTS / "README.md").read_text()
+    _, text = guide.split(f"\n## {title}\n")
+    section, _, _ = text.partition("\n## ")
+    return re.findall(r"```\w*\n(.*?)```", section, re.DOTALL)
 
 
 async def until(condition: Callable[[], object]) -> None:

@@ -39,7 +39,8 @@ func main() {
 		show: func(deadline time.Time) { log.Println("countdown:", deadline) },
 		data: fields{
 			"hand_id": hand, "turn_id": newID(), "player_id": "p9", "format": "cash",
-			"to_call": 100, "contributed": 0, "pots": []int{150}, "big_blind": 100,
+			"to_call": 100, "big_blind": 100,
+			"contributed": 0, "pots": []int{150}, // In the whole hand, not only on this street.
 		},
 	}
 	engine.start(t)

@@ -75,22 +75,25 @@ class Table:
     def play_hand(self, button: int) -> None:
         """Give each seat a turn, starting with the small blind."""
         hand_id = uuid4().hex
-        bets = [BIG_BLIND // 2, BIG_BLIND]
+        whole_hand_bets = [BIG_BLIND // 2, BIG_BLIND]
         for position in (0, 1):
             seat = (button + position) % 2
             if seat in self.seats:
-                action = self.play_turn(hand_id, seat, bets, position)
+                action = self.play_turn(hand_id, seat, whole_hand_bets, position)
                 if action in {"fold", "protect"}:  # Neither adds chips, so the betting ends.
                     break
-            bets[position] = BIG_BLIND
+            whole_hand_bets[position] = BIG_BLIND
         self.engine.publish(HandEnded(table_id=self.id, hand_id=hand_id))
 
-    def play_turn(self, hand_id: str, seat: int, bets: list[int], position: int) -> str | None:
+    def play_turn(
+        self, hand_id: str, seat: int, whole_hand_bets: list[int], position: int
+    ) -> str | None:
         """Return the action of the player, of the service or of the client's fallback."""
+        to_call = BIG_BLIND - whole_hand_bets[position]  # This game has no raises or antes.
         event = BettingTurn(
             table_id=self.id, seat=seat, player_id=f"{self.id}-{seat}", format="cash",
             hand_id=hand_id, turn_id=uuid4().hex, turn_seconds=TURN_SECONDS, big_blind=BIG_BLIND,
-            to_call=max(bets) - bets[position], contributed=bets[position], pots=[sum(bets)],
+            to_call=to_call, contributed=whole_hand_bets[position], pots=[sum(whole_hand_bets)],
         )  # fmt: skip
         with self.showing:
             turn = self.engine.start_turn(event, on_deadline=lambda at: self.show("deadline", at))

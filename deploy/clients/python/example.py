@@ -27,8 +27,8 @@ async def main(url: str) -> None:
                 turn_seconds=2,
                 format="cash",
                 to_call=100,
-                contributed=0,
-                pots=[150],
+                contributed=0,  # By this player, in the whole hand.
+                pots=[150],  # By all players, in the whole hand.
                 big_blind=100,
             )
         )

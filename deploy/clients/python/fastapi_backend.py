@@ -100,7 +100,8 @@ async def deal(table_id: str) -> None:
             event = BettingTurn(
                 table_id=table_id, seat=seat, player_id=f"{table_id}-{seat}", format="cash",
                 hand_id=uuid4().hex, turn_id=uuid4().hex, turn_seconds=TURN_SECONDS,
-                to_call=50, contributed=50, pots=[150], big_blind=100,
+                to_call=50, big_blind=100,
+                contributed=50, pots=[150],  # In the whole hand, not only on this street.
             )  # fmt: skip
             turn = engine.start_turn(event, on_deadline=lambda at: show(table_id, "deadline", at))
             turns[table_id] = turn

@@ -1,6 +1,5 @@
 """The pytest plugin, installed from a wheel in a project that has its own `actors` module."""
 
-import re
 import signal
 import subprocess
 import sys
@@ -10,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from actors.broker.node import LOCALHOST, Installation, free_ports, home, wait_until
-from tests.support.clients import CLIENTS, install_client
+from tests.support.clients import guide_section, install_client
 from tests.support.rabbitmq.nodes import Node
 from tests.support.tools import is_in_use
 
 Pytest = Callable[..., subprocess.CompletedProcess[str]]
 
-*_, EXAMPLE = re.findall(r"```python\n(.*?)```", (CLIENTS / "README.md").read_text(), re.DOTALL)
+(EXAMPLE,) = guide_section("5. Write a test")
 # On a shared virtual host, the repeated turn would be ignored as a duplicate.
 MORE_TESTS = """
 import pytest

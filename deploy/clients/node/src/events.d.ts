@@ -25,8 +25,11 @@ interface TurnSettings extends Turn, Player {
 export interface BettingTurn extends TurnSettings {
   kind?: 'betting';
   time_bank_seconds?: number;
+  /** The cost of calling, capped at the player's stack, or 0 if they can check. */
   to_call: Amount;
+  /** Everything the player has put in during the whole hand, with blinds and antes. */
   contributed: Amount;
+  /** Everything all players have put in during the whole hand, including current bets. Main pot first. */
   pots: readonly Amount[];
   big_blind: Amount;
   contributed_voluntarily?: Amount;

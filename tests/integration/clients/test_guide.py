@@ -1,0 +1,137 @@
+"""The integration guide's complete examples and its answers, against the real service."""
+
+import asyncio
+import sys
+from collections.abc import AsyncIterator
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+
+from seatwarden_client import Engine, Outcome, SeatVacated, TableClosed
+from seatwarden_client.testing import Seatwarden
+from tests.support.clients import CLIENTS, betting_turn, guide_section, run, until
+
+
+class Site:
+    """The guide's server with callbacks, with one table."""
+
+    def __init__(self) -> None:
+        (code,) = guide_section("Servers with callbacks")
+        self.names: dict[str, Any] = {}
+        exec(code, self.names)  # noqa: S102 - the project's own guide
+        self.server = self.names["Server"]()
+        self.game = Mock()
+        self.game.is_legal = lambda _, action: action == "call"
+        self.table: Any = None
+        self.sent: list[str] = []
+
+    def connect(self, player_id: str = "p1") -> Any:
+        """Open a socket that answers every ping."""
+        connection = self.names["Connection"]()
+
+        def send(message: str) -> None:
+            if message == "ping":
+                connection.on_message("pong")
+            else:
+                self.sent.append(message)
+
+        connection.on_open(self.server.gateway, self.table, 1, player_id, send)
+        return connection
+
+    async def outcome(self) -> Outcome:
+        await until(lambda: self.game.apply.called)
+        (call,) = self.game.apply.call_args_list
+        self.game.apply.reset_mock()
+        outcome: Outcome = call.args[1]
+        return outcome
+
+    async def is_connected(self) -> bool | None:
+        await self.server.gateway.flush()
+        (seat,) = (await self.server.engine.query("t1")).seats
+        connected: bool | None = seat.connected
+        return connected
+
+
+@pytest.fixture
+async def site(seatwarden: Seatwarden) -> AsyncIterator[Site]:
+    site = Site()
+    await site.server.start(seatwarden.amqp_url)
+    site.table = await site.server.open_table("t1", site.game)
+    yield site
+    await site.server.stop()
+
+
+def test_discard_example(seatwarden: Seatwarden) -> None:
+    script, output = guide_section("Discards")
+    assert run(sys.executable, "-c", script, seatwarden.amqp_url, cwd=CLIENTS / "python") == output
+
+
+async def test_callbacks_play_turns_until_the_server_stops(
+    site: Site, caplog: pytest.LogCaptureFixture
+) -> None:
+    first = site.connect()
+    site.table.start_turn(betting_turn(turn_seconds=600))
+    assert await site.is_connected()
+    deadline = site.game.show_turn.call_args.args[1]
+    assert deadline.tzname() == "UTC"
+
+    first.on_close()
+    stranger = site.connect("another-id")
+    stranger.on_message("u1 call")
+    assert await site.is_connected() is False
+    second = site.connect()
+    assert await site.is_connected()
+    assert site.sent[-1] == f"turn u1 1 {deadline}"
+
+    second.on_message("u0 call")
+    second.on_message("u1 cheat")
+    assert await site.is_connected()
+    site.game.apply.assert_not_called()
+    second.on_message("u1 call")
+    assert await site.outcome() == Outcome("player", "call")
+
+    second.on_close()
+    assert not second.session.is_alive
+    await site.server.gateway.flush()
+    site.table.start_turn(betting_turn(turn_id="u2", turn_seconds=0.1))
+    outcome = await site.outcome()
+    assert outcome.decision
+    assert (outcome.action, outcome.decision.rule) == ("fold", "grace-expired")
+
+    site.table.start_turn(betting_turn(turn_id="u3", turn_seconds=600))
+    await site.server.stop()
+    await until(lambda: not site.table.turns)
+    site.game.apply.assert_not_called()
+    assert [record for record in caplog.records if record.name == "asyncio"] == []
+
+
+async def test_leaving_and_closing_cancel_the_turn(site: Site) -> None:
+    vacated = SeatVacated(table_id="t1", seat=1, player_id="p1")
+    for event in (vacated, TableClosed(table_id="t1")):
+        connection = site.connect()
+        site.table.start_turn(betting_turn(turn_id=event.name, turn_seconds=600))
+        site.server.engine.publish(event)
+        connection.session.leave("t1")
+        assert await site.outcome() == Outcome("cancelled")
+        assert connection.session.is_alive
+        table = await site.server.engine.query("t1")
+        assert [seat for seat in table.seats if seat.turn_id] == []
+
+
+async def test_only_this_streets_bets_would_deny_the_grace_period(seatwarden: Seatwarden) -> None:
+    amounts: list[dict[str, Any]] = [
+        {"contributed": 0, "pots": [200]},
+        {"contributed": 300, "pots": [800]},
+        {"contributed": 300, "pots": [400, 400], "stack": 50, "to_call": 200},
+    ]
+    async with Engine(seatwarden.amqp_url) as engine:
+        turns = [
+            engine.start_turn(
+                betting_turn(table_id=f"t{index}", turn_seconds=0.1, connected=False, **fields)
+            )
+            for index, fields in enumerate(amounts)
+        ]
+        outcomes = await asyncio.gather(*turns)
+    rules = [outcome.decision and outcome.decision.rule for outcome in outcomes]
+    assert rules == ["nothing-in-pot", "grace-expired", "grace-expired"]
