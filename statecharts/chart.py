@@ -73,7 +73,7 @@ END_OF_TURN = Choice(
             "the buffer lets events in transit arrive",
             when=[guards.has_buffer],
             target=State.BUFFER,
-            clause="T7",
+            clause="T7, assumption 1",
         ),
         Branch("no-buffer", "no buffer applies", target=EXTRA_TIME),
     ],
@@ -95,7 +95,7 @@ ACTING = Node(
                 "the player has a time bank",
                 when=[guards.has_bank],
                 target=State.TIME_BANK,
-                clause="T4",
+                clause="T4, assumption 3",
             ),
             Branch("turn-over", "the turn timer expired", target=END_OF_TURN, clause="I"),
         ],
@@ -312,14 +312,32 @@ OPEN = Node(
     exit=actions.charge_turn,
     # Presence and impairment are data, which matter only once the turn time has ended.
     ignores=[Signal.DISCONNECT, Signal.RECONNECT, Signal.RECOVER, Signal.IMPAIR],
-    on={Signal.CLOSE: [Branch("closed", "the engine closed the turn", target=State.IDLE)]},
+    on={
+        Signal.CLOSE: [
+            Branch(
+                "closed",
+                "the engine closed the turn",
+                target=State.IDLE,
+                note="the player acts, or the engine ends the turn",
+            ),
+        ],
+    },
 )
 
 AUTO_ACTION = Node(
     State.AUTO_ACTION,
     "waiting for the engine to apply the decision",
     entry=actions.decide,
-    on={Signal.CLOSE: [Branch("decision-closed", "the engine closed the turn", target=State.IDLE)]},
+    on={
+        Signal.CLOSE: [
+            Branch(
+                "decision-closed",
+                "the engine closed the turn",
+                target=State.IDLE,
+                note="the engine applies the decision, or ends the turn",
+            ),
+        ],
+    },
 )
 
 CHART = (IDLE, OPEN, AUTO_ACTION)

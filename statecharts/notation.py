@@ -60,6 +60,8 @@ class Branch:
     """Runs after the exit and entry actions."""
     clause: str | None = None
     """The clause or assumption in `policies/adda52.md` that this implements."""
+    note: str = ""
+    """What a diagram adds to the arrow, if the signal's name does not say what happened."""
     recovery: bool = False
     """Whether only an outage or a delayed event leads here. Diagrams omit these by default."""
 

@@ -25,7 +25,7 @@ class GraphvizError(Exception):
 
 
 def render_svg(dot: str) -> str:
-    """Render DOT source as SVG, with `data-state` and `data-transitions` attributes for scripts.
+    """Render DOT source as SVG, with `data-state`, `data-transitions` and `data-row` for scripts.
 
     The default policy's diagram is bundled, so it is available without Graphviz.
 
@@ -42,6 +42,10 @@ def render_svg(dot: str) -> str:
         r'<g id="(state|transitions) ([^"]*)"',
         lambda match: f'<g data-{match[1]}="{html.unescape(match[2])}"',
         svg,
+    )
+    # A cell's link serves only to make Graphviz keep its id.
+    svg = re.sub(
+        r'<g id="a_row (\d+)"><a [^>]*>(.*?)</a>', r'<g data-row="\1">\2', svg, flags=re.DOTALL
     )
     svg = re.sub(r'<g id="\w+"', "<g", svg)
     return _with_checksum(svg, dot)

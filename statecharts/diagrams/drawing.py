@@ -5,10 +5,11 @@ import textwrap
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from html import escape
+from itertools import zip_longest
 
 from statecharts.base.states import State
 from statecharts.diagrams.graph import Change, Edge, Graph, Row, Table, Vertex
-from statecharts.diagrams.labels import DECISION_COLUMNS
+from statecharts.diagrams.labels import DECISION_COLUMNS, with_remark
 
 # The console's diagram.css maps these colours to its dark theme.
 _TEXT = "#1f2933"
@@ -20,6 +21,8 @@ _CHANGE_COLORS = {Change.ADDED: "#0b6e4f", Change.REMOVED: "#b3261e", Change.RET
 
 _COLUMNS = 32
 """The length at which text is wrapped in states and on arrows."""
+_NOTE_COLUMNS = 18
+"""The same for an arrow's note, which has less room."""
 _SEQUENCE = (
     State.IDLE,
     State.ACTING,
@@ -36,10 +39,8 @@ _SEQUENCE = (
 )
 """The order in which time runs, from top to bottom."""
 _SPACER = '<tr><td height="3"></td></tr>'
-_NOTATION = (
-    "Arrows read: signal [guard]. A comma means AND. Numbered guards are tried in order.",
-    "An arrow from a frame applies to every state in it. A state's timer, in blue, sends timeout.",
-    "The engine sends close when the player acts, a decision is applied or the turn is cancelled.",
+_RECOVERY_NOTES = (
+    "Dashed arrows are recovery paths, for outages and delayed events.",
     "After a failure of the operator, a turn is impaired: its time runs in full for any player.",
     "If a gateway's failure cuts the player off, the turn's timers also stop for 15 s, once.",
 )
@@ -47,7 +48,7 @@ _DIFF_KEY = ", ".join(change.value + change.name.lower() for change in _CHANGE_C
 
 
 def to_dot(graph: Graph) -> str:
-    """Return DOT source. A node's `id` names its state, and an edge's its transitions."""
+    """Return DOT source. Each `id` names a state, an edge's transitions or a decision's row."""
     statements = [
         'graph [fontname="Arial", nodesep=0.3, ranksep=0.25, pad=0.15, compound=true, labeljust=l]',
         "graph [newrank=true]",  # keeps labels clear of the frames
@@ -57,10 +58,11 @@ def to_dot(graph: Graph) -> str:
         *(_dot_vertex(graph, vertex) for vertex in graph.children(None)),
         f"{{rank=same; initial -> {State.IDLE}}}",
         *(_dot_arrow(graph, edges) for edges in _group_parallel(graph.edges)),
-        f"graph [label={_dot_legend(graph)}]",
+        f"graph [labelloc=t, label={_dot_heading(graph)}]",
+        # A graph has only one label, so the legend is a node below the last state.
+        f"legend [shape=plain, label={_dot_legend(graph)}]",
+        f"{State.AUTO_ACTION} -> legend [style=invis]",
     ]
-    if graph.summary:
-        statements.append("graph [labelloc=t]")
     body = "".join(f"  {statement};\n" for statement in statements)
     return "digraph seat {\n" + body + "}\n"
 
@@ -75,7 +77,8 @@ def to_mermaid(graph: Graph) -> str:
     for row in graph.decision_table:
         condition, action, *references = row.cells
         remark = ", ".join(filter(None, references))
-        rows.append(_with_remark(f"{row.change.value}[{condition}] / {action}", remark))
+        rows.append(with_remark(f"{row.change.value}[{condition}] / {action}", remark))
+    rows += graph.footnotes
     lines.append(f"note right of {State.AUTO_ACTION}: {_mermaid_text(rows)}")
 
     title = graph.title
@@ -98,10 +101,6 @@ def _group_parallel(edges: Iterable[Edge]) -> Iterable[list[Edge]]:
     return groups.values()
 
 
-def _with_remark(text: str, remark: str) -> str:
-    return f"{text} ({remark})" if remark else text
-
-
 # -- Graphviz
 
 
@@ -121,6 +120,7 @@ def _dot_vertex(graph: Graph, vertex: Vertex) -> str:
     if name == State.AUTO_ACTION:
         rows += _dot_details(vertex, 3 * _COLUMNS)
         rows.append(_row(_dot_decision_table(graph.decision_table), "center"))
+        rows += [_row(_paragraph(note, _MUTED, 13, 3 * _COLUMNS)) for note in graph.footnotes]
     else:
         rows += _dot_details(vertex, _COLUMNS)
     style = f'style="rounded,filled", color="{color}"'
@@ -129,12 +129,11 @@ def _dot_vertex(graph: Graph, vertex: Vertex) -> str:
 
 def _dot_composite(graph: Graph, vertex: Vertex, heading: str) -> str:
     description = _font(vertex.details[0].label, _MUTED)
-    label = _table([_row(f"{heading}  {description}")])
     content = "".join(f"{_dot_vertex(graph, child)}; " for child in graph.children(vertex.name))
-    # Arrows enter a nested frame from above, so its label is below.
-    position = "b" if vertex.parent else "t"
+    label = _table([_row(f"{heading}  {description}")])
     border = _CHANGE_COLORS.get(vertex.change, _FRAME)
-    style = f'style=rounded, color="{border}", penwidth=2, margin=14, labelloc={position}'
+    # Arrows enter a frame from above, so its label is below.
+    style = f'style=rounded, color="{border}", penwidth=2, margin=14, labelloc=b'
     return f"subgraph cluster_{vertex.name} {{ graph [{style}, label=<{label}>]; {content}}}"
 
 
@@ -144,6 +143,8 @@ def _dot_details(vertex: Vertex, width: int) -> Iterator[str]:
         color = _CHANGE_COLORS.get(detail.change, usual_color)
         for line in textwrap.wrap(detail.label, width):
             yield _row(_font(line, color, bold=detail.is_timer), "center")
+        if detail.clause:
+            yield _row(_font(f"({detail.clause})", _MUTED, size=13), "center")
         yield _SPACER
 
 
@@ -161,7 +162,9 @@ def _dot_decision_table(decision_table: Sequence[Row]) -> str:
         )
     if not any(row.cells[-1] for row in decision_table):
         rows = [cells[:-1] for cells in rows]
-    return _grid(rows)
+    # Graphviz keeps a cell's `id` only if the cell also has a link.
+    ids = [f' id="row {row.position}" href="#"' for row in decision_table]
+    return _grid(rows, ["", *ids])
 
 
 def _dot_summary(table: Table) -> Iterator[str]:
@@ -184,10 +187,11 @@ def _paragraph(text: str, color: str, size: int, width: int) -> str:
     return "".join(f'{_font(line, color, size)}<br align="left"/>' for line in lines)
 
 
-def _grid(rows: Iterable[Iterable[str]]) -> str:
+def _grid(rows: Sequence[Iterable[str]], attributes: Sequence[str] = ()) -> str:
+    """Return a table with borders. `attributes` has those of each row's cells, if any."""
     content = ""
-    for row in rows:
-        cells = "".join(f'<td align="left">{cell}</td>' for cell in row)
+    for row, extra in zip_longest(rows, attributes, fillvalue=""):
+        cells = "".join(f'<td align="left"{extra}>{cell}</td>' for cell in row)
         content += f"<tr>{cells}</tr>"
     style = f'border="0" cellborder="1" cellspacing="0" cellpadding="5" color="{_FRAME}"'
     return f"<table {style}>{content}</table>"
@@ -264,6 +268,7 @@ def _dot_label(edge: Edge) -> Iterator[str]:
     lines = []
     for part in parts:
         lines += [_font(line, color) for line in textwrap.wrap(part, _COLUMNS)]
+    lines += [_font(line, color) for line in textwrap.wrap(edge.note, _NOTE_COLUMNS)]
     if edge.clause:
         lines.append(_font(f"({edge.clause})", _MUTED, size=13))
     yield from map(_row, lines)
@@ -271,28 +276,39 @@ def _dot_label(edge: Edge) -> Iterator[str]:
         yield _SPACER
 
 
-def _dot_legend(graph: Graph) -> str:
-    blank = _font("", _TEXT)
-    if graph.summary:
-        lines = [_font(graph.title, _TEXT, size=28, bold=True), blank]
+def _dot_heading(graph: Graph) -> str:
+    """Return the title and, in a diff, the summary that precedes the statechart."""
+    lines = [_font(graph.title, _TEXT, size=28, bold=True)]
+    if graph.is_diff:
+        lines.append(_font("", _TEXT))
         for table in graph.summary:
             lines += _dot_summary(table)
         lines.append(_font("For engineers: the statechart", _TEXT, size=22, bold=True))
-    else:
-        lines = [blank, _font(graph.title, _TEXT, size=18, bold=True)]
-    lines += [_font(note, _MUTED, size=13) for note in _legend_notes(graph)]
+        key = f"{_DIFF_KEY}. Here, colours mean new and old, not gain and loss."
+        lines.append(_font(key, _MUTED, size=13))
     rows = [_row(line) for line in lines]
     return f"<{_table(rows)}>"
 
 
+def _dot_legend(graph: Graph) -> str:
+    rows = [_row(_font(note, _MUTED, size=13)) for note in _legend_notes(graph)]
+    return f"<{_table(rows)}>"
+
+
 def _legend_notes(graph: Graph) -> Iterator[str]:
-    if graph.is_diff:
-        yield f"{_DIFF_KEY}. Here, colours mean new and old, not gain and loss."
-    yield from _NOTATION
+    """Explain the notation that a graph uses. Every graph has guards, a frame and a timer."""
+    arrows = "Arrows read: signal [guard]. A comma in a condition means AND."
+    if any(edge.priority for edge in graph.edges):
+        arrows += " Numbered guards are tried in order."
+    yield arrows
+    yield "An arrow from a frame applies to every state in it."
+    yield "A state's timer, in blue, sends timeout."
+    if any(edge.clause for edge in graph.edges):
+        yield "Clauses such as I.ii.B, and numbered assumptions: statecharts/policies/adda52.md"
     if any(edge.is_recovery for edge in graph.edges):
-        yield "Dashed arrows are recovery paths, for outages and delayed events."
+        yield from _RECOVERY_NOTES
     else:
-        yield "Recovery paths for outages and delayed events are shown by: seatwarden diagram --all"
+        yield "For outages, gateway failures and delayed events, see: seatwarden diagram --all"
 
 
 def _font(text: str, color: str, size: int = 15, *, bold: bool = False) -> str:
@@ -313,7 +329,8 @@ def _table(rows: Iterable[str]) -> str:
 
 def _mermaid_vertices(graph: Graph, parent: str | None) -> Iterator[str]:
     for vertex in graph.children(parent):
-        lines = [vertex.change.value + vertex.name, *(detail.label for detail in vertex.details)]
+        details = [with_remark(detail.label, detail.clause) for detail in vertex.details]
+        lines = [vertex.change.value + vertex.name, *details]
         if vertex.is_choice:
             yield f"state {vertex.name} <<choice>>"
         elif graph.children(vertex.name):
@@ -327,7 +344,7 @@ def _mermaid_vertices(graph: Graph, parent: str | None) -> Iterator[str]:
 
 def _mermaid_arrow(edges: Sequence[Edge]) -> str:
     first = edges[0]
-    texts = [_with_remark(edge.label, edge.clause) for edge in edges]
+    texts = [with_remark(with_remark(edge.label, edge.note), edge.clause) for edge in edges]
     if first.is_recovery:
         texts.append("(recovery)")
     arrow = f"{first.source} --> {first.target}"

@@ -42,6 +42,7 @@ def to_markdown(policy: Policy | None) -> str:
             "Transitions", ("Id", "State", "Signal", "Guard", "Target", "Description"), routes
         ),
         _section("Decision table", labels.DECISION_COLUMNS, rows),
+        *(f"\\{note}" for note in labels.describe_footnotes(rows, policy)),  # not a list item
     ]
     return "\n\n".join(blocks) + "\n"
 
@@ -111,7 +112,8 @@ def _state_row(name: str, policy: Policy | None) -> Sequence[str]:
     parent = ancestors[-1].name if ancestors else ""
     details = [node.description]
     if policy:
-        details += labels.describe_settings(node, policy)
+        settings = labels.describe_settings(node, policy)
+        details += [labels.with_remark(text, clause) for text, clause in settings]
     timer = labels.describe_timer(node, policy)
     return name, parent, "; ".join(details), "; ".join(timer)
 

@@ -30,6 +30,7 @@ class Detail:
 
     text: str
     is_timer: bool = False
+    clause: str = ""
     change: Change = Change.NONE
 
     @property
@@ -62,6 +63,8 @@ class Edge:
     target: str
     text: str
     """The label in UML notation: `signal [guard]`."""
+    note: str = ""
+    """What happened, if the signal's name does not say."""
     clause: str = ""
     is_recovery: bool = False
     transition_ids: tuple[str, ...] = field(default=(), compare=False)
@@ -84,6 +87,8 @@ class Row:
 
     cells: tuple[str, ...]
     change: Change = Change.NONE
+    position: int | None = field(default=None, compare=False)
+    """Its index in `DECISION_TABLE`, if it is from there."""
 
 
 @dataclass(frozen=True)
@@ -106,6 +111,8 @@ class Graph:
     decision_table: tuple[Row, ...]
     summary: tuple[Table, ...] = ()
     """The tables that precede the statechart in a diff."""
+    footnotes: tuple[str, ...] = ()
+    """The notes below the decision table."""
 
     @property
     def is_diff(self) -> bool:
@@ -201,13 +208,18 @@ def build_graph(policy: Policy | None, *, recovery: bool = False) -> Graph:
         edges += _edges(source, signal, branches, policy)
     _bypass_trivial_choices(vertices, edges)
 
-    rows = tuple(Row(labels.describe_row(item, policy)) for item in reachable_rows(policy))
+    rows = tuple(_decision_row(item, policy) for item in reachable_rows(policy))
     if policy:
         title = f"Policy {policy.name}"
     else:
         title = "All policies"
         rows = _without_sources(rows)
-    return Graph(title, tuple(vertices.values()), tuple(edges), rows)
+    footnotes = tuple(labels.describe_footnotes([row.cells for row in rows], policy))
+    return Graph(title, tuple(vertices.values()), tuple(edges), rows, footnotes=footnotes)
+
+
+def _decision_row(row: DecisionRow, policy: Policy | None) -> Row:
+    return Row(labels.describe_row(row, policy), position=DECISION_TABLE.index(row))
 
 
 def _bypass_trivial_choices(vertices: dict[str, Vertex], edges: list[Edge]) -> None:
@@ -231,15 +243,17 @@ def build_diff(
     old = build_graph(old_policy, recovery=recovery)
     new = build_graph(new_policy, recovery=recovery)
 
-    previous = {vertex.name: vertex for vertex in old.vertices}
+    # Clauses and sources are facts about a room's text, not changes of behaviour.
+    old_vertices = [_without_clauses(vertex) for vertex in old.vertices]
+    new_vertices = [_without_clauses(vertex) for vertex in new.vertices]
+    previous = {vertex.name: vertex for vertex in old_vertices}
     vertices = []
-    for vertex in _compare_sets(old.vertices, new.vertices):
+    for vertex in _compare_sets(old_vertices, new_vertices):
         if vertex.change is Change.NONE:
             vertices.append(_compare_details(previous[vertex.name], vertex))
         else:
             vertices.append(vertex)
 
-    # Clauses and sources are facts about a room's text, not changes of behaviour.
     old_edges = [replace(edge, clause="") for edge in old.edges]
     new_edges = [replace(edge, clause="") for edge in new.edges]
     old_rows = _without_sources(old.decision_table)
@@ -304,6 +318,7 @@ def _edges(
             source=source,
             target=_target_name(branch),
             text=labels.describe_branch(signal, guard),
+            note=branch.note,
             clause=clause,
             is_recovery=branch.recovery,
             transition_ids=tuple(ids[branch]),
@@ -312,7 +327,12 @@ def _edges(
 
 
 def _without_sources(rows: Iterable[Row]) -> tuple[Row, ...]:
-    return tuple(Row((*row.cells[:-1], "")) for row in rows)
+    return tuple(replace(row, cells=(*row.cells[:-1], "")) for row in rows)
+
+
+def _without_clauses(vertex: Vertex) -> Vertex:
+    details = tuple(replace(detail, clause="") for detail in vertex.details)
+    return replace(vertex, details=details)
 
 
 def _target_name(branch: Branch) -> str:
@@ -326,7 +346,8 @@ def _state(name: str, policy: Policy | None) -> Vertex:
     details = [Detail(node.description)]
     details += [Detail(text, is_timer=True) for text in labels.describe_timer(node, policy)]
     if policy:
-        details += [Detail(text) for text in labels.describe_settings(node, policy)]
+        settings = labels.describe_settings(node, policy)
+        details += [Detail(text, clause=clause) for text, clause in settings]
     parent = ancestors[-1].name if ancestors else None
     return Vertex(str(name), parent, details=tuple(details))
 

@@ -1,7 +1,7 @@
 """The text of a diagram, with a policy's own conditions, durations and thresholds."""
 
 import json
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from statecharts import guards
 from statecharts.base.formatting import pluralize
@@ -11,10 +11,11 @@ from statecharts.decision_table import DecisionRow
 from statecharts.notation import Guard, Node
 from statecharts.policies.fields import Advice, AllInProtection
 from statecharts.policies.policy import Policy, is_assumed
-from statecharts.policies.rules import ASSUMPTION, CITED_DIGEST, RATIONALES, Rule
+from statecharts.policies.rules import ASSUMPTION, CITED_DIGEST, RATIONALES, Action, Rule
 
 DECISION_COLUMNS = ("First row that applies", "Action", "Rule", "Source")
 
+_FOOTNOTE_MARK = "*"
 _DISCARDS = {Rule.CHOSEN_CARD: "discard that card", Rule.RIGHTMOST_CARD: "discard rightmost card"}
 
 
@@ -44,8 +45,22 @@ def describe_row(row: DecisionRow, policy: Policy | None) -> tuple[str, ...]:
         source = RATIONALES[row.rule].source
     else:
         source = ""  # it depends on the policy
+    if row.action is Action.DISCARD and source != ASSUMPTION:
+        source += f" {_FOOTNOTE_MARK}"
     action = _DISCARDS.get(row.rule, row.action.replace("_", " "))
     return describe_guards(row.guards, policy), action, row.rule.value, source
+
+
+def describe_footnotes(rows: Iterable[Sequence[str]], policy: Policy | None) -> Iterator[str]:
+    """Yield the cases in which a published row rests on an assumption, as in `find_basis`."""
+    if not any(cells[-1].endswith(_FOOTNOTE_MARK) for cells in rows):
+        return
+    connected = "the player is connected"
+    chosen = "chose or withdrew a card during the timer"
+    if has_clauses(policy):
+        connected += " (assumption 6)"
+        chosen += " (assumption 7)"
+    yield f"{_FOOTNOTE_MARK} An assumption if {connected}, or {chosen}."
 
 
 def describe_timer(node: Node, policy: Policy | None) -> Iterator[str]:
@@ -63,21 +78,37 @@ def describe_timer(node: Node, policy: Policy | None) -> Iterator[str]:
         yield f"timer: {node.timer.label}"
 
 
-def describe_settings(node: Node, policy: Policy) -> Iterator[str]:
-    """Yield the other policy settings that affect a state."""
+def describe_settings(node: Node, policy: Policy) -> Iterator[tuple[str, str]]:
+    """Yield the other policy settings that affect a state, each with its clause or ""."""
+    for text, clause in _list_settings(node, policy):
+        yield text, clause if has_clauses(policy) else ""
+
+
+def with_remark(text: str, remark: str) -> str:
+    """Return a text followed by any remark in parentheses."""
+    return f"{text} ({remark})" if remark else text
+
+
+def _list_settings(node: Node, policy: Policy) -> Iterator[tuple[str, str]]:
     if node.name is State.IDLE:
-        yield f"covers {' and '.join(policy.covers_formats)} games"
+        yield f"covers {' and '.join(policy.covers_formats)} games", "opening note"
     elif node.name is State.DISCARDING:
         games = " or ".join(policy.covers_discards) or "games without a named variant"
-        yield f"in {games}"
+        yield f"in {games}", "D6, assumption 6"
+    elif node.name is State.DISCONNECTION_GRACE and len(policy.grace) > 1:
+        if policy.grace_pot_basis == "total":
+            yield "the pot includes side pots", "T5, NOTE"
+        else:
+            yield "side pots do not count", ""
     elif node.name is State.AUTO_ACTION:
-        if policy.all_in_protection:
-            yield _describe_protection(policy.all_in_protection)
+        yield _describe_protection(policy.all_in_protection), "D7"
         for advice in policy.advice:
-            yield _describe_advice(advice)
+            yield _describe_advice(advice), ""
 
 
-def _describe_protection(protection: AllInProtection) -> str:
+def _describe_protection(protection: AllInProtection | None) -> str:
+    if protection is None:
+        return "no all-in protection"
     text = f"all-in protection: {pluralize(protection.uses, 'use')}"
     if protection.not_for_reasons:
         text += f"; excluded disconnect reasons: {', '.join(protection.not_for_reasons)}"

@@ -115,7 +115,7 @@ def test_timer_transition_entry() -> None:
     buffer = entries_of(play(*FOLDED).entries, "transition")[1]
     assert buffer["transition_id"] == "turn-over:buffer-begins"
     assert "buffer" in buffer["reason"]
-    assert buffer["citation"] == "T7"
+    assert buffer["citation"] == "T7, assumption 1"
     assert buffer["until"] == "2026-03-01T20:15:23.250000Z"
     assert buffer["processed_at"] == "2026-03-01T20:15:20.253000Z"
     assert buffer["late_ms"] == 3

@@ -60,6 +60,77 @@ def test_default_policy() -> None:
     ]
 
 
+def settings(graph: Graph, state: State) -> dict[str, str]:
+    """Return the clause of each line that follows a state's description and timer."""
+    (vertex,) = (vertex for vertex in graph.vertices if vertex.name == state)
+    return {detail.text: detail.clause for detail in vertex.details[1:] if not detail.is_timer}
+
+
+def test_default_policy_cites_its_clauses_and_marks_assumptions() -> None:
+    graph = build_graph(ADDA52)
+    assert settings(graph, State.DISCONNECTION_GRACE) == {"the pot includes side pots": "T5, NOTE"}
+    assert settings(graph, State.AUTO_ACTION) == {"no all-in protection": "D7"}
+    [to_buffer] = (edge for edge in graph.edges if edge.target == State.BUFFER)
+    assert to_buffer.clause == "T7, assumption 1"
+    assert [row.cells[-1] for row in graph.decision_table[:2]] == ["D6a *", "D6b *"]
+    for text in (to_dot(graph), to_mermaid(graph), to_markdown(ADDA52)):
+        for citation in ("opening note", "NOTE", "D7", "(assumption 7)"):
+            assert citation in text
+
+
+@pytest.mark.parametrize(
+    ("keys", "expected"),
+    [
+        ({}, {"the pot includes side pots": ""}),
+        ({"grace_pot_basis": "main"}, {"side pots do not count": ""}),
+        ({"grace": [{"seconds": 10}]}, {}),
+    ],
+)
+def test_side_pots_are_mentioned_if_the_pot_matters(
+    keys: dict[str, object], expected: dict[str, str]
+) -> None:
+    assert settings(build_graph(make_policy(**keys)), State.DISCONNECTION_GRACE) == expected
+
+
+def test_policy_with_protection_does_not_deny_it() -> None:
+    graph = build_graph(make_policy(all_in_protection={"uses": 2}))
+    assert settings(graph, State.AUTO_ACTION) == {"all-in protection: 2 uses": ""}
+
+
+def test_only_published_discard_rules_have_a_footnote() -> None:
+    [footnote] = build_graph(make_policy()).footnotes
+    assert not any(character.isdigit() for character in footnote)
+    assert build_graph(make_policy(assumed=["covers_discards"])).footnotes == ()
+    assert build_graph(None).footnotes == ()
+
+
+def test_diff_ignores_clauses() -> None:
+    graph = build_diff(ADDA52, make_policy())
+    details = [detail for vertex in graph.vertices for detail in vertex.details]
+    assert {(detail.change, detail.clause) for detail in details} == {(Change.NONE, "")}
+
+
+def test_closing_arrows_say_what_happened() -> None:
+    graph = build_graph(ADDA52)
+    notes = {edge.source: edge.note for edge in graph.edges if edge.text == "close"}
+    assert "player acts" in notes["open"]
+    assert "decision" in notes["auto_action"]
+
+
+@pytest.mark.parametrize(
+    ("word", "used", "unused"),
+    [
+        ("Numbered", build_graph(make_policy(min_seconds_after_return=7)), build_graph(ADDA52)),
+        ("Dashed", build_graph(ADDA52, recovery=True), build_graph(ADDA52)),
+        ("impaired", build_graph(ADDA52, recovery=True), build_graph(ADDA52)),
+        ("adda52.md", build_graph(ADDA52), build_graph(make_policy())),
+    ],
+)
+def test_legend_has_only_the_notation_in_use(word: str, used: Graph, unused: Graph) -> None:
+    assert word in to_dot(used)
+    assert word not in to_dot(unused)
+
+
 def test_cited_digest_is_that_of_the_bundled_policy() -> None:
     assert ADDA52.digest == CITED_DIGEST
 
@@ -79,7 +150,7 @@ def test_other_policies_cite_no_clauses() -> None:
 @pytest.mark.parametrize(
     ("keys", "text"),
     [
-        ({"all_in_protection": {"uses": 1}}, "all-in protection"),
+        ({"all_in_protection": {"uses": 1}}, "1 use"),
         ({"covers_draws": True}, "stand pat"),
         ({"covers_discards": ["Irish Poker (NL)"]}, "Irish Poker (NL)"),
         ({"budget": {"seconds": 40, "per": "hand"}}, "40 s per hand"),
