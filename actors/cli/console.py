@@ -37,6 +37,16 @@ DEFAULT_PORT = 8642
 DEFAULT_ADDRESS = f"{DEFAULT_HOST}:{DEFAULT_PORT}"
 MIN_TOKEN_LENGTH = 16
 TOKEN_VARIABLES = f"{PREFIX}CONSOLE_TOKEN or {PREFIX}CONSOLE_TOKEN_FILE"
+ConsolePortOption = Annotated[
+    int | None,
+    typer.Option(
+        "--console-port",
+        min=1024,
+        max=65_535,
+        metavar="PORT",
+        help=f"Serve the web console on this port. Default: {DEFAULT_PORT}, or else a free one.",
+    ),
+]
 
 
 def _parse_token(text: str) -> str:
@@ -172,11 +182,20 @@ def require_console_packages() -> None:
         exit_with_error("the console needs the http extra: pip install 'path/to/seatwarden[http]'")
 
 
-def listen_locally() -> tuple[socket.socket, str]:
-    """Return a loopback socket on the console's usual port, or else on a free one, and its URL."""
+def listen_locally(port: int | None = None) -> tuple[socket.socket, str]:
+    """Return a loopback socket for the console, and its URL.
+
+    Args:
+        port: The value of `--console-port`. None selects the usual port, or else a free one.
+
+    Raises:
+        ListenError: If the given port cannot be used.
+    """
     try:
-        listener = listen(DEFAULT_HOST, DEFAULT_PORT)
+        listener = listen(DEFAULT_HOST, port or DEFAULT_PORT, "--console-port")
     except ListenError:
+        if port:
+            raise
         listener = listen(DEFAULT_HOST, 0)
     return listener, f"http://{DEFAULT_HOST}:{listener.getsockname()[1]}"
 

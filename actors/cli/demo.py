@@ -14,7 +14,12 @@ from rich.console import Console
 from actors.broker.clock import Clock
 from actors.broker.transport import ConnectionLostError, Transport
 from actors.cli.common import EXIT_FAILURE, exit_with_error, flag, stop_on_signal
-from actors.cli.console import listen_locally, require_console_packages, temporary_console
+from actors.cli.console import (
+    ConsolePortOption,
+    listen_locally,
+    require_console_packages,
+    temporary_console,
+)
 from actors.worker.telemetry.logs import create_logger
 from statecharts.policies.policy import Policies
 
@@ -58,6 +63,7 @@ def demo(
         bool,
         flag("--console", help="Play in real time and serve the web console until Ctrl-C."),
     ] = False,
+    console_port: ConsolePortOption = None,
 ) -> None:
     """Replay real poker hands with simulated disconnects.
 
@@ -70,6 +76,8 @@ def demo(
         exit_with_error("--speed cannot be used with --amqp, which always runs in real time")
     if every_turn and tables:
         exit_with_error("--tables cannot be used with --every-turn, which uses one table per turn")
+    if console_port and not console:
+        exit_with_error("--console-port needs --console")
     if console and (amqp or speed):
         exit_with_error("--console cannot be used with --amqp or --speed")
     from actors.demo.hand_history import HandHistoryError  # noqa: PLC0415 - needs PokerKit
@@ -79,7 +87,7 @@ def demo(
     observer = None
     if console:
         require_console_packages()
-        listener, url = listen_locally()
+        listener, url = listen_locally(console_port)
         observer = partial(_web_console, listener, url)
     options = DemoOptions(seed, speed, tables, amqp, hands or (), every_turn, record, url)
     try:

@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import signal
+import socket
 import sys
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -29,7 +30,12 @@ from actors.cli.common import (
     flag,
 )
 from actors.cli.connection import JsonOption, create_transport, require_policies
-from actors.cli.console import listen_locally, temporary_console
+from actors.cli.console import (
+    ConsolePortOption,
+    listen_locally,
+    require_console_packages,
+    temporary_console,
+)
 from actors.cli.errors import FAILURES, INVALID_INPUT
 from actors.cli.settings import Settings, load_settings
 from actors.policy.scaling import scale_policies
@@ -74,6 +80,7 @@ def dev(
             help="The private broker's port. Default: a free one.",
         ),
     ] = None,
+    console_port: ConsolePortOption = None,
     time_scale: Annotated[
         float,
         typer.Option(
@@ -96,6 +103,8 @@ def dev(
     """Run a private RabbitMQ, a worker, an archive and the console until interrupted."""
     if amqp_url and port:
         exit_with_error("--port is for the private broker; omit it or --amqp")
+    if console_port and stdin:
+        exit_with_error("--console-port cannot be used with --stdin, which starts several consoles")
     if stdin and (sys.stdin.seekable() or sys.stdin.isatty()):
         exit_with_error("--stdin needs a pipe as standard input")
     # The environment may describe a real broker, whose credentials do not suit a private one.
@@ -114,13 +123,18 @@ def dev(
         signal.signal(number, lambda *_: sys.exit())
     log.info("starting", broker=redact_url(amqp_url) if amqp_url else "private")
     with ExitStack() as stack:
+        console = None
+        if console_port:  # A busy port is reported before the slow start of the broker.
+            require_console_packages()
+            listener, console_url = listen_locally(console_port)
+            console = stack.enter_context(listener), console_url
         node = None
         url = settings.amqp_url
         if not amqp_url:
             node = stack.enter_context(Node.running(find_installation(), port=port))
             url = node.url
         request = Request(amqp_url=url, time_scale=time_scale)
-        asyncio.run(DevServer(settings, node, log, as_json).run(request, stdin=stdin))
+        asyncio.run(DevServer(settings, node, log, as_json, console).run(request, stdin=stdin))
 
 
 @dataclass
@@ -131,6 +145,8 @@ class DevServer:
     node: Node | None
     log: FilteringBoundLogger
     as_json: bool
+    console: tuple[socket.socket, str] | None = None
+    """The socket and URL for `--console-port`."""
 
     async def run(self, first: Request, *, stdin: bool) -> None:
         """Serve until a signal arrives or, with `stdin`, the input ends."""
@@ -180,7 +196,7 @@ class DevServer:
             listener = None
             console = None
             if can_serve_http():
-                listener, console = listen_locally()
+                listener, console = self.console or listen_locally()
             async with temporary_console(
                 listener, transport, policies, SystemClock(), self.log, parent
             ) as archive:

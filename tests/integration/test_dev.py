@@ -11,7 +11,7 @@ from urllib.request import urlopen
 import pytest
 
 from actors.audit.database import Archive
-from actors.broker.node import Installation, wait_until
+from actors.broker.node import Installation, free_ports, wait_until
 from tests.conftest import Broker
 from tests.support.service import Service
 from tests.support.tools import is_in_use
@@ -40,14 +40,19 @@ def run_dev(*arguments: str, patch: str = "") -> subprocess.CompletedProcess[str
 def test_signals_leave_nothing_behind(
     installation: Installation, tmp_path: Path, number: int, when_ready: bool
 ) -> None:
+    [port] = free_ports(1)
     argv = [sys.executable, "-m", "actors", "dev", "--json"]
+    if number == signal.SIGINT:
+        argv += ["--console-port", str(port)]
     environment = {"TMPDIR": str(tmp_path), "PATH": installation.search_path}
     with subprocess.Popen(argv, env=environment, stdout=subprocess.PIPE) as process:
         try:
             wait_until(lambda: any(tmp_path.glob("*/rabbit/node.log")), "the node to launch")
             if when_ready:
                 assert process.stdout
-                with urlopen(json.loads(process.stdout.readline())["console_url"]) as page:  # noqa: S310
+                url = json.loads(process.stdout.readline())["console_url"]
+                assert url.endswith(f":{port}") == ("--console-port" in argv)
+                with urlopen(url) as page:  # noqa: S310
                     assert page.status == 200
         finally:
             process.send_signal(number)

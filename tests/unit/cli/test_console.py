@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import socket
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -100,3 +102,20 @@ def test_demo_console_rejects_incompatible_options(option: str) -> None:
     result = invoke("demo", "--console", option)
     assert result.exit_code == 2
     assert "--console" in result.stderr
+
+
+@pytest.mark.parametrize("command", [("dev",), ("demo", "--console")])
+def test_busy_console_port_is_reported(command: tuple[str, ...]) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as busy:
+        port = busy.getsockname()[1]
+        argv = [sys.executable, "-m", "actors", *command, "--console-port", str(port)]
+        result = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=120)
+    assert result.returncode == 1
+    assert f"--console-port: cannot listen on 127.0.0.1:{port}" in result.stderr
+
+
+@pytest.mark.parametrize("command", [("dev", "--stdin"), ("demo",)])
+def test_console_port_needs_exactly_one_console(command: tuple[str, ...]) -> None:
+    result = invoke(*command, "--console-port", "9000")
+    assert result.exit_code == 2
+    assert "--console-port" in result.stderr
