@@ -412,6 +412,39 @@ class ConnectedTimeout(_Object):
     """Their sessions at the decision."""
 
 
+class PotLimit(_Object):
+    """One end of the range of pots to which a grace tier applies."""
+
+    big_blinds: float
+    """The size of the pot at that end."""
+    inclusive: bool
+    """Whether the tier applies to a pot of exactly that size."""
+
+
+class GracePeriod(_Object):
+    """How the policy set the length of a turn's grace period."""
+
+    tier_ms: Count
+    """The length that the tier gives."""
+    turn_time_factor: float | None
+    """The multiple of the turn time that this is, if the tier is defined so."""
+    pot_basis: Literal["total", "main"] | None
+    """Which pot selects the tier. Null if the policy has only one."""
+    lower_limit: PotLimit | None
+    """The tier's smallest pot. Null for the first tier, and without a big blind."""
+    upper_limit: PotLimit | None
+    """The tier's largest pot. Null for the last tier."""
+    from_disconnect: bool
+    """Whether the period counted from the disconnect, and not from the end of the buffer."""
+    limited_by: Literal["budget", "consecutive_grace_seconds"] | None
+    """The policy key that shortened the period because of the player's earlier turns, if any."""
+    allowed_ms: Count
+    """`tier_ms`, or what the player's limits left if that was less."""
+    moved_ms: int
+    """How much later it ended because of the policy's time to act after a reconnect. Negative if
+    it ended earlier."""
+
+
 class ComparisonSummary(_Object):
     """The fields of `ComparisonData` that explain a turn."""
 
@@ -436,6 +469,8 @@ class TurnData(TurnIdentity):
     """The turn's totals. Null in the first record of a turn that the policy does not cover."""
     connected_timeout: NotRequired[ConnectedTimeout]
     """Present if the player counted as connected when their time ran out."""
+    grace_period: NotRequired[GracePeriod]
+    """Present if the player got a grace period."""
     same_ids: NotRequired[list[Timestamp]]
     """The starts of other turns with the same ids. Only `explain` and the console add this."""
     comparison: NotRequired[ComparisonSummary]

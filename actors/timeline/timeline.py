@@ -210,6 +210,8 @@ class Timeline(Stored, frozen=True):
     facts: audit.Facts | None = None
     at: int = 0
     """When the turn was decided, abandoned or closed, once it is."""
+    grace_period: dict[str, Any] | None = None
+    """An `audit.GracePeriod`, once the player has got one."""
 
     @property
     def id(self) -> str:
@@ -258,6 +260,8 @@ class Timeline(Stored, frozen=True):
         }
         if self.connected_timeout is not None:
             data["connected_timeout"] = cast("audit.ConnectedTimeout", self.connected_timeout)
+        if self.grace_period is not None:
+            data["grace_period"] = cast("audit.GracePeriod", self.grace_period)
         return to_cloudevent(TYPE, self.id, self.at, f"{self.table_id}/{self.seat}", dict(data))
 
 

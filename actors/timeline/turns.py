@@ -19,6 +19,7 @@ from actors.timeline.facts import (
     find_uncovered_facts,
     used_time,
 )
+from actors.timeline.grace import follow_grace_period
 from actors.timeline.late_reports import MAX_TIMEOUTS, RETENTION, LateReport, Timeout, find_timeout
 from actors.timeline.timeline import (
     LOST,
@@ -191,7 +192,7 @@ def _append(recording: SeatRecording, timeline: Timeline, outcome: Outcome) -> I
     if isinstance(ending, Change) and timeline.facts is None:
         used, stopped = used_time(outcome)
         timeline = replace(timeline, facts=find_facts(outcome.before, used, stopped))
-    timeline = timeline.add(*entries)
+    timeline = follow_grace_period(timeline.add(*entries), outcome)
 
     if isinstance(ending, TurnUncovered):
         recording.uncovered = timeline

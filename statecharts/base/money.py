@@ -147,6 +147,20 @@ def to_integers(amounts: Sequence[int | str]) -> Sequence[int]:
     return [value * 10 ** (scale - places) for value, places in parsed]
 
 
+def format_sum(amounts: Sequence[int | str]) -> str:
+    """Format the exact sum of amounts in their own unit, with as many decimal places as any has.
+
+    >>> format_sum([450, 120]), format_sum(["7.5", "0.70", 0]), format_sum(["0.05"])
+    ('570', '8.20', '0.05')
+    """
+    total = sum(to_integers(amounts))
+    places = max(_parse(str(amount))[1] for amount in amounts)
+    if not places:
+        return str(total)
+    whole, fraction = divmod(total, 10**places)
+    return f"{whole}.{fraction:0{places}}"
+
+
 def in_big_blinds(pot: int, big_blind: int) -> str | None:
     """Format a pot in big blinds, with up to two decimal places. Both have the same scale.
 

@@ -165,6 +165,14 @@ def grace_period(step: Step) -> tuple[Reading, Reading]:
     return start, end
 
 
+def is_grace_limited(step: Step) -> bool:
+    """Return whether the player's limits end the grace period before its tier would."""
+    start, end = grace_period(step)
+    if step.turn.policy.grace_starts_at == "disconnect" and not step.turn.impairment:
+        start = _disconnect_reading(step)
+    return end < start + _tier_length(step.turn)
+
+
 def is_owed_minimum(step: Step) -> bool:
     """Return whether the minimum time after a reconnect within the turn is still running."""
     return step.turn.minimum_end > step.now and grace_length(step) > 0

@@ -287,10 +287,14 @@ class Policy(Section):
         """
         if not self.grace:
             return 0
-        for tier in self.grace[:-1]:
+        return self.grace[self.find_tier(pot, big_blind)].duration(turn_time)
+
+    def find_tier(self, pot: int, big_blind: int) -> int:
+        """Return the index in `grace` of the tier that applies. See `grace_period`."""
+        for index, tier in enumerate(self.grace[:-1]):
             if big_blind and tier.applies_to(pot, big_blind):
-                return tier.duration(turn_time)
-        return self.grace[-1].duration(turn_time)
+                return index
+        return len(self.grace) - 1
 
     def allowance(self, turn_time: int) -> int:
         """Return the most that the policy can add to a turn and its time bank.

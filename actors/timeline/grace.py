@@ -1,0 +1,85 @@
+"""Record why a grace period had its length.
+
+A reader cannot work this out: a timeline has neither the policy's rules nor the player's account.
+"""
+
+from msgspec.structs import replace
+
+from actors.contract.audit import GracePeriod, PotLimit
+from actors.timeline.timeline import Timeline
+from statecharts.actions import return_end
+from statecharts.base.time import MILLISECOND
+from statecharts.machine import Outcome
+from statecharts.model import entitlements
+from statecharts.model.presence import Presence
+from statecharts.model.step import Step
+from statecharts.model.turn import Turn
+
+
+def follow_grace_period(timeline: Timeline, outcome: Outcome) -> Timeline:
+    """Return a timeline with what a step did to the length of its turn's grace period."""
+    before = outcome.before.turn
+    turn = outcome.seat.turn
+    if before is None or turn is None or turn.grace is None or turn.decision:
+        return timeline
+
+    # The length is set when the extra time starts, and again when the turn is impaired. At other
+    # steps the account would mislead, because a reconnect or a refill may have lifted a limit.
+    if before.grace is None or before.impairment is not turn.impairment:
+        context = outcome.context
+        step = Step(
+            outcome.seat,
+            outcome.cause,
+            outcome.at,
+            outcome.date,
+            turn.policy,
+            context,
+            context.table,
+        )
+        if entitlements.is_owed_grace(step):
+            return replace(timeline, grace_period=dict(_describe(step)))
+    elif period := timeline.grace_period:
+        moved_ms = period["moved_ms"] + _end_ms(turn) - _end_ms(before)
+        return replace(timeline, grace_period={**period, "moved_ms": moved_ms})
+    return timeline
+
+
+def _describe(step: Step) -> GracePeriod:
+    turn = step.turn
+    policy = turn.policy
+    index = policy.find_tier(turn.stakes.pot, turn.stakes.big_blind)
+    tier = policy.grace[index]
+    allowed = entitlements.grace_length(step)
+    _, end = entitlements.grace_period(step)
+    # The wait for reports can outlast a short grace period, which is not due to a reconnect.
+    end = max(end, min(step.grace.start, turn.buffer_end))
+    # If only a reconnect reveals the disconnect, the period counts from the end of the turn.
+    is_dated = not turn.impairment and step.seat.presence() is not Presence.CONNECTED
+
+    period = GracePeriod(
+        tier_ms=tier.duration(turn.turn_time) // MILLISECOND,
+        turn_time_factor=tier.turn_time_factor,
+        pot_basis=policy.grace_pot_basis if len(policy.grace) > 1 else None,
+        lower_limit=None,
+        upper_limit=None,
+        from_disconnect=policy.grace_starts_at == "disconnect" and is_dated,
+        limited_by=None,
+        allowed_ms=allowed // MILLISECOND,
+        moved_ms=_end_ms(turn) - end // MILLISECOND,
+    )
+    if index and turn.stakes.big_blind and (previous := policy.grace[index - 1].bound):
+        size, is_in_previous = previous
+        period["lower_limit"] = PotLimit(big_blinds=size, inclusive=not is_in_previous)
+    if tier.bound:
+        size, is_inclusive = tier.bound
+        period["upper_limit"] = PotLimit(big_blinds=size, inclusive=is_inclusive)
+    if entitlements.is_grace_limited(step):
+        is_budget = entitlements.budget_left(step, turn) == allowed
+        period["limited_by"] = "budget" if is_budget else "consecutive_grace_seconds"
+    return period
+
+
+def _end_ms(turn: Turn) -> int:
+    """Return the reading at which the extra time would end without the engine's extensions."""
+    assert turn.grace is not None  # noqa: S101 - the caller has checked
+    return (return_end(turn) - turn.grace.extension) // MILLISECOND
