@@ -21,7 +21,7 @@ from actors.audit.facts import HIDDEN_CARD, HIDDEN_OTHER_CARD, Decision, Event
 from actors.audit.records import MALFORMED, Row, invalid_record, load_records, skip
 from actors.audit.schema import Kind, players, records, state
 from actors.audit.turns import check_explainable, load_turns
-from actors.contract.audit import Entry, GapData, PolicyRecord, TimelineRecord, TurnData
+from actors.contract.audit import Entry, GapData, PolicyRecord, TimelineRecord
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339, to_rfc3339
@@ -245,15 +245,35 @@ def find_decisions(
     for row, event in stored:
         entries: list[Entry] = []
         if turn := _find_decided_turn(loaded[row["turn_key"]].values(), event["data"]):
-            hide_cards(db, turn)
-            entries = turn["entries"]
+            hide_cards(db, turn["data"])
+            entries = turn["data"]["entries"]
         hide_cards(db, event["data"])
         late = next((entry for entry in entries if entry["kind"] == "late_disconnect"), None)
         decisions.append(Decision(event, find_ending(entries), late))
     return decisions
 
 
-def _find_decided_turn(timelines: Iterable[TimelineRecord], decision: Event) -> TurnData | None:
+@_repeat_after_skips
+def find_decided_turns(db: sa.Connection, limit: int) -> list[TimelineRecord]:
+    """Return the turns of the latest `limit` decisions, newest first, as `find_turns` does.
+
+    This starts from the decisions. Among the timelines, a search for those with a decision would
+    read every other one, of which there can be millions.
+    """
+    stored = _read(db, _select(Kind.DECISION).limit(limit))
+    loaded = load_turns(db, {row["turn_key"] for row, _ in stored})
+    turns: list[TimelineRecord] = []
+    for row, event in stored:
+        turn = _find_decided_turn(loaded[row["turn_key"]].values(), event["data"])
+        if turn and turn not in turns:
+            hide_cards(db, turn["data"])
+            turns.append(turn)
+    return turns
+
+
+def _find_decided_turn(
+    timelines: Iterable[TimelineRecord], decision: Event
+) -> TimelineRecord | None:
     """Return the turn whose timeline has a published decision."""
     for timeline in timelines:
         entry = find_decision(timeline["data"]["entries"])
@@ -261,7 +281,7 @@ def _find_decided_turn(timelines: Iterable[TimelineRecord], decision: Event) -> 
             continue
         # Compare the action too, or an appended check would be listed as applied for a real fold.
         if entry["deadline"] == decision["deadline"] and entry["action"] == decision["action"]:
-            return timeline["data"]
+            return timeline
     return None
 
 

@@ -66,6 +66,7 @@ class Api:
             Route("/api/diagrams", self._list_diagrams),
             Route("/api/diagram", self._diagram),
             Route("/api/seats", self._logged(self._seats)),
+            Route("/api/decisions", self._logged(self._decisions)),
             Route("/api/turns", self._logged(self._turns)),
             Route("/api/turn", self._logged(self._turn)),
             Route("/api/policies", self._policies),
@@ -122,6 +123,9 @@ class Api:
         limit = _parse_limit(request, default=200, maximum=1_000)
         await self._monitor.catch_up()
         return JSONResponse(views.seats_in_state(self._monitor, State(state), limit))
+
+    async def _decisions(self, _: Request) -> Response:
+        return JSONResponse(await turns.list_decided_turns(self._monitor))
 
     async def _turns(self, request: Request) -> Response:
         match = _parse_filter(request)

@@ -7,6 +7,7 @@ from typing import Annotated, Any, Literal, cast
 import yaml
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
 
+from actors.audit.ending import How
 from actors.console.errors import ApiError
 from actors.console.turns import NO_RECORD, describe_record
 from actors.console.views import Json
@@ -250,8 +251,11 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
         turn_id = first.turn_id
         run["decision"] = {**first.data(), "at_seconds": _elapsed(first.at)}
     if record := _select_record(recorded.records, turn_id):
-        run |= describe_record(record["data"])
-        run["reply"] = None  # No engine applies a simulated decision.
+        run |= describe_record(record["data"], is_simulated=True)
+        # No engine applies a simulated decision.
+        run["reply"] = None
+        if run["ending"] and run["ending"]["how"] == How.UNCONFIRMED:
+            run["ending"] = None
     return run, outputs
 
 

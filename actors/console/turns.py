@@ -10,8 +10,8 @@ from actors.audit import queries
 from actors.audit.answer import explain_sentences, session_ids
 from actors.audit.connection import find_periods
 from actors.audit.ending import How, find_ending
-from actors.audit.entries import find_decision
-from actors.audit.facts import find_start, find_time
+from actors.audit.entries import find_decision, select_transitions
+from actors.audit.facts import find_start, find_time, get_facts
 from actors.audit.queries import Cursor, TurnFilter
 from actors.audit.records import MALFORMED, describe_skipped
 from actors.audit.reply import write_reply
@@ -19,9 +19,11 @@ from actors.console.archive import query, transitions_taken
 from actors.console.errors import ApiError
 from actors.console.projections.monitor import Monitor
 from actors.console.views import Json, describe_rule_source, describe_seat
-from actors.contract.audit import TimelineRecord, TurnData
-from statecharts.base.states import OPEN_STATES
+from actors.contract.audit import DecisionEntry, TimelineRecord, TurnData
+from statecharts.base.states import GRACE_STATES, OPEN_STATES
 from statecharts.base.time import to_rfc3339
+from statecharts.decision_table import DECISION_TABLE
+from statecharts.model.presence import Presence
 
 NO_RECORD: Json = {
     "record": None,
@@ -31,11 +33,13 @@ NO_RECORD: Json = {
     "explanation": [],
     "reply": None,
     "path": [],
+    "decision_row": None,
     "rule_source": None,
     "session_ids": {},
     "warnings": [],
 }
 UNSUPPORTED_RECORD = "This record cannot be explained. A newer version may have written it."
+LATEST_DECISIONS = 20
 _PAGE_SIZE = 100
 
 
@@ -70,6 +74,24 @@ async def find_turns(
     if page.next:
         next_cursor = f"{page.next.time}.{page.next.seq}"
     return {"turns": rows, "warnings": warnings, "coverage": coverage, "next_cursor": next_cursor}
+
+
+async def list_decided_turns(monitor: Monitor) -> Json:
+    """Return the turns of the latest decisions, newest first.
+
+    Raises:
+        ApiError: If the archive is unavailable.
+    """
+
+    def read(db: sa.Connection) -> Json:
+        found = queries.find_decided_turns(db, LATEST_DECISIONS)
+        return {
+            "turns": [summarize_record(record) for record in found],
+            "coverage": queries.coverage(db).describe_period(),
+            "warnings": describe_skipped(db),
+        }
+
+    return await query(monitor.archive, read)
 
 
 async def get_turn(monitor: Monitor, match: TurnFilter) -> Json:
@@ -144,26 +166,46 @@ def _describe_ending(data: TurnData) -> Json:
     return description
 
 
-def describe_record(data: TurnData) -> Json:
+def describe_record(data: TurnData, *, is_simulated: bool = False) -> Json:
     """Return an audit record's data with its explanation and its path through the statechart."""
     decision = find_decision(data["entries"])
     path = [transition for transition, _ in transitions_taken(data)]
     description = {**NO_RECORD, "record": data, "path": path}
     try:
         rule_source = None
+        row = None
         if decision:
             rule_source = describe_rule_source(decision["basis"], decision["clause"])
+            row = _find_decision_row(data, decision)
         return description | {
             "started_at": find_start(data),
             "ending": _describe_ending(data),
             "connection": [period._asdict() for period in find_periods(data)],
-            "explanation": explain_sentences(data),
+            "explanation": explain_sentences(data, is_simulated=is_simulated),
             "reply": write_reply(data),
             "rule_source": rule_source,
+            "decision_row": row,
             "session_ids": session_ids(data),
         }
     except MALFORMED:
         return description | {"explanation": [UNSUPPORTED_RECORD]}
+
+
+def _find_decision_row(data: TurnData, decision: DecisionEntry) -> int | None:
+    """Return the index in `DECISION_TABLE` of the row that applied, if this release has it."""
+    result = decision["rule"], decision["action"]
+    rows = [index for index, row in enumerate(DECISION_TABLE) if (row.rule, row.action) == result]
+    if not rows:
+        return None
+
+    # Two rows check under `turn-timeout`: the first for a player who counts as present (see
+    # `guards.present`), and the second for one whose gateway has failed.
+    facts = get_facts(data)
+    if any(entry["to"] in GRACE_STATES for entry in select_transitions(data["entries"])):
+        is_present = decision["connected"]
+    else:
+        is_present = facts["presence"] != Presence.DISCONNECTED or "connected_timeout" in data
+    return rows[-1] if facts["impairment"] and not is_present else rows[0]
 
 
 async def _search(

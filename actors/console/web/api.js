@@ -9,6 +9,7 @@ export class ApiError extends Error {
     this.status = status;
     this.advice = advice;
     this.body = body;
+    this.code = body?.error?.code;
   }
 }
 

@@ -6,7 +6,7 @@ import { setAttribute, setChildren, svg } from "./dom.js";
 
 const ZOOM_FACTOR = 1.25;
 const ZOOM_RANGE_PX = [320, 4000];
-const FIT_SCALE_RANGE = [0.65, 0.95];
+const MAX_FIT_SCALE = 0.95;
 // Badge metrics, in SVG units.
 const LINE_HEIGHT = 17;
 const CHARACTER_WIDTH = 8.5;
@@ -20,7 +20,7 @@ const latestRequests = new WeakMap();
     Return null if the server cannot draw it, or if a later call has replaced this one. */
 export async function loadDiagram(container, digest) {
   const request = get("/api/diagram", { policy: digest ?? "" }).catch((error) => {
-    if (error.body?.error?.code === "diagram-unavailable") return error;
+    if (error.code === "diagram-unavailable") return error;
     throw error;
   });
   latestRequests.set(container, request);
@@ -56,10 +56,9 @@ class Diagram {
     root.querySelector(".graph").append(this.badgeLayer);
   }
 
-  /** Follow the container's width, as long as the text stays readable. */
+  /** Follow the container's width, up to about the diagram's natural size. */
   fit() {
-    const [min, max] = FIT_SCALE_RANGE.map((scale) => scale * this.root.viewBox.baseVal.width);
-    this.root.style.width = `clamp(${min}px, 100%, ${max}px)`;
+    this.root.style.width = `min(100%, ${MAX_FIT_SCALE * this.root.viewBox.baseVal.width}px)`;
   }
 
   /** Zoom in by a number of steps, or out if it is negative. */
@@ -119,6 +118,13 @@ class Diagram {
       this.setBadge(node, steps.join(","), "badge-step");
     }
     for (const state of states) this.states.get(state)?.classList.add("visited");
+  }
+
+  /** Highlight a row of the decision table, given its index in the full table. */
+  showDecision(row) {
+    for (const cell of this.root.querySelectorAll("[data-row]")) {
+      cell.classList.toggle("applied", cell.dataset.row === String(row));
+    }
   }
 }
 

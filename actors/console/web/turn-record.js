@@ -91,6 +91,7 @@ export function renderTurn(turn, headingTag = "h2") {
     const transitions = entries.filter((entry) => entry.kind === "transition");
     const diagram = await loadDiagram(diagramContainer, record.policy?.digest);
     diagram?.showPath(path, new Set(transitions.flatMap(({ from, to }) => [from, to])));
+    diagram?.showDecision(turn.decision_row);
   }
 
   return { content, drawDiagram };

@@ -1,4 +1,4 @@
-/* The Turns page: search results or a single turn, depending on the URL. */
+/* The Turns page: the latest decisions, search results or one turn, depending on the URL. */
 
 import { get } from "./api.js";
 import {
@@ -10,7 +10,7 @@ import {
   renderTable,
   renderTurnLink,
 } from "./components.js";
-import { byId, el, printable, setChildren } from "./dom.js";
+import { byId, el, printable, setChildren, updateChildren } from "./dom.js";
 import { ERASED, formatDateTime, pluralize } from "./format.js";
 import { renderTurn } from "./turn-record.js";
 import { announce, initPage, reportErrors, showPeriod } from "./page.js";
@@ -18,6 +18,9 @@ import { SeatTable } from "./seats.js";
 
 const ID_PARAMETERS = ["table", "hand", "turn", "player"];
 const POLL_MS = 2000;
+/** How often to ask again for a turn that is not recorded, in case it has only just ended. */
+const MAX_RETRIES = 10;
+const EXACT_IDS = "Ids must be exact: the whole id as the game sent it, in the same case.";
 const RESULT_COLUMNS = [
   { label: "Time", render: (turn) => formatDateTime(turn.ending?.at ?? turn.at) },
   { label: "Turn", render: (turn) => renderTurnLink(turn, turn.turn_id) },
@@ -35,6 +38,29 @@ const RESULT_COLUMNS = [
 
 /** The seat table of the displayed turn, or null unless that turn is open. */
 let openTurnTable = null;
+
+// The latest decisions
+
+async function showLatestDecisions() {
+  let page;
+  try {
+    page = await get("/api/decisions");
+  } catch (error) {
+    if (error.code !== "no-archive") throw error;
+    const notice = renderNotice("info", "Only open turns can be found", [error.advice]);
+    setChildren(byId("results"), notice);
+    return;
+  }
+  setChildren(
+    byId("results"),
+    page.warnings.length > 0 && renderNotice("warning", "Incomplete results", page.warnings),
+    el("h2", {}, "Latest decisions"),
+    page.turns.length > 0
+      ? renderTable("Latest decisions, newest first", RESULT_COLUMNS, page.turns)
+      : el("p", { class: "empty" }, "No decisions yet"),
+    el("p", { class: "muted" }, page.coverage),
+  );
+}
 
 // Search
 
@@ -54,7 +80,7 @@ async function search(query) {
     el("h2", {}, title),
     page.turns.length > 0
       ? renderTable("Search results, newest first", RESULT_COLUMNS, page.turns)
-      : el("p", { class: "empty" }, "No match. Ids must match exactly, including case."),
+      : renderNotice("info", "No match", byId("query").value ? [EXACT_IDS] : []),
     el("p", { class: "muted" }, page.coverage),
     renderPagination(query, query.getAll("before"), page.next_cursor),
   );
@@ -85,19 +111,43 @@ function renderSearchLink(label, query, cursors = []) {
 
 // A single turn
 
-/** Show a turn, and reload it periodically for as long as it is open. */
-async function pollTurn(query) {
+/** Show a turn, and reload it periodically while it is open or its record may still arrive. */
+async function pollTurn(query, retries = MAX_RETRIES) {
   document.title = `${printable(query.get("turn"))} - Turns - seatwarden`;
+  let isMissing = false;
   await reportErrors(async () => {
-    const turn = await get("/api/turn", query).catch((error) => {
-      // The turn has just ended. Polling continues, because its record may still arrive.
-      if (error.status === 404) setChildren(byId("turn"));
-      throw error;
-    });
+    let turn;
+    try {
+      turn = await get("/api/turn", query);
+    } catch (error) {
+      if (error.code !== "unknown-turn") throw error;
+      isMissing = true;
+      showMissingTurn(error.advice);
+      return;
+    }
+    setChildren(byId("results"));
     if (turn.record === null) showOpenTurn(turn.open);
     else await showClosedTurn(turn);
   });
   if (openTurnTable !== null) setTimeout(() => pollTurn(query), POLL_MS);
+  else if (isMissing && retries > 0) setTimeout(() => pollTurn(query, retries - 1), POLL_MS);
+}
+
+/** Explain that a turn has no record. That is normal for a link from a live page. */
+function showMissingTurn(coverage) {
+  const title = "This turn is not recorded";
+  const reasons = [
+    "Usually the player acted in time, so there was nothing to decide.",
+    "If the turn has only just ended, its record may appear here in a few seconds.",
+    EXACT_IDS,
+  ];
+  setChildren(byId("turn"));
+  updateChildren(
+    byId("results"),
+    renderNotice("info", title, reasons),
+    el("p", { class: "muted" }, printable(coverage)),
+  );
+  announce(title);
 }
 
 function showOpenTurn(seat) {
@@ -134,9 +184,14 @@ async function showClosedTurn(turn) {
 
 function route() {
   const query = new URLSearchParams(location.search);
-  if (query.get("table") && query.get("turn")) pollTurn(query);
-  else if (location.search) reportErrors(() => search(query));
-  else byId("query").focus();
+  if (query.get("table") && query.get("turn")) {
+    pollTurn(query);
+  } else if (location.search) {
+    reportErrors(() => search(query));
+  } else {
+    byId("query").focus();
+    reportErrors(showLatestDecisions);
+  }
 }
 
 initPage();

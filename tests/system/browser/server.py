@@ -58,6 +58,7 @@ class StubServer:
             Route("/api/info", self._info),
             Route("/api/live", self._live),
             Route("/api/seats", self._seats),
+            Route("/api/decisions", self._turns),
             Route("/api/turns", self._turns),
             Route(
                 "/api/report",
@@ -168,7 +169,7 @@ class StubServer:
             "differences": [],
             "refusals": self.refusals,
         }
-        run |= describe_record(self.data.record)
+        run |= describe_record(self.data.record, is_simulated=True)
         runs = [run]
         if "scenario" in body:
             failed = ["decisions: expected none, got one"]

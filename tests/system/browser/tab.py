@@ -82,6 +82,11 @@ async def open_chart(tab: Tab) -> None:
     await tab.expect_text("#selection", "grace period:")
 
 
+async def open_latest_decisions(tab: Tab) -> None:
+    await tab.open("/turn")
+    await tab.expect_text("#results", "h77-12")
+
+
 async def open_search(tab: Tab) -> None:
     await tab.open("/turn?q=p9")
     await tab.expect_text("#results", "h77-12")
@@ -124,6 +129,7 @@ async def open_sign_in(tab: Tab) -> None:
 OPEN_PAGE = {
     "overview": open_overview,
     "chart": open_chart,
+    "latest": open_latest_decisions,
     "search": open_search,
     "turn": open_turn,
     "report": open_report,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 
 import pytest
 from playwright.async_api import Page, expect
@@ -21,6 +22,28 @@ async def test_layout_and_contrast(tab: Tab, server: StubServer, name: str) -> N
     await tab.page.set_viewport_size(PHONE)
     await tab.page.emulate_media(color_scheme="dark")
     await tab.check_layout(f"{name}-phone-dark")
+
+
+@pytest.mark.parametrize("name", ["chart", "turn", "simulator"])
+async def test_diagram_fits_a_phone(tab: Tab, name: str) -> None:
+    await tab.page.set_viewport_size(PHONE)
+    await OPEN_PAGE[name](tab)
+    await tab.page.locator(".diagram svg").wait_for()
+    diagram = tab.page.locator(".diagram")
+    assert await diagram.evaluate("item => item.scrollWidth <= item.clientWidth")
+
+
+@pytest.mark.parametrize("width", [320, PHONE["width"]])
+async def test_navigation_has_even_rows_on_a_phone(
+    tab: Tab, server: StubServer, width: int
+) -> None:
+    server.data = samples.degraded()
+    await tab.page.set_viewport_size({**PHONE, "width": width})
+    await OPEN_PAGE["overview"](tab)
+    links = tab.page.locator("header nav a")
+    tops = await links.evaluate_all("all => all.map((link) => link.offsetTop)")
+    assert list(Counter(tops).values()) == [3, 3]
+    assert await tab.page.locator("header").evaluate("item => item.scrollWidth <= innerWidth")
 
 
 @pytest.mark.parametrize("path", PAGES)
@@ -78,7 +101,7 @@ async def test_turn_lookup_by_keyboard(tab: Tab) -> None:
     await expect(page.get_by_role("searchbox")).to_be_focused()
     await page.keyboard.type("h77")
     await page.keyboard.press("Enter")
-    await tab.expect_text("#results", "h77-12")
+    await tab.expect_text("#results", "1 turn found")
     await tab_to(page, "h77-12")
     await page.keyboard.press("Enter")
     await tab.expect_text(".outcome", "Folded")

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from playwright.async_api import expect
 
+from actors.broker.node import free_ports
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import ENGINE_EVENTS
@@ -79,12 +80,24 @@ async def test_console_follows_a_failover(tab: Tab, broker: Broker, tmp_path: Pa
 async def test_demo_serves_the_console_until_interrupted(tab: Tab, tmp_path: Path) -> None:
     hand = tmp_path / "hand.phh"
     hand.write_text(SHORT_HAND)
-    command = (sys.executable, "-m", "actors", "demo", "--console", "--hands", str(hand))
+    [port] = free_ports(1)
+    command = (
+        sys.executable,
+        "-m",
+        "actors",
+        "demo",
+        "--console",
+        "--console-port",
+        str(port),
+        "--hands",
+        str(hand),
+    )
     demo = await asyncio.create_subprocess_exec(*command, stdout=PIPE, stderr=PIPE)
     try:
         assert demo.stdout is not None
         output = await asyncio.wait_for(demo.stdout.readuntil(b"Ctrl-C"), 120)
         tab.address = re.findall(r"http://127\.0\.0\.1:\d+", output.decode())[0]
+        assert tab.address.endswith(f":{port}")
         await tab.open("/overview")
         await tab.expect_stat("Active shards", "1 / 1")
         await tab.expect_text("#decision-totals", "total")
@@ -127,9 +140,11 @@ async def check_chart(tab: Tab) -> None:
 
 async def check_turn_lookup(tab: Tab) -> None:
     page = await tab.open("/turn")
+    links = page.locator("#results a")
+    await expect(links).to_have_count(len(TABLES))  # the latest decisions
     await page.get_by_role("searchbox").fill(PLAYER)
     await page.keyboard.press("Enter")
-    links = page.locator("#results a")
+    await tab.expect_text("#results h2", "found")
     await expect(links).to_have_count(len(TABLES))
     await page.get_by_role("link", name=f"t-{TABLES[0]}", exact=True).click()
     await expect(page.locator(".outcome")).to_contain_text("Decided to fold")
@@ -166,6 +181,9 @@ async def check_simulator(tab: Tab) -> None:
     await page.get_by_label("Scenario YAML").fill(scenario)
     await page.get_by_role("button", name="Run scenarios").click()
     await tab.expect_text("#result", "Passed")
+    await expect(tab.page.locator("#result")).not_to_contain_text(re.compile("confirm|archive"))
+    await tab.page.locator(".applied").first.wait_for()
+    await tab.check_layout("simulator-result")
 
 
 async def check_dead_letters(tab: Tab) -> None:

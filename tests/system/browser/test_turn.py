@@ -12,6 +12,23 @@ from tests.system.browser.server import StubServer
 from tests.system.browser.tab import TURN, Tab
 
 
+async def test_opens_with_the_latest_decisions(tab: Tab) -> None:
+    page = await tab.open("/turn")
+    await tab.expect_text("#results h2", "Latest decisions")
+    await page.get_by_role("link", name="h77-12").click()
+    await tab.expect_text(".outcome", "The pot was 570 with side pots, at least 5 big blinds")
+    await tab.expect_text(".outcome", "the grace period was 25 s")
+
+
+async def test_opens_calmly_without_an_archive(tab: Tab) -> None:
+    error = {"error": {"code": "no-archive", "advice": "Use --archive."}}
+    await tab.page.route("**/api/decisions", lambda route: route.fulfill(status=503, json=error))
+    page = await tab.open("/turn")
+    await tab.expect_text("#results .info", "Use --archive.")
+    await expect(page.locator("#error")).to_be_hidden()
+    tab.expect_errors("503")
+
+
 async def test_search_by_table_and_hand(tab: Tab) -> None:
     page = await tab.open("/turn?table=t1&hand=h77")
     await tab.expect_text("#results", "h77-12")
@@ -60,6 +77,8 @@ async def test_direct_link_to_the_last_page(tab: Tab) -> None:
 async def test_empty_search_states_the_period_covered(tab: Tab) -> None:
     await tab.open("/turn?q=nobody")
     await tab.expect_text("#results", COVERAGE)
+    await tab.expect_text("#results .notice", "Ids must be exact")
+    await tab.check_layout("search-empty")
 
 
 async def test_timeline_is_to_scale(tab: Tab) -> None:
@@ -159,6 +178,9 @@ async def test_path_is_marked_in_the_diagram(tab: Tab) -> None:
     )
     assert {"acting", "buffer", "disconnection_grace", "auto_action"} <= set(visited)
     assert "returned" not in visited
+    await expect(page.locator(".applied text")).to_have_text(
+        ["grace period expired", "fold", "grace-expired", "I.ii.B"]
+    )
 
 
 async def test_open_turn_updates_when_it_closes(tab: Tab, server: StubServer) -> None:
@@ -174,10 +196,16 @@ async def test_open_turn_updates_when_it_closes(tab: Tab, server: StubServer) ->
     await tab.expect_text(".outcome", "20:15:48.250")
 
 
-async def test_unknown_turn(tab: Tab) -> None:
-    await tab.open("/turn?table=t1&turn=nobody")
-    await tab.expect_text("#error", "Turn not found.")
-    await tab.expect_text("#error", "Search for its hand.")
+async def test_turn_that_is_not_recorded(tab: Tab, server: StubServer) -> None:
+    page = await tab.open("/turn?table=t1&turn=later")
+    await tab.expect_text("#results .info", "not recorded")
+    await tab.expect_text("#results", "Search for its hand.")
+    await expect(page.locator("#error")).to_be_hidden()
+    await tab.check_layout("turn-missing")
+
+    server.data.record["turn_id"] = "later"
+    await tab.expect_text(".outcome", "Folded")
+    await expect(page.locator("#results")).to_be_empty()
     tab.expect_errors("404")
 
 

@@ -21,6 +21,7 @@ from actors.audit.queries import (
     TurnFilter,
     coverage,
     describe_refusals,
+    find_decided_turns,
     find_decisions,
     find_moved_deadlines,
     find_turns,
@@ -187,6 +188,21 @@ def test_lookups_use_the_most_selective_index(
             assert f"records_by_{index}" in plan
             assert "SCAN" not in plan
             assert "records_by_kind" not in plan
+
+
+def test_latest_decisions_are_read_from_an_index(tmp_path: Path) -> None:
+    calls: list[Any] = []
+    with archived(tmp_path / "a.db", play(*FOLDED)) as db:
+        sa.event.listen(db, "before_cursor_execute", lambda *call: calls.append(call[2:4]))
+        assert len(find_decided_turns(db, 10)) == 1
+        plans = [
+            str(db.exec_driver_sql(f"EXPLAIN QUERY PLAN {statement}", values).all())
+            for statement, values in calls.copy()
+        ]
+    assert "records_by_kind" in plans[0]
+    for plan in plans:
+        assert "SCAN records" not in plan
+        assert "TEMP B-TREE" not in plan
 
 
 def reported_late(start: int) -> ShardDriver:

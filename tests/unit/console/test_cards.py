@@ -115,8 +115,11 @@ async def test_staff_see_cards_only_after_the_hand(
     await engine.send("hand.ended", {"hand_id": "h0"}, "t1")
     await engine.send("hand.ended", {"hand_id": "h1"}, "t2")
     await harness.advance(1)
-    for view in await staff_views(console):
-        assert HIDDEN_CARD in view
+    views = await staff_views(console)
+    assert all(HIDDEN_CARD in view for view in views)
+    latest = await console.get("/api/decisions")
+    assert len(latest.json["turns"]) == 1
+    for view in (*views, latest.body.decode()):
         assert "Kh" not in view
         assert "Qs" not in view
         assert not re.search(r"\bAs\b", view)

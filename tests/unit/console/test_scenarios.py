@@ -45,6 +45,15 @@ async def test_form_returns_the_decision_and_its_timeline() -> None:
     assert run["passed"] is None
 
 
+@pytest.mark.parametrize("changes", [{}, {"format": "tournament"}])
+async def test_simulation_awaits_no_engine_and_no_report(changes: dict[str, Any]) -> None:
+    [run] = (await run_request({"form": FORM | changes}))["runs"]
+    text = " ".join(run["explanation"])
+    for word in ("confirm", "archive", "not reported"):
+        assert word not in text
+    assert run["ending"] is None or run["ending"]["how"] == "uncovered"
+
+
 @pytest.mark.parametrize(
     "changes",
     [

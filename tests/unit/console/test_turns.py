@@ -10,10 +10,13 @@ import pytest
 from actors.audit.answer import explain_sentences
 from actors.console.turns import UNSUPPORTED_RECORD, describe_record
 from actors.timeline.late_reports import TOO_LATE
+from statecharts import guards
 from statecharts.chart import TRANSITIONS
+from statecharts.decision_table import DECISION_TABLE
+from statecharts.notation import Guard
 from tests.support import timelines
 from tests.support.console.client import Client
-from tests.support.console.records import record_turn
+from tests.support.console.records import CUSTOM_POLICY, record_turn
 from tests.support.telemetry import counts
 from tests.support.workers import WorkerHarness
 
@@ -178,3 +181,43 @@ async def test_reused_turn_id_is_selected_by_time(harness: WorkerHarness, consol
     await console.update_archive()
     turns = [await console.get(f"/api/turn?table=t1&turn=u1&at={row['at']}") for row in rows]
     assert [turn.json["record"]["hand_id"] for turn in turns] == ["h2", "h1"]
+
+
+async def test_latest_decisions(
+    harness: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("actors.console.turns.LATEST_DECISIONS", 2)
+    for turn_id in ("u1", "u2", "u3"):
+        await play_decided_turn(harness, console, turn_id)
+    await harness.start_turn("acted", connected=False)
+    await harness.publish("turn.acted", {"hand_id": "h1", "turn_id": "acted", "by": "player"})
+    await harness.start_turn("open")
+    await harness.advance(1)
+    await console.update_archive()
+    everything = (await console.get("/api/turns")).json["turns"]
+    assert [row["turn_id"] for row in everything] == ["open", "acted", "u3", "u2", "u1"]
+    assert (await console.get("/api/decisions")).json["turns"] == everything[2:4]
+
+
+@pytest.mark.parametrize(
+    ("reason", "at", "guard"),
+    [
+        ("closed", 7, guards.check_forbidden),
+        ("closed", 21, guards.present),
+        ("server-restart", 7, guards.gateway_failed),
+    ],
+)
+def test_decision_row(reason: str, at: int, guard: Guard) -> None:
+    data = record_turn(
+        timelines.FOLDED[0],
+        timelines.TimedEvent("turn.started", 0, timelines.FREE_CHECK),
+        timelines.TimedEvent("player.disconnected", at, {**timelines.SESSION, "reason": reason}),
+        policy=f"{CUSTOM_POLICY}free_check: never",
+    )
+    description = describe_record(data)
+    row = DECISION_TABLE[description["decision_row"]]
+    assert guard in row.guards
+    assert (row.rule, row.action) == (
+        description["ending"]["rule"],
+        description["ending"]["action"],
+    )

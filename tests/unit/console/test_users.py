@@ -40,7 +40,7 @@ def test_everyone_can_be_a_viewer() -> None:
     ],
 )
 async def test_others_see_nothing(proxied: Client, headers: dict[str, str], code: str) -> None:
-    for path in ("/overview", "/api/turns", "/api/live"):
+    for path in ("/overview", "/api/turns", "/api/decisions", "/api/live"):
         response = await proxied.get(path, **headers)
         assert (response.status, response.json["error"]["code"]) == (403, code)
 
@@ -50,7 +50,9 @@ async def test_the_token_gives_no_session(proxied: Client) -> None:
     assert (response.status, "set-cookie" in response.headers) == (403, False)
 
 
-@pytest.mark.parametrize("path", ["turns", "turn", "report", "seats", "dead-letters", "overview"])
+@pytest.mark.parametrize(
+    "path", ["decisions", "turns", "turn", "report", "seats", "dead-letters", "overview"]
+)
 async def test_lookups_are_logged(proxied: Client, path: str) -> None:
     await proxied.get(f"/api/{path}?player=p9", x_forwarded_user="ann")
     [entry] = (item for item in proxied.log.entries if item["event"] == "console_lookup")
