@@ -68,15 +68,16 @@ class MixedStorm:
             self._charges.append((acted_at, await turn.time_bank_used_ms()))
 
     def describe(self) -> list[Result]:
-        if len(self._countdowns) < self._grace_turns:
-            raise BenchmarkError("a player was folded before their grace period had been shown")
         countdowns = self._countdowns.values()
+        if not countdowns:
+            raise BenchmarkError("no player was shown their grace period")
         end = max(arrival.time for arrival in (*self._checks, *countdowns))
         charges = [ms for acted_at, ms in self._charges if self.first_deadline <= acted_at <= end]
         return [
             Result("worst decision", max(each.lateness_ms for each in self._checks), "ms"),
             Result("latest grace countdown", max(each.lateness_ms for each in countdowns), "ms"),
-            Result(f"countdowns that were blank, of {len(countdowns):,}", len(self._blank)),
+            Result(f"countdowns that were blank, of {self._grace_turns:,}", len(self._blank)),
+            Result("countdowns that never came", self._grace_turns - len(countdowns)),
             Result("other tables: turns that ended in the time bank", len(charges)),
             Result("other tables: those that were not charged", charges.count(0)),
         ]
