@@ -34,7 +34,7 @@ QUICK = Size(
     archived_turns=100,
     room_tables=6,
     room_turn_interval=0.2,
-    room_growth=(2,),
+    room_growth=(1, 2),
     room_seconds=1,
     sockets=20,
 )

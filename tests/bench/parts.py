@@ -42,7 +42,7 @@ class Size:
     storm_turns: int = 5000
     archived_turns: int = 3000
     room_tables: int = 1000
-    room_growth: tuple[float, ...] = (1.5, 2, 2.5, 3, 3.5, 4, 5)
+    room_growth: tuple[float, ...] = (0.5, 1, 1.5, 2, 2.5, 3, 3.5, 4, 5)
     """The multiples of `room_tables` to try in turn, until the worker falls behind."""
     room_seconds: float = 20
     room_turn_interval: float = room.TURN_INTERVAL
@@ -157,7 +157,7 @@ class Benchmark:
     def room(self) -> Results:
         size = self.size
         timing = room.Timing(size.warm_up_seconds, size.room_seconds, size.room_turn_interval)
-        steps = [round(size.room_tables * factor) for factor in (1, *size.room_growth)]
+        steps = [round(size.room_tables * factor) for factor in size.room_growth]
         yield from self._measure(partial(room.play_ring_games, steps=steps, timing=timing))
         players = size.room_tables
         yield from self._measure(partial(room.play_fast_fold, players=players, timing=timing))
