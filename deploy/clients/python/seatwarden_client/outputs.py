@@ -62,6 +62,8 @@ class Decision(TurnOutput):
 class SeatChanged(TurnOutput):
     """The seat's state or deadline changed. Use it to show the table that a grace period runs.
 
+    By default it is not sent for a turn that starts on time and ends within its own timer.
+
     Attributes:
         from_: The previous state.
         to: The new state, such as `disconnection_grace`.
