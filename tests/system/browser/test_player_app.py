@@ -108,29 +108,29 @@ async def test_slow_handshake_is_completed(context: BrowserContext, site: Site) 
         await until(lambda: site.sockets)
 
 
-@pytest.mark.parametrize("seconds", [10.25, 21])
-@pytest.mark.parametrize("attempts", ["fail", "hang"])
+@pytest.mark.parametrize(("failing", "hanging"), [(10.25, 0), (21, 0), (0, 10.25), (0, 27), (3, 6)])
 async def test_app_is_back_within_3_seconds_of_the_network(
-    context: BrowserContext, site: Site, attempts: str, seconds: float
+    context: BrowserContext, site: Site, failing: float, hanging: float
 ) -> None:
+    """The attempts first fail for some seconds, and then hang for some."""
     async with (
         Proxy(site.port) as network,
         open_app(context, network.port, holds_time=True) as page,
     ):
         await until(lambda: site.sockets)
-        if attempts == "fail":
+        if failing:
             await network.refuse()
             await wait_for(page, "socket.readyState === WebSocket.CLOSED")
-            await advance(page, seconds, settled="socket.readyState === WebSocket.CLOSED")
-        else:
+            await advance(page, failing, settled="socket.readyState === WebSocket.CLOSED")
+            await network.restore()
+        if hanging:
             network.blackhole()
-            await advance(page, seconds)
+            await advance(page, hanging)
             await asyncio.sleep(0.2)  # So that the last attempt hangs too.
-        await network.restore()
+            await network.restore()
 
-        before = await page.evaluate("attempts")
-        await advance(page, 2.75, settled=f"attempts === {before} || socket.readyState === 1")
-        assert await page.evaluate("socket.readyState === WebSocket.OPEN")
+        await page.clock.run_for(2500)
+        await wait_for(page, "socket.readyState === WebSocket.OPEN")
 
 
 async def test_busy_server_gets_a_long_but_limited_time(context: BrowserContext) -> None:
