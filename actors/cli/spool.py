@@ -1,4 +1,4 @@
-"""Output that never makes a command wait for a pager, a slow pipe or a paused terminal."""
+"""Output that does not make a command wait for a pager, a slow pipe or a paused terminal."""
 
 import io
 import sys
@@ -11,6 +11,10 @@ from typing import Any, NamedTuple, Self, TextIO
 
 MEMORY_BYTES = 8 << 20
 """More waiting output than this goes to a temporary file."""
+MAX_WAITING_BYTES = 256 << 20
+"""Beyond this, the command waits for its reader. The disk may also be the broker's."""
+MAX_STALL_SECONDS = 60
+"""It then fails if the reader takes nothing for this long, and so releases its snapshot."""
 _CHUNK_BYTES = 256 << 10
 
 
@@ -35,6 +39,7 @@ class _Spool:
     def __init__(self) -> None:
         self._segments = deque[_Segment]()
         self._changed = threading.Condition()
+        self._waiting_bytes = 0
         self._is_closed = False
         self._is_cancelled = False
         self._error: Exception | None = None
@@ -44,6 +49,7 @@ class _Spool:
     def add(self, stream: TextIO, data: bytes) -> None:
         """Queue output. Raise the error of a failed stream, so that `| head` ends an export."""
         with self._changed:
+            self._wait_for_room()
             if self._error:
                 raise self._error
             if not self._segments or self._segments[-1].stream is not stream:
@@ -59,7 +65,16 @@ class _Spool:
                     " to a directory with enough space"
                 )
                 raise self._error from error
+            self._waiting_bytes += len(data)
             self._changed.notify()
+
+    def _wait_for_room(self) -> None:
+        while self._waiting_bytes > MAX_WAITING_BYTES and not self._error:
+            if not self._changed.wait(MAX_STALL_SECONDS):
+                self._error = SpoolError(
+                    f"the output was not read for {MAX_STALL_SECONDS} seconds, and is too long to"
+                    " keep, so it is incomplete; redirect it to a file"
+                )
 
     def __enter__(self) -> Self:
         return self
@@ -91,10 +106,14 @@ class _Spool:
                         if self._is_cancelled:
                             return
                         segment.stream.buffer.write(chunk)
+                        with self._changed:
+                            self._waiting_bytes -= len(chunk)
+                            self._changed.notify()
                 segment.stream.flush()
         except Exception as error:  # noqa: BLE001 - the command's thread raises it
             with self._changed:
                 self._error = error
+                self._changed.notify()
 
     def _take(self) -> _Segment | None:
         with self._changed:
@@ -129,7 +148,7 @@ def spool_output() -> Iterator[None]:
     """Queue standard output and standard error. Only leaving the block waits for their readers.
 
     Raises:
-        SpoolError: If the temporary directory is unusable or full.
+        SpoolError: If the temporary directory is unusable or full, or long output is not read.
     """
     with ExitStack() as stack:
         spool = stack.enter_context(_Spool())

@@ -128,6 +128,38 @@ def test_export_fails_if_waiting_output_cannot_be_stored(
     assert (result.exit_code, "TMPDIR" in result.stderr) == (2, True)
 
 
+def test_long_output_waits_for_a_slow_reader(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(spool, "MAX_WAITING_BYTES", 1000)
+    pager = Pager(lambda: None)
+    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(pager, "utf-8"))
+    with spool.spool_output():
+        for _ in range(100):
+            sys.stdout.write("x" * 900)
+    assert len(pager.getvalue()) == 90_000
+
+
+def test_long_output_that_is_not_read_does_not_fill_the_disk(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    has_stopped = threading.Event()
+
+    def print_a_lot() -> None:
+        with spool.spool_output():
+            try:
+                for _ in range(100):
+                    sys.stdout.write("x" * 100_000)
+            finally:
+                has_stopped.set()
+
+    monkeypatch.setattr(spool, "MAX_WAITING_BYTES", 150_000)
+    monkeypatch.setattr(spool, "MAX_STALL_SECONDS", 0.1)
+    pager = Pager(lambda: has_stopped.wait(WAIT_SECONDS))
+    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(pager, "utf-8"))
+    with pytest.raises(spool.SpoolError):
+        print_a_lot()
+    assert len(pager.getvalue()) == 200_000
+
+
 def test_a_failed_stream_stops_the_command(monkeypatch: pytest.MonkeyPatch) -> None:
     def quit_pager() -> None:
         raise BrokenPipeError
