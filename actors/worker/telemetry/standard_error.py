@@ -45,6 +45,17 @@ class LossyFile(io.FileIO):
         self.dropped_lines += rest.count(b"\n")
         return len(text)
 
+    def unblock_terminal(self) -> None:
+        """If this is a terminal, open it again with O_NONBLOCK, which no other process then shares.
+
+        A terminal counts as writable with room for one byte, and would block on the rest.
+        """
+        with suppress(OSError):  # It is no terminal, or belongs to another user.
+            name = os.ttyname(self.fileno())
+            descriptor = os.open(name, os.O_WRONLY | os.O_NONBLOCK | os.O_NOCTTY)
+            os.dup2(descriptor, self.fileno())
+            os.close(descriptor)
+
     def _write_some(self, rest: bytes) -> bytes:
         """Write as much as possible, and return what is left."""
         # A pipe that has room takes only this much without blocking. O_NONBLOCK is no
@@ -85,6 +96,7 @@ def limit_waiting() -> None:
     """From now on, drop lines instead of waiting for a reader that has stopped reading."""
     if file := _installed():
         file.max_wait_seconds = MAX_WAIT_SECONDS
+        file.unblock_terminal()
 
 
 def count_dropped_lines() -> int:

@@ -59,3 +59,16 @@ def test_nothing_is_dropped_without_a_limit(pipe: Pipe) -> None:
         file.write(LONG_LINE)
     assert content.result() == LONG_LINE
     assert file.dropped_lines == 0
+
+
+def test_terminal_that_is_not_read_does_not_block() -> None:
+    controller, terminal = os.openpty()
+    shared = os.dup(terminal)
+    with LossyFile(terminal) as file:
+        file.max_wait_seconds = 0.01
+        file.unblock_terminal()
+        file.write(LONG_LINE)
+    assert file.dropped_lines == 1
+    assert os.get_blocking(shared)
+    for descriptor in (controller, terminal, shared):
+        os.close(descriptor)
