@@ -62,10 +62,7 @@ threshold, a worker that is only busy would stop every turn's clock and impair t
 MIN_BATCH_EVENTS = 16
 """Fewer events are not worth a commit of their own, however slow the machine."""
 GIVE_WAY_SHARE = 0.1
-"""The share of the rest of the lease for which a batch may wait in a storm.
-
-By default that is up to half a second, so the shard can still answer a client's query in time.
-"""
+"""The share of the rest of the lease for which a batch may wait in a storm."""
 POISON_RETRY_SECONDS = 0.25
 """How long after a takeover a suspected poison message is retried. Doubles with each attempt."""
 DRAIN_SECONDS = 2.0

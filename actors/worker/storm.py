@@ -10,7 +10,7 @@ Every wait has a limit, so that nothing starves:
 - A storm ends `LULL` after its last decision, so a shard that cannot commit holds up no other.
 - It lasts at most `MAX_DURATION`, and the next one needs a `CALM` first. Under a sustained
   overload, the shards therefore share the worker equally again.
-- A shard gives way only for a small part of its lease before each batch.
+- Before each batch, a shard gives way for at most `MAX_WAIT` and a small part of its lease.
 
 Times are in microseconds since the epoch.
 """
@@ -24,6 +24,8 @@ from statecharts.base.time import MILLISECOND, SECOND
 LULL = 200 * MILLISECOND
 MAX_DURATION = 5 * SECOND
 """Well below the 15 s by which a client's fallback follows the last deadline that it was sent."""
+MAX_WAIT = 500 * MILLISECOND
+"""How long a batch may give way. A longer wait would make queries time out and pauses late."""
 CALM = MAX_DURATION
 """The time without an overflow that separates two storms."""
 
@@ -60,7 +62,7 @@ class Storm:
     async def give_way(self, deadlines: DeadlineQueue, max_wait: int) -> None:
         """Wait until the storm ends or a shard's deadline is due, for at most `max_wait`."""
         started = self._clock.now()
-        limit = started + max_wait
+        limit = started + min(max_wait, MAX_WAIT)
         # Gateways' expiries do not count. Behind a backlog they only seem to be due.
         if earliest := deadlines.next():
             due, _ = earliest

@@ -5,13 +5,12 @@ import asyncio
 import pytest
 
 from actors.shard.store import DeadlineQueue
-from actors.worker.storm import CALM, LULL, MAX_DURATION, Storm
+from actors.worker.storm import CALM, LULL, MAX_DURATION, MAX_WAIT, Storm
 from statecharts.base.time import MILLISECOND, SECOND
 from tests.support.clock import SkewedClock, VirtualClock
 from tests.support.workers import START, settle
 
 STEP = 50 * MILLISECOND
-MAX_WAIT = 500 * MILLISECOND
 
 
 class Weather:
@@ -34,11 +33,13 @@ class Weather:
             self.real.advance(STEP)
         return stormy
 
-    async def time_given(self, deadlines: DeadlineQueue, clock_step: int = 0) -> int:
+    async def time_given(
+        self, deadlines: DeadlineQueue, clock_step: int = 0, max_wait: int = 6 * SECOND
+    ) -> int:
         """Return for how long a shard gives way to a sustained overload."""
         self.overflow()
         started = self.real.now()
-        waiting = asyncio.create_task(self.storm.give_way(deadlines, MAX_WAIT))
+        waiting = asyncio.create_task(self.storm.give_way(deadlines, max_wait))
         await settle()
         self.clock.step(clock_step)
         while not waiting.done():
@@ -94,6 +95,7 @@ def test_clock_step_does_not_keep_a_storm_going(weather: Weather, size: int) -> 
 
 async def test_shard_gives_way_for_a_limited_time(weather: Weather) -> None:
     assert await weather.time_given(DeadlineQueue()) == MAX_WAIT
+    assert await weather.time_given(DeadlineQueue(), max_wait=STEP) == STEP
 
 
 @pytest.mark.parametrize("due_in", [-SECOND, 0, 2 * STEP])
