@@ -39,6 +39,15 @@ const RESULT_COLUMNS = [
 /** The seat table of the displayed turn, or null unless that turn is open. */
 let openTurnTable = null;
 
+/** Explain that closed turns are not recorded, which is a choice and not a failure. */
+function showNoArchive(advice) {
+  const title = "Without an archive, only open turns can be shown";
+  openTurnTable = null;
+  setChildren(byId("turn"));
+  setChildren(byId("results"), renderNotice("info", title, [advice]));
+  announce(title);
+}
+
 // The latest decisions
 
 async function showLatestDecisions() {
@@ -47,8 +56,7 @@ async function showLatestDecisions() {
     page = await get("/api/decisions");
   } catch (error) {
     if (error.code !== "no-archive") throw error;
-    const notice = renderNotice("info", "Only open turns can be found", [error.advice]);
-    setChildren(byId("results"), notice);
+    showNoArchive(error.advice);
     return;
   }
   setChildren(
@@ -120,9 +128,10 @@ async function pollTurn(query, retries = MAX_RETRIES) {
     try {
       turn = await get("/api/turn", query);
     } catch (error) {
-      if (error.code !== "unknown-turn") throw error;
-      isMissing = true;
-      showMissingTurn(error.advice);
+      isMissing = error.code === "unknown-turn";
+      if (isMissing) showMissingTurn(error.advice);
+      else if (error.code === "no-archive") showNoArchive(error.advice);
+      else throw error;
       return;
     }
     setChildren(byId("results"));

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from playwright.async_api import expect
 
 from actors.console.turns import describe_record
@@ -20,10 +21,11 @@ async def test_opens_with_the_latest_decisions(tab: Tab) -> None:
     await tab.expect_text(".outcome", "the grace period was 25 s")
 
 
-async def test_opens_calmly_without_an_archive(tab: Tab) -> None:
+@pytest.mark.parametrize(("path", "api"), [("/turn", "decisions"), (TURN, "turn?*")])
+async def test_opens_calmly_without_an_archive(tab: Tab, path: str, api: str) -> None:
     error = {"error": {"code": "no-archive", "advice": "Use --archive."}}
-    await tab.page.route("**/api/decisions", lambda route: route.fulfill(status=503, json=error))
-    page = await tab.open("/turn")
+    await tab.page.route(f"**/api/{api}", lambda route: route.fulfill(status=503, json=error))
+    page = await tab.open(path)
     await tab.expect_text("#results .info", "Use --archive.")
     await expect(page.locator("#error")).to_be_hidden()
     tab.expect_errors("503")
