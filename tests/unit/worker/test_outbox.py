@@ -11,7 +11,7 @@ import pytest
 
 from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DECISIONS, ENGINE_EVENTS
 from actors.broker.transport import Message, PublishResult
-from actors.worker.outbox.lanes import MAX_WINDOW, URGENT_WINDOW
+from actors.worker.outbox.lanes import MAX_WINDOW, URGENT_WINDOW, Copy, Lane
 from actors.worker.outbox.outbox import MAX_REFUSALS, Outbox
 from actors.worker.storm import LULL, Storm
 from actors.worker.telemetry.metrics import Metrics
@@ -92,6 +92,15 @@ async def test_storm_holds_nothing_back_from_a_lease_that_waits(slow: SlowBroker
     assert await slow.commit(3 * MAX_WINDOW * [COUNTDOWN]) == []
     await asyncio.wait_for(slow.outbox.flush(), 30)
     assert len(slow.outbox) == 0
+
+
+def test_retry_is_not_held_back() -> None:
+    lane = Lane(DECISIONS, recipient=None, answered=0)
+    rejected = Copy(1, DECISION, committed_at=0)
+    lane.failed.append(rejected)
+    lane.retry_failed()
+    lane.put(Copy(2, COUNTDOWN, committed_at=0))
+    assert lane.take(only_urgent=True) == [rejected]
 
 
 async def test_refusals_hold_up_nothing_and_are_bounded(slow: SlowBroker) -> None:
