@@ -52,6 +52,7 @@ from tests.simulation.replay import Arrival, Replay, TurnKey, end_without_faults
 from tests.simulation.world import BACKEND, World
 from tests.support.audit import audit_records, find_retold_turns
 
+DECISION_TYPE = "seatwarden.decision.made.v1"
 TRACE_ATTRIBUTES = ("traceparent", "tracestate")
 _JSON = json.JSONDecoder()
 
@@ -140,7 +141,7 @@ class Oracle:
             if first.body != message.body and not is_refusal:
                 self._report(f"two messages with the same id: {first.body!r} and {message.body!r}")
             data = event["data"]
-            if event["type"] == "seatwarden.decision.made.v1":
+            if event["type"] == DECISION_TYPE:
                 turn = (data["table_id"], data["turn_id"])
                 if decided.setdefault(turn, message.body) != message.body:
                     self._report(f"two decisions for one turn: {decided[turn]!r} {message.body!r}")
@@ -316,7 +317,7 @@ class Oracle:
         """Compare the committed outputs and dead letters with those of the replay."""
         outgoing = [message for message in history.outbox if message.exchange == DECISIONS]
         expected = self._normalize(output.cloudevent() for output in replay.outputs)
-        actual = self._normalize(json.loads(message.body) for message in _unbatch(outgoing))
+        actual = self._normalize(_undo_overtaking(outgoing))
         for seat in sorted(expected.keys() | actual.keys()):
             if expected[seat] != actual[seat]:
                 self._report(f"{queue}: {seat}: {_difference(expected[seat], actual[seat])}")
@@ -371,6 +372,29 @@ class Oracle:
                 data |= {name: event[name] for name in TRACE_ATTRIBUTES if name in event}
                 by_subject[event["subject"]].append(json.dumps(data))
         return by_subject
+
+
+def _undo_overtaking(outputs: list[Message]) -> list[dict[str, Any]]:
+    """Return the events in `outputs`, each decision behind its seat's outputs with a lower `seq`.
+
+    A decision that joins an earlier batch overtakes the outputs in between, which the protocol
+    allows. No other output may be out of order, and no decision may be delayed.
+    """
+    by_subject: dict[str | None, list[dict[str, Any]]] = defaultdict(list)
+    for message in _unbatch(outputs):
+        event = json.loads(message.body)
+        events = by_subject[event.get("subject")]
+        position = len(events)
+        while position and _has_overtaken(events[position - 1], event):
+            position -= 1
+        events.insert(position, event)
+    return list(chain.from_iterable(by_subject.values()))
+
+
+def _has_overtaken(first: dict[str, Any], second: dict[str, Any]) -> bool:
+    if first["type"] != DECISION_TYPE or second["type"] == DECISION_TYPE:
+        return False
+    return "seq" in second["data"] and second["data"]["seq"] < first["data"]["seq"]
 
 
 def _unbatch(outputs: Iterable[Message]) -> Iterator[Message]:

@@ -16,7 +16,11 @@ from tests.simulation.mutations import MUTATIONS
 from tests.simulation.runner import run, run_seed
 
 IS_LONG = os.environ.get("SEATWARDEN_TEST_LONG") == "1"
-SEEDS = [*range(600 if IS_LONG else 60), 18109]  # The last steps a clock before any tick.
+SEEDS = [
+    *range(600 if IS_LONG else 60),
+    18109,  # A clock steps before any tick.
+    100274,  # A batched decision overtakes its own seat's countdown.
+]
 REPLAY_SEEDS = range(40, 46 if IS_LONG else 42)
 MAX_MUTATION_SEED = 300
 
