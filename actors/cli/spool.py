@@ -1,6 +1,7 @@
 """Output that does not make a command wait for a pager, a slow pipe or a paused terminal."""
 
 import io
+import os
 import sys
 import threading
 from collections import deque
@@ -8,6 +9,8 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout, suppress
 from tempfile import SpooledTemporaryFile
 from typing import Any, NamedTuple, Self, TextIO
+
+from actors.cli.common import EXIT_INTERRUPTED
 
 MEMORY_BYTES = 8 << 20
 """More waiting output than this goes to a temporary file."""
@@ -41,7 +44,6 @@ class _Spool:
         self._changed = threading.Condition()
         self._waiting_bytes = 0
         self._is_closed = False
-        self._is_cancelled = False
         self._error: Exception | None = None
         self._thread = threading.Thread(target=self._deliver)
         self._thread.start()
@@ -80,18 +82,13 @@ class _Spool:
         return self
 
     def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
-        """Wait until all output is written, and raise the error if any was lost.
-
-        Ctrl-C, before or during the wait, drops the rest. It could scroll past for hours.
-        """
+        """Wait until all output is written, and raise the error if any was lost."""
+        if isinstance(error, KeyboardInterrupt):
+            return
         with self._changed:
-            self._is_cancelled = isinstance(error, KeyboardInterrupt)
             self._is_closed = True
             self._changed.notify()
-        try:
-            self._thread.join()
-        finally:
-            self._is_cancelled = True
+        self._thread.join()
         for segment in self._segments:
             segment.discard()
         if self._error:
@@ -103,8 +100,6 @@ class _Spool:
                 with segment.content as content:
                     content.seek(0)
                     while chunk := content.read(_CHUNK_BYTES):
-                        if self._is_cancelled:
-                            return
                         segment.stream.buffer.write(chunk)
                         with self._changed:
                             self._waiting_bytes -= len(chunk)
@@ -147,16 +142,23 @@ class _SpooledStream(io.RawIOBase):
 def spool_output() -> Iterator[None]:
     """Queue standard output and standard error. Only leaving the block waits for their readers.
 
+    Ctrl-C drops the rest of the output, which could scroll past for hours, and ends the process.
+
     Raises:
         SpoolError: If the temporary directory is unusable or full, or long output is not read.
     """
-    with ExitStack() as stack:
-        spool = stack.enter_context(_Spool())
-        for stream, redirect in ((sys.stdout, redirect_stdout), (sys.stderr, redirect_stderr)):
-            if stream is None:  # The process was started with this stream closed.
-                continue
-            stream.flush()
-            spooled = _SpooledStream(spool, stream)
-            text = io.TextIOWrapper(spooled, stream.encoding, stream.errors, write_through=True)
-            stack.enter_context(redirect(text))
-        yield
+    try:
+        with ExitStack() as stack:
+            spool = stack.enter_context(_Spool())
+            for stream, redirect in ((sys.stdout, redirect_stdout), (sys.stderr, redirect_stderr)):
+                if stream is None:  # The process was started with this stream closed.
+                    continue
+                stream.flush()
+                spooled = _SpooledStream(spool, stream)
+                text = io.TextIOWrapper(spooled, stream.encoding, stream.errors, write_through=True)
+                stack.enter_context(redirect(text))
+            yield
+    except KeyboardInterrupt:
+        # A write that waits for the pager cannot be interrupted, and it holds the stream's lock.
+        # An ordinary exit would wait for that lock to flush the stream.
+        os._exit(EXIT_INTERRUPTED)

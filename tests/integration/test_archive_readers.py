@@ -2,6 +2,7 @@
 
 import io
 import re
+import signal
 import sqlite3
 import subprocess
 import sys
@@ -174,25 +175,29 @@ def test_a_failed_stream_stops_the_command(monkeypatch: pytest.MonkeyPatch) -> N
         print_forever()
 
 
-def test_ctrl_c_drops_waiting_output(monkeypatch: pytest.MonkeyPatch) -> None:
-    is_joined = threading.Event()
-    join = threading.Thread.join
-
-    def release_and_join(thread: threading.Thread) -> None:
-        is_joined.set()
-        join(thread)
-
-    def print_until_interrupted() -> None:
-        with spool.spool_output():
-            sys.stdout.write("x" * 1_000_000)
-            raise KeyboardInterrupt
-
-    pager = Pager(lambda: is_joined.wait(WAIT_SECONDS))
-    monkeypatch.setattr(threading.Thread, "join", release_and_join)
-    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(pager, "utf-8"))
-    with pytest.raises(KeyboardInterrupt):
-        print_until_interrupted()
-    assert len(pager.getvalue()) < 1_000_000
+@pytest.mark.parametrize("rest", ["pass", "time.sleep(600)"], ids=["finished", "running"])
+def test_ctrl_c_ends_a_command_whose_output_is_not_read(rest: str) -> None:
+    script = (
+        "import signal, time\n"
+        "from actors.cli import app, spool\n"
+        "signal.signal(signal.SIGINT, signal.default_int_handler)  # A parent may ignore it.\n"
+        "def command():\n"
+        "    with spool.spool_output():\n"
+        "        print('x' * 1_000_000)\n"
+        f"        {rest}\n"
+        "app.run(command)"
+    )
+    argv = sys.executable, "-c", script
+    with subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+        assert process.stdout
+        assert process.stderr
+        try:
+            process.stdout.read(1)
+            process.send_signal(signal.SIGINT)
+            assert process.wait(WAIT_SECONDS) == 130
+        finally:
+            process.kill()
+        assert process.stderr.read() == b""
 
 
 def test_the_log_shrinks_after_a_long_read(archive: Archive) -> None:
