@@ -115,9 +115,12 @@ async def get_turn(monitor: Monitor, match: TurnFilter) -> Json:
         page = queries.Page(older.turns or page.turns, older.next)
         skipped = warnings or skipped
 
-    if not page.turns:
+    # The page explains an unknown turn as one that was played in time, which would hide tampering.
+    if not page.turns and skipped:
         advice = " ".join([*skipped, coverage])
-        raise ApiError(404, "unknown-turn", "this turn is not in the archive", advice)
+        raise ApiError(404, "damaged-record", "this turn's record is damaged", advice)
+    if not page.turns:
+        raise ApiError(404, "unknown-turn", "this turn is not in the archive", coverage)
     return {**describe_record(page.turns[-1]["data"]), "warnings": skipped}
 
 

@@ -80,7 +80,14 @@ async function search(query) {
   document.title = `${printable(byId("query").value || "Search")} - Turns - seatwarden`;
   setChildren(byId("results"), el("p", {}, "Searching…"));
   announce("Searching");
-  const page = await get("/api/turns", query).finally(() => setChildren(byId("results")));
+  let page;
+  try {
+    page = await get("/api/turns", query).finally(() => setChildren(byId("results")));
+  } catch (error) {
+    if (error.code !== "no-archive") throw error;
+    showNoArchive(error.advice);
+    return;
+  }
   const title = `${pluralize(page.turns.length, "turn")} found`;
   setChildren(
     byId("results"),
@@ -148,8 +155,10 @@ function showMissingTurn(coverage) {
   const reasons = [
     "Usually the player acted in time, so there was nothing to decide.",
     "If the turn has only just ended, its record may appear here in a few seconds.",
+    "The turn may also have been refused, or lie outside the period that is covered. See below.",
     EXACT_IDS,
   ];
+  openTurnTable = null;
   setChildren(byId("turn"));
   updateChildren(
     byId("results"),

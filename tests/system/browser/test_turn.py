@@ -10,7 +10,7 @@ from tests.support import timelines
 from tests.support.console.records import CUSTOM_POLICY, record_turn
 from tests.system.browser.samples import COVERAGE
 from tests.system.browser.server import StubServer
-from tests.system.browser.tab import TURN, Tab
+from tests.system.browser.tab import PHONE, TURN, Tab
 
 
 async def test_opens_with_the_latest_decisions(tab: Tab) -> None:
@@ -21,13 +21,17 @@ async def test_opens_with_the_latest_decisions(tab: Tab) -> None:
     await tab.expect_text(".outcome", "the grace period was 25 s")
 
 
-@pytest.mark.parametrize(("path", "api"), [("/turn", "decisions"), (TURN, "turn?*")])
+@pytest.mark.parametrize(
+    ("path", "api"), [("/turn", "decisions"), ("/turn?q=p9", "turns?*"), (TURN, "turn?*")]
+)
 async def test_opens_calmly_without_an_archive(tab: Tab, path: str, api: str) -> None:
     error = {"error": {"code": "no-archive", "advice": "Use --archive."}}
     await tab.page.route(f"**/api/{api}", lambda route: route.fulfill(status=503, json=error))
     page = await tab.open(path)
     await tab.expect_text("#results .info", "Use --archive.")
     await expect(page.locator("#error")).to_be_hidden()
+    await page.set_viewport_size(PHONE)
+    await tab.check_layout("no-archive-phone")
     tab.expect_errors("503")
 
 
@@ -81,6 +85,8 @@ async def test_empty_search_states_the_period_covered(tab: Tab) -> None:
     await tab.expect_text("#results", COVERAGE)
     await tab.expect_text("#results .notice", "Ids must be exact")
     await tab.check_layout("search-empty")
+    await tab.page.set_viewport_size(PHONE)
+    await tab.check_layout("search-empty-phone")
 
 
 async def test_timeline_is_to_scale(tab: Tab) -> None:
@@ -204,10 +210,34 @@ async def test_turn_that_is_not_recorded(tab: Tab, server: StubServer) -> None:
     await tab.expect_text("#results", "Search for its hand.")
     await expect(page.locator("#error")).to_be_hidden()
     await tab.check_layout("turn-missing")
+    await page.set_viewport_size(PHONE)
+    await tab.check_layout("turn-missing-phone")
 
     server.data.record["turn_id"] = "later"
     await tab.expect_text(".outcome", "Folded")
     await expect(page.locator("#results")).to_be_empty()
+    tab.expect_errors("404")
+
+
+async def test_open_turn_that_ends_without_a_record_is_not_polled_for_ever(
+    tab: Tab, server: StubServer
+) -> None:
+    server.data.is_open = True
+    await tab.page.add_init_script("""
+        const plainSetTimeout = setTimeout;
+        window.polls = [];
+        window.setTimeout = (call, ...rest) =>
+          String(call).includes("pollTurn") ? polls.push(call) : plainSetTimeout(call, ...rest);
+    """)
+    page = await tab.open(TURN)
+    await tab.expect_text("#turn", "Turn in progress")
+
+    error = {"error": {"code": "unknown-turn", "advice": COVERAGE}}
+    await page.route("**/api/turn?*", lambda route: route.fulfill(status=404, json=error))
+    for _ in range(11):
+        await page.evaluate("polls.pop()()")
+    await tab.expect_text("#results .info", "not recorded")
+    assert await page.evaluate("polls.length") == 0
     tab.expect_errors("404")
 
 

@@ -116,6 +116,19 @@ async def test_a_forged_copy_of_a_turn_is_skipped_with_a_warning(
         assert "record_invalid" in response["warnings"][0]
 
 
+async def test_an_altered_turn_is_not_reported_as_unrecorded(
+    harness: WorkerHarness, console: Client
+) -> None:
+    await harness.start_turn(connected=False)
+    await harness.advance(40)
+    await console.update_archive()
+    assert console.monitor.archive is not None
+    with new_archive(console.monitor.archive.name) as archive, archive.write() as db:
+        db.execute(records.update().where(records.c.kind == Kind.TURN).values(rule="x"))
+    response = await console.get("/api/turn?table=t1&turn=u1")
+    assert response.json["error"]["code"] == "damaged-record"
+
+
 @pytest.mark.parametrize("archive_url", ["postgresql"], indirect=True)
 def test_a_frozen_database_does_not_keep_the_console_from_stopping(
     archive_url: str, postgres: Postgres
