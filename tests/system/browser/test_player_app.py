@@ -184,6 +184,19 @@ async def test_second_tab_replaces_the_first_for_good(context: BrowserContext, s
             assert await first.evaluate("attempts") == 1
 
 
+@pytest.mark.parametrize("closer", ["server", "app"])
+async def test_deliberate_close_is_final(context: BrowserContext, site: Site, closer: str) -> None:
+    async with open_app(context, site.port, holds_time=True) as page:
+        await until(lambda: site.sockets)
+        if closer == "server":
+            await site.sockets[0].close(4001)
+        else:
+            await page.evaluate("socket.close(4001)")
+        await wait_for(page, "socket.readyState === WebSocket.CLOSED")
+        await page.clock.run_for(60_000)
+        assert await page.evaluate("[attempts, shown]") == [1, ["closed 4001"]]
+
+
 async def test_click_without_a_connection_is_never_sent(
     context: BrowserContext, site: Site
 ) -> None:
