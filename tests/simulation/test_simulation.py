@@ -20,6 +20,8 @@ SEEDS = [
     *range(600 if IS_LONG else 60),
     18109,  # A clock steps before any tick.
     100274,  # A batched decision overtakes its own seat's countdown.
+    100784,  # A refused start is repeated after its turn has ended.
+    100853,  # A shard is too slow for four ticks a second.
 ]
 REPLAY_SEEDS = range(40, 46 if IS_LONG else 42)
 MAX_MUTATION_SEED = 300
