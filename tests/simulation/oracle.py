@@ -333,7 +333,7 @@ class Oracle:
             if (arrival.event in replay.refused if arrival.event else not arrival.is_rerouted)
             if arrival.message.routing_key != BROADCAST_KEY or queue == self._world.layout.queue(0)
         }
-        if dead.keys() != refused:
+        if not refused - _find_ignored_copies(arrivals, replay) <= dead.keys() <= refused:
             self._report(f"{queue}: dead letters {dead}, expected {refused}")
         for body, count in dead.items():
             if count > copies[body]:
@@ -372,6 +372,19 @@ class Oracle:
                 data |= {name: event[name] for name in TRACE_ATTRIBUTES if name in event}
                 by_subject[event["subject"]].append(json.dumps(data))
         return by_subject
+
+
+def _find_ignored_copies(arrivals: list[Arrival], replay: Replay) -> set[bytes]:
+    """Return the later copies of each event that was both refused and ignored.
+
+    A start with an unknown policy is refused, but a copy that follows the turn's end is ignored.
+    """
+    copies: set[bytes] = set()
+    for event in replay.refused:
+        if event in replay.not_refused:
+            first, *later = (each.message.body for each in arrivals if each.event == event)
+            copies |= set(later) - {first}
+    return copies
 
 
 def _undo_overtaking(outputs: list[Message]) -> list[dict[str, Any]]:

@@ -44,6 +44,7 @@ class Replay:
     def __init__(self, plan: Plan, operations: Iterable[Operation]) -> None:
         self.outputs: list[Output] = []
         self.refused: list[Event] = []
+        self.not_refused: list[Event] = []
         self.decided: dict[TurnKey, int] = {}
         """The real time of the tick that decided each turn."""
         self.clock_errors: dict[TurnKey, int] = {}
@@ -57,7 +58,9 @@ class Replay:
                 self.outputs += result.outputs
                 if result.disposition is Disposition.REFUSED:
                     self.refused.append(event)
-                elif isinstance(event.data, TurnStarted):
+                    continue
+                self.not_refused.append(event)
+                if isinstance(event.data, TurnStarted):
                     turn = event.table_id, event.data.turn_id
                     ahead = operation.arrival - operation.real
                     limit = _max_backdating(shard._resolve_policy(event))
