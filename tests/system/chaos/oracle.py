@@ -21,7 +21,7 @@ from actors.policy.simulate import END_OF_TIME
 from actors.shard.shard import Shard
 from actors.worker.deduplication import dedup_key
 from statecharts.base.states import Trigger
-from statecharts.base.time import from_rfc3339
+from statecharts.base.time import MILLISECOND, from_rfc3339
 from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import DecisionMade, Output
 from statecharts.model.context import MAX_CLOCK_LAG, TICK_INTERVAL
@@ -85,6 +85,10 @@ def check_turn(turn: Turn, steps: Sequence[Step]) -> Iterator[str]:
             yield f"{event.id} was in the queue before {actual}, but was processed after it"
     allowed = _possible_decisions(steps, sent)
     has_late_start = any(map(_is_late_start, sent.values()))
+    if has_late_start and actual not in allowed:
+        # A record shows only its last tick, but an earlier one may have dated the start. That moves
+        # the deadline past other events, and so can change the rule too.
+        allowed = _possible_decisions(steps, sent, tries_inner_ticks=True)
     if not (actual in allowed or (has_late_start and _is_between(actual, allowed))):
         yield f"{actual or 'no decision'} instead of {allowed}"
     baseline = _possible_decisions([*_steps_without_faults(sent)], sent)
@@ -144,7 +148,11 @@ def event_key(table: str, body: bytes) -> str:
 
 
 def _possible_decisions(
-    steps: Sequence[Step], sent: Mapping[str, _Sent], ticks: Sequence[int] = ()
+    steps: Sequence[Step],
+    sent: Mapping[str, _Sent],
+    ticks: Sequence[int] = (),
+    *,
+    tries_inner_ticks: bool = False,
 ) -> set[Decision | None]:
     """Return the result of each order of ticks and events that the records allow.
 
@@ -152,6 +160,7 @@ def _possible_decisions(
         steps: The records with the turn's events, and those with outages.
         sent: The turn's events by deduplication key.
         ticks: For the first few events, the time of the last tick ahead of each.
+        tries_inner_ticks: Whether to try a late start behind ticks all through its record. Slow.
     """
     shard, outputs, passed = Shard(_POLICIES), [], list[int]()
     for step in steps:
@@ -159,12 +168,19 @@ def _possible_decisions(
         for start, end in step.outages:
             shard.apply_outage(Outage(start, end), end)
         for item in (sent[key] for key in step.entry.keys if key in sent):
-            choices = ticks[len(passed) :][:1] or [*_possible_ticks(shard, step, item)]
+            if len(passed) < len(ticks):
+                choices = [ticks[len(passed)]]
+            else:
+                choices = list(_possible_ticks(shard, step, item))
+                if tries_inner_ticks and _is_late_start(item):
+                    choices += _inner_ticks(step, item)
             if len(choices) > 1:
                 return {
                     decision
                     for tick in choices
-                    for decision in _possible_decisions(steps, sent, (*passed, tick))
+                    for decision in _possible_decisions(
+                        steps, sent, (*passed, tick), tries_inner_ticks=tries_inner_ticks
+                    )
                 }
             passed += choices
             outputs += shard.fire(passed[-1]).outputs
@@ -186,6 +202,13 @@ def _possible_ticks(shard: Shard, step: Step, item: _Sent) -> Iterator[int]:
         shard.fire(earliest[0] + 1)
     if _is_late_start(item):
         yield latest
+
+
+def _inner_ticks(step: Step, item: _Sent) -> range:
+    """Return times between the record's ticks, one of which may have been ahead of an event."""
+    earliest = max(step.fired_before, item.event.timestamp)
+    latest = min(item.confirmed, step.entry.last_tick)
+    return range(earliest, latest, 10 * MILLISECOND)
 
 
 def _steps_without_faults(sent: Mapping[str, _Sent]) -> Iterator[Step]:

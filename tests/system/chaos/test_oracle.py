@@ -88,3 +88,20 @@ def test_only_a_late_event_excuses_an_earlier_decision(delay: float, is_excused:
     errors = check("reconnects during the turn", "turn-timeout", 4.5, tick=7, delay=delay)
     assert any("without faults" in error for error in errors) is not is_excused
     assert bool(errors) is not is_excused
+
+
+@pytest.mark.parametrize(("deadline", "is_possible"), [(14.5, True), (16.5, False)])
+def test_late_start_may_be_dated_by_any_tick_of_its_record(
+    deadline: float, is_possible: bool
+) -> None:
+    """The record has ticks from 10 s to 14 s. Behind the last, the action at 16 s is in time."""
+    turn = Turn(single_turn("t", "acts in time", 0, Random(1), 2))
+    keys = []
+    for scripted, confirmed in zip(turn.plan.events, (14, 16), strict=True):
+        body = encode_event(turn.plan, scripted, instant(scripted.at), scripted.name)
+        turn.sent[body] = instant(confirmed)
+        keys.append(event_key("t", body))
+    data = {"action": "fold", "rule": "turn-timeout", "deadline": to_rfc3339(instant(deadline))}
+    turn.decisions.append(ReceivedOutput("1", json.dumps({"data": data}).encode(), 0))
+    steps = [step(10, 14, 14, keys[:1]), step(16, 16, 16, keys[1:])]
+    assert (list(check_turn(turn, steps)) == []) is is_possible
