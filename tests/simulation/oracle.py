@@ -33,9 +33,9 @@ from actors.worker.journal import records
 from actors.worker.journal.reader import FencingFilter
 from actors.worker.ticks import TICK_TYPE
 from statecharts.base.states import Trigger
-from statecharts.base.time import Instant, from_seconds
+from statecharts.base.time import Instant, from_rfc3339, from_seconds
 from statecharts.messages.batches import load_all
-from statecharts.messages.errors import EventRefusedError
+from statecharts.messages.errors import STALE_AFTER, EventRefusedError
 from statecharts.messages.events import Event, decode
 from statecharts.messages.payloads import Role, TurnStarted
 from statecharts.model.clock import Interval, TurnClock
@@ -167,7 +167,9 @@ class Oracle:
         }
         if audited != expected:
             self._report(f"the audit stream and the journals differ in {audited ^ expected}")
-        if retold := find_retold_turns(audit):
+        # A stale start is not remembered, so each copy gets a record. If the engine sends both an
+        # action and a cancellation, those records can end differently.
+        if retold := set(find_retold_turns(audit)) - _find_stale_turns(audit):
             self._report(f"the audit records of these turns differ: {retold}")
         dead = {message.body for message in outbox if message.exchange == DEAD_LETTER_EXCHANGE}
         dead_lettered = {entry.message.body for entry in self._world.broker.history[DEAD_LETTERS]}
@@ -344,10 +346,11 @@ class Oracle:
         plan = self._world.plan
         baseline = end_without_faults(plan, arrivals)
         if any(offset < 0 for offset in plan.clock_offsets) or self._world.faults["clock-step"]:
-            # To a slow clock, a delayed pause looks punctual, so the time in transit is lost.
-            events = (arrival.event for arrival in arrivals if arrival.event)
-            paused = {event.table_id for event in events if event.name is Trigger.TABLE_PAUSED}
-            baseline = {turn: at for turn, at in baseline.items() if turn[0] not in paused}
+            tables = _find_tables_that_need_a_true_clock(arrivals)
+            baseline = {turn: at for turn, at in baseline.items() if turn[0] not in tables}
+            # To a slow clock every disconnect is dated in the future, so it counts as in time. The
+            # grace period that it earns is then missing from a later turn's budget.
+            baseline = {turn: at for turn, at in baseline.items() if turn not in replay.exhausted}
         # A late start counts from the last tick, which a stall that is no outage can delay.
         stalls: dict[TurnKey, int] = {}
         for arrival in arrivals:
@@ -372,6 +375,35 @@ class Oracle:
                 data |= {name: event[name] for name in TRACE_ATTRIBUTES if name in event}
                 by_subject[event["subject"]].append(json.dumps(data))
         return by_subject
+
+
+def _find_tables_that_need_a_true_clock(arrivals: list[Arrival]) -> set[str]:
+    """Return the tables with a pause, a late start or extension, or a connect behind a reset.
+
+    To a slow clock, a delayed event looks punctual. A pause then loses its time in transit, a late
+    event does not impair its turn, and a session seems newer than the reset that ended it.
+    """
+    tables = set()
+    reset_at = 0
+    for arrival in arrivals:
+        event = arrival.event
+        if event is None:
+            continue
+        can_impair = event.name in {Trigger.TURN_STARTED, Trigger.TURN_EXTENDED}
+        is_late = arrival.at - event.timestamp > MAX_CLOCK_LAG
+        is_overtaken = event.name is Trigger.PLAYER_CONNECTED and event.timestamp < reset_at
+        if event.name is Trigger.TABLE_PAUSED or (can_impair and is_late) or is_overtaken:
+            tables.add(event.table_id)
+        elif event.name is Trigger.GATEWAY_RESET:
+            reset_at = max(reset_at, event.timestamp)
+    return tables
+
+
+def _find_stale_turns(audit: Iterable[Any]) -> set[str]:
+    """Return the ids of the recorded turns whose start was stale from the run's beginning."""
+    turns = (record["data"] for record in audit if record["data"].get("started_at"))
+    limit = START - STALE_AFTER
+    return {turn["turn_id"] for turn in turns if from_rfc3339(turn["started_at"]) < limit}
 
 
 def _find_ignored_copies(arrivals: list[Arrival], replay: Replay) -> set[bytes]:

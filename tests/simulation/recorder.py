@@ -14,9 +14,11 @@ from typing import Any
 from unittest import mock
 
 from actors.broker.clock import ClockStep
-from actors.broker.transport import Message
+from actors.broker.transport import Delivery, Message
 from actors.shard.result import Result
 from actors.shard.shard import Shard
+from actors.timeline.gaps import GapReason
+from actors.worker import recovery
 from actors.worker.lease import Lease
 from statecharts.messages.events import Event
 from statecharts.model.step import Outage
@@ -81,6 +83,8 @@ class Recording:
     """By process: a hook called once, just before its next commit of events."""
     on_decide: dict[str, Callable[[], None]] = field(default_factory=dict)
     """By process: a hook called once, just before its next commit of a decision."""
+    on_rollback: list[Callable[[str, list[Delivery]], None]] = field(default_factory=list)
+    """Hooks called with the queue and first deliveries of a lease that suspects a rollback."""
 
 
 class RecordingShard(Shard):
@@ -130,6 +134,10 @@ def record_leases() -> Iterator[Recording]:
     def recording_init(lease: Lease, *arguments: Any) -> None:
         init(lease, *arguments)
         recording.leases.setdefault(lease._journal._stream, []).append((lease, PROCESS.get()))
+        restored = arguments[-1]
+        if recovery.find_gap(restored, lease._mailbox) is GapReason.JOURNAL_ROLLED_BACK:
+            for hook in recording.on_rollback:
+                hook(lease._queue, list(lease._mailbox))
         shard = _shard(lease)
         shard.confirms.append(_real_time(lease))
         shard.operations.append(LeaseBegan(_real_time(lease), shard.confirms))

@@ -47,6 +47,8 @@ class Replay:
         self.not_refused: list[Event] = []
         self.decided: dict[TurnKey, int] = {}
         """The real time of the tick that decided each turn."""
+        self.exhausted: set[TurnKey] = set()
+        """The decided turns that left no budget."""
         self.clock_errors: dict[TurnKey, int] = {}
         """How much each turn may lose to a fast clock, to which punctual events look delayed."""
         shard = Shard(plan.policies, all_changes=plan.options.all_changes)
@@ -73,10 +75,16 @@ class Replay:
                 self.outputs += outputs
                 for output in outputs:
                     if isinstance(output, DecisionMade):
-                        self.decided[output.table_id, output.turn_id] = operation.real
+                        self._record_decision(output, operation.real)
             elif isinstance(operation, OutageApplied):
                 tick_due = operation.outage.end + TICK_INTERVAL
                 self.outputs += shard.apply_outage(operation.outage, operation.at).outputs
+
+    def _record_decision(self, decision: DecisionMade, real: int) -> None:
+        turn = decision.table_id, decision.turn_id
+        self.decided[turn] = real
+        if decision.budget_left_ms == 0:
+            self.exhausted.add(turn)
 
 
 def end_without_faults(plan: Plan, arrivals: Sequence[Arrival]) -> dict[TurnKey, int]:

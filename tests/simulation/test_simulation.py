@@ -14,6 +14,7 @@ import pytest
 from tests.simulation import plan
 from tests.simulation.mutations import MUTATIONS
 from tests.simulation.runner import run, run_seed
+from tests.simulation.world import STALE_TAKEOVER
 
 IS_LONG = os.environ.get("SEATWARDEN_TEST_LONG") == "1"
 SEEDS = [
@@ -22,6 +23,11 @@ SEEDS = [
     100274,  # A batched decision overtakes its own seat's countdown.
     100784,  # A refused start is repeated after its turn has ended.
     100853,  # A shard is too slow for four ticks a second.
+    100964,  # A slow clock misses that a start is late.
+    101289,  # A slow clock grants a grace period, which uses up the budget.
+    101899,  # A shard can barely process its periodic ticks.
+    102479,  # A slow clock dates a connect after the reset that overtook it.
+    102579,  # A stale start is sent again and again.
 ]
 REPLAY_SEEDS = range(40, 46 if IS_LONG else 42)
 MAX_MUTATION_SEED = 300
@@ -29,8 +35,14 @@ MAX_MUTATION_SEED = 300
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_invariants_hold(seed: int) -> None:
-    failures = run_seed(seed).failures
-    assert not failures, f"reproduce with: python -m tests.simulation --verbose --seed {seed}"
+    result = run_seed(seed)
+    hint = f"reproduce with: python -m tests.simulation --verbose --seed {seed}"
+    assert not result.failures, hint
+    assert not result.faults[STALE_TAKEOVER], hint
+
+
+def test_stale_takeover_is_counted() -> None:
+    assert run_seed(101948).faults[STALE_TAKEOVER] == 1
 
 
 @pytest.mark.parametrize("seed", range(100 if IS_LONG else 10))

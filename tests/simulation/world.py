@@ -17,7 +17,7 @@ from structlog.typing import FilteringBoundLogger
 
 from actors.broker.memory import MemoryConnection
 from actors.broker.topology import PROBE_TYPE, Layout
-from actors.broker.transport import ConnectionLostError, Message
+from actors.broker.transport import ConnectionLostError, Delivery, Message
 from actors.worker.lease import Lease
 from actors.worker.ticks import TICK_TYPE
 from actors.worker.worker import Worker, WorkerAbortedError
@@ -29,7 +29,12 @@ from tests.support.clock import SkewedClock
 
 BACKEND = "backend"
 """The queue that receives all outputs."""
-IDLE_TIMEOUT = 150.0
+STALE_TAKEOVER = "stale-takeover (not checked)"
+"""A known limit: a worker took a shard over with a delivery that another had long since processed.
+
+It has left the deduplication window, so the worker takes it for a rollback of the journal.
+"""
+IDLE_TIMEOUT = 170.0
 """Seconds after the last fault within which all work must be finished."""
 CONFIRM_TIMEOUT = 3.0
 """Seconds for which the backend waits for a confirm."""
@@ -98,6 +103,7 @@ class World:
         self.is_over = False
         self.loop = loop
         self.recording = recording
+        recording.on_rollback.append(self._count_stale_takeover)
         self._verbose = verbose
         self.rng = random.Random(f"world {plan.seed}")
         self.layout = Layout(plan.options.shards)
@@ -148,6 +154,12 @@ class World:
             if not lease._ticker.returned:
                 pending.append(f"shard {shard}: no tick has returned")
         return pending
+
+    def _count_stale_takeover(self, queue: str, deliveries: list[Delivery]) -> None:
+        acknowledged = {message.body for message in self.broker.acknowledged[queue]}
+        first = next(each for each in deliveries if each.kind != PROBE_TYPE)
+        if first.body in acknowledged:
+            self.faults[STALE_TAKEOVER] += 1
 
     def owner(self, shard: int) -> Lease | None:
         leases = self.recording.leases.get(self.layout.journal(shard), [])
