@@ -2,8 +2,10 @@
 
 import io
 import os
+import signal
 import sys
 import threading
+import time
 from collections import deque
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout, suppress
@@ -19,6 +21,12 @@ MAX_WAITING_BYTES = 256 << 20
 MAX_STALL_SECONDS = 60
 """It then fails if the reader takes nothing for this long, and so releases its snapshot."""
 _CHUNK_BYTES = 256 << 10
+_POLL_SECONDS = 0.1
+"""The longest that the command's thread blocks at a time.
+
+Python handles a signal that arrives just before a wait only after that wait. With a longer one,
+Ctrl-C would sometimes do nothing until the pager reads again.
+"""
 
 
 class SpoolError(Exception):
@@ -43,6 +51,7 @@ class _Spool:
         self._segments = deque[_Segment]()
         self._changed = threading.Condition()
         self._waiting_bytes = 0
+        self._last_read_at = time.monotonic()
         self._is_closed = False
         self._error: Exception | None = None
         self._thread = threading.Thread(target=self._deliver)
@@ -71,8 +80,12 @@ class _Spool:
             self._changed.notify()
 
     def _wait_for_room(self) -> None:
+        started = time.monotonic()
         while self._waiting_bytes > MAX_WAITING_BYTES and not self._error:
-            if not self._changed.wait(MAX_STALL_SECONDS):
+            stalled_since = max(started, self._last_read_at)
+            if time.monotonic() - stalled_since < MAX_STALL_SECONDS:
+                self._changed.wait(_POLL_SECONDS)
+            else:
                 self._error = SpoolError(
                     f"the output was not read for {MAX_STALL_SECONDS} seconds, and is too long to"
                     " keep, so it is incomplete; redirect it to a file"
@@ -81,14 +94,13 @@ class _Spool:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
+    def __exit__(self, *_: object) -> None:
         """Wait until all output is written, and raise the error if any was lost."""
-        if isinstance(error, KeyboardInterrupt):
-            return
         with self._changed:
             self._is_closed = True
             self._changed.notify()
-        self._thread.join()
+        while self._thread.is_alive():
+            self._thread.join(_POLL_SECONDS)
         for segment in self._segments:
             segment.discard()
         if self._error:
@@ -103,6 +115,7 @@ class _Spool:
                         segment.stream.buffer.write(chunk)
                         with self._changed:
                             self._waiting_bytes -= len(chunk)
+                            self._last_read_at = time.monotonic()
                             self._changed.notify()
                 segment.stream.flush()
         except Exception as error:  # noqa: BLE001 - the command's thread raises it
@@ -147,18 +160,32 @@ def spool_output() -> Iterator[None]:
     Raises:
         SpoolError: If the temporary directory is unusable or full, or long output is not read.
     """
+    with ExitStack() as stack:
+        stack.enter_context(_exit_on_interrupt())
+        spool = stack.enter_context(_Spool())
+        for stream, redirect in ((sys.stdout, redirect_stdout), (sys.stderr, redirect_stderr)):
+            if stream is None:  # The process was started with this stream closed.
+                continue
+            stream.flush()
+            spooled = _SpooledStream(spool, stream)
+            text = io.TextIOWrapper(spooled, stream.encoding, stream.errors, write_through=True)
+            stack.enter_context(redirect(text))
+        yield
+
+
+@contextmanager
+def _exit_on_interrupt() -> Iterator[None]:
+    """Make Ctrl-C end the process at once, instead of raising `KeyboardInterrupt`.
+
+    That exception can leave a lock half acquired, and then turns into a `RuntimeError`. An ordinary
+    exit would also wait to flush the stream, whose lock is held by the write that the pager blocks.
+    """
+    is_main_thread = threading.current_thread() is threading.main_thread()
+    if not is_main_thread or signal.getsignal(signal.SIGINT) is not signal.default_int_handler:
+        yield
+        return
+    signal.signal(signal.SIGINT, lambda *_: os._exit(EXIT_INTERRUPTED))
     try:
-        with ExitStack() as stack:
-            spool = stack.enter_context(_Spool())
-            for stream, redirect in ((sys.stdout, redirect_stdout), (sys.stderr, redirect_stderr)):
-                if stream is None:  # The process was started with this stream closed.
-                    continue
-                stream.flush()
-                spooled = _SpooledStream(spool, stream)
-                text = io.TextIOWrapper(spooled, stream.encoding, stream.errors, write_through=True)
-                stack.enter_context(redirect(text))
-            yield
-    except KeyboardInterrupt:
-        # A write that waits for the pager cannot be interrupted, and it holds the stream's lock.
-        # An ordinary exit would wait for that lock to flush the stream.
-        os._exit(EXIT_INTERRUPTED)
+        yield
+    finally:
+        signal.signal(signal.SIGINT, signal.default_int_handler)

@@ -33,6 +33,33 @@ from tests.support.tools import require_program, run_tool
 GUIDE = (Path(__file__).parents[2] / "deploy/upgrades.md").read_text()
 SINCE = f"--since {to_rfc3339(0)}"
 WAIT_SECONDS = 60
+INTERRUPTED_COMMAND = """
+import os, signal, threading, time
+from actors.cli import app, spool
+
+def interrupt_at_end_of_input():
+    os.read(0, 1)
+    time.sleep(0.5)  # Let the command start to wait.
+    signal.pthread_kill(threading.get_ident(), signal.SIGINT)
+
+def fail_when_interrupted():
+    try:
+        while True:
+            time.sleep(0.01)
+    finally:
+        raise RuntimeError
+
+def command():
+    with spool.spool_output():
+        print('x' * 1_000_000)
+        {rest}
+
+spool.MAX_WAITING_BYTES = 2_000_000
+spool.MAX_STALL_SECONDS = 600
+signal.signal(signal.SIGINT, signal.default_int_handler)  # A parent may ignore it.
+threading.Thread(target=interrupt_at_end_of_input, daemon=True).start()
+app.run(command)
+"""
 
 
 class Pager(io.BytesIO):
@@ -175,25 +202,33 @@ def test_a_failed_stream_stops_the_command(monkeypatch: pytest.MonkeyPatch) -> N
         print_forever()
 
 
-@pytest.mark.parametrize("rest", ["pass", "time.sleep(600)"], ids=["finished", "running"])
-def test_ctrl_c_ends_a_command_whose_output_is_not_read(rest: str) -> None:
-    script = (
-        "import signal, time\n"
-        "from actors.cli import app, spool\n"
-        "signal.signal(signal.SIGINT, signal.default_int_handler)  # A parent may ignore it.\n"
-        "def command():\n"
-        "    with spool.spool_output():\n"
-        "        print('x' * 1_000_000)\n"
-        f"        {rest}\n"
-        "app.run(command)"
-    )
+@pytest.mark.parametrize(
+    "rest",
+    [
+        pytest.param("pass", id="finished"),
+        pytest.param("while True: time.sleep(0.01)", id="running"),
+        pytest.param("while True: print('x' * 1_000_000)", id="spool-full"),
+        pytest.param("fail_when_interrupted()", id="failing-clean-up"),
+    ],
+)
+@pytest.mark.parametrize("interrupts_wait", [True, False])
+def test_ctrl_c_ends_a_command_whose_output_is_not_read(
+    rest: str, *, interrupts_wait: bool
+) -> None:
+    """A signal does not interrupt a wait if it comes just before it, or goes to another thread."""
+    script = INTERRUPTED_COMMAND.format(rest=rest)
     argv = sys.executable, "-c", script
-    with subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+    pipe = subprocess.PIPE
+    with subprocess.Popen(argv, stdin=pipe, stdout=pipe, stderr=pipe) as process:
+        assert process.stdin
         assert process.stdout
         assert process.stderr
         try:
             process.stdout.read(1)
-            process.send_signal(signal.SIGINT)
+            if interrupts_wait:
+                process.send_signal(signal.SIGINT)
+            else:
+                process.stdin.close()
             assert process.wait(WAIT_SECONDS) == 130
         finally:
             process.kill()
