@@ -104,6 +104,7 @@ class Oracle:
     def check(self) -> list[str]:
         """Return the invariant violations."""
         self._check_published()
+        self._check_no_data_lost()
         outbox: list[Message] = []
         for shard in range(self._world.layout.shards):
             queue, journal = self._world.layout.queue(shard), self._world.layout.journal(shard)
@@ -111,6 +112,8 @@ class Oracle:
                 continue
             history = self._read_journal(journal)
             outbox += history.outbox
+            if queue in self._world.stale_queues:
+                continue
             arrivals = [*self._arrivals(queue, self._world.layout.slots(shard))]
             self._check_processed(queue, history, arrivals)
             self._check_order(queue, history, arrivals)
@@ -177,6 +180,12 @@ class Oracle:
             self._report(f"dead letters {dead_lettered}, the journals have {dead}")
 
     # -- Inputs
+
+    def _check_no_data_lost(self) -> None:
+        """Check that no worker reported lost data, since the simulated broker loses none."""
+        for queue, problem in self._world.data_losses:
+            if queue not in self._world.stale_queues:
+                self._report(problem)
 
     def _read_journal(self, journal: str) -> JournalHistory:
         stream = self._world.broker.stores[journal]

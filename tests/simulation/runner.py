@@ -18,7 +18,7 @@ from tests.simulation.loop import SimLoop, StuckError
 from tests.simulation.oracle import Oracle
 from tests.simulation.plan import Plan, generate
 from tests.simulation.recorder import record_leases
-from tests.simulation.world import BACKEND, STALE_TAKEOVER, World
+from tests.simulation.world import BACKEND, World
 
 MAX_STEPS = 600_000
 UUID_USERS = ("actors.broker.streams", "actors.worker.live_stream", "actors.worker.supervisor")
@@ -60,9 +60,7 @@ def run(plan: Plan, *, verbose: bool = False) -> Result:
         problems, digest, steps = world.problems + loop.problems, _digest(world), loop.total
         world.is_over = True
         loop.cancel_all()
-    failures = []
-    if not world.faults[STALE_TAKEOVER]:
-        failures = problems + Oracle(world).check()
+    failures = problems + Oracle(world).check()
     decisions = sum(
         entry.message.routing_key.startswith("decision.made.")
         for entry in world.broker.history[BACKEND]

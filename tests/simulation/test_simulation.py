@@ -41,8 +41,10 @@ def test_invariants_hold(seed: int) -> None:
     assert not result.faults[STALE_TAKEOVER], hint
 
 
-def test_stale_takeover_is_counted() -> None:
-    assert run_seed(101948).faults[STALE_TAKEOVER] == 1
+def test_stale_takeover_spares_the_other_shards_and_repeats_no_decision() -> None:
+    result = run_seed(101948)
+    assert result.faults[STALE_TAKEOVER] == 1
+    assert not result.failures
 
 
 @pytest.mark.parametrize("seed", range(100 if IS_LONG else 10))

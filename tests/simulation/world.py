@@ -29,7 +29,7 @@ from tests.support.clock import SkewedClock
 
 BACKEND = "backend"
 """The queue that receives all outputs."""
-STALE_TAKEOVER = "stale-takeover (not checked)"
+STALE_TAKEOVER = "stale-takeover (shard not checked)"
 """A known limit: a worker took a shard over with a delivery that another had long since processed.
 
 It has left the deduplication window, so the worker takes it for a rollback of the journal.
@@ -67,7 +67,11 @@ class Log:
         is_empty_journal = event == "shard_data_lost" and values["since"] is None
         is_stalled = event == "outputs_stalled" and self._world.faults["leaderless-backend"]
         is_expected = is_empty_journal or is_stalled or event == "gateway_without_heartbeats"
-        if not self._world.is_over and not is_expected:
+        if self._world.is_over or is_expected:
+            return
+        if event == "shard_data_lost":
+            self._world.data_losses.append((values["queue"], problem))
+        else:
             self._world.problems.append(problem)
 
     def _write(self, level: str, event: str, values: dict[str, Any]) -> None:
@@ -99,6 +103,10 @@ class World:
     def __init__(self, plan: Plan, loop: SimLoop, recording: Recording, *, verbose: bool) -> None:
         self.plan = plan
         self.problems: list[str] = []
+        self.data_losses: list[tuple[str, str]] = []
+        """The queue and the log line of each reported loss of data."""
+        self.stale_queues: set[str] = set()
+        """The queues of the shards that have had a `STALE_TAKEOVER`."""
         self.faults: Counter[str] = Counter()
         self.is_over = False
         self.loop = loop
@@ -160,6 +168,7 @@ class World:
         first = next(each for each in deliveries if each.kind != PROBE_TYPE)
         if first.body in acknowledged:
             self.faults[STALE_TAKEOVER] += 1
+            self.stale_queues.add(queue)
 
     def owner(self, shard: int) -> Lease | None:
         leases = self.recording.leases.get(self.layout.journal(shard), [])
