@@ -33,8 +33,8 @@ reference: .venv/demo ## Run the reference backend, installing RabbitMQ and Node
 	@cd tests/reference && npm ci --no-audit --no-fund --loglevel=error >&2 && \
 		PATH="$(CURDIR)/.venv/bin:$$PATH" node run.js $(ARGS)
 
-test: .venv/ready ## Run the fast tests, installing RabbitMQ and PostgreSQL if necessary
-	@tests/setup.sh rabbitmq postgresql
+test: .venv/ready ## Run the fast tests, installing RabbitMQ, PostgreSQL and SQLite if necessary
+	@tests/setup.sh rabbitmq postgresql sqlite
 	$(PYTEST) -m "not slow" tests/integration tests/unit $(ARGS)
 
 properties: .venv/ready ## Run the property tests and the simulations; needs no servers

@@ -13,6 +13,7 @@
 #   go              Go and Go's AMQP library
 #   namespaces      iproute2 and nftables, for the tests that root can run in network namespaces
 #   promtool        Prometheus's checker, for the alert rules
+#   sqlite          SQLite's shell, for the guide's backup
 #   tools           Graphviz, Node.js, promtool, sqlite3 and systemd-analyze
 #
 # Debian packages are installed only for root. A component that cannot be installed is reported and
@@ -174,6 +175,9 @@ for component; do
         ;;
     promtool)
         require_promtool
+        ;;
+    sqlite)
+        require sqlite3 sqlite3
         ;;
     tools)
         require dot graphviz

@@ -41,11 +41,11 @@ def export(
     out = codecs.getwriter("utf-8")(file)
     # Quoting all text also protects spreadsheets that split at semicolons.
     writer = csv.writer(out, quoting=csv.QUOTE_NONNUMERIC)
-    if format_ is Format.CSV:
-        writer.writerow(_FIELDS)
 
     count = 0
     with chain.scan(db, *where) as rows:
+        if format_ is Format.CSV:
+            writer.writerow(_FIELDS)
         for batch in rows.partitions():
             for fields in _read_batch(db, batch):
                 if format_ is Format.CSV:

@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from itertools import count
 from pathlib import Path
-from typing import Any
+from typing import Any, TextIO
 
 import pytest
 
@@ -134,13 +134,23 @@ def test_waiting_output_holds_no_snapshot_and_stays_complete(
             db.execute(records.update().where(records.c.seq == 3).values(rule="x"))
     expected = run_paged(command, lambda: None)
     log_sizes: list[int] = []
+    has_appended = threading.Event()
+    add = spool._Spool.add
+
+    def add_and_pause(queue: spool._Spool, stream: TextIO, data: bytes) -> None:
+        """Wait for a new record after the first output. The command must not see that record."""
+        add(queue, stream, data)
+        if data:
+            assert has_appended.wait(WAIT_SECONDS)
 
     def erase_once() -> None:
         if not log_sizes:
             append(archive, turn(90))
+            has_appended.set()
             assert retention.erase(archive, "bob", NOW, BY)
             log_sizes.append(Path(f"{archive.path}-wal").stat().st_size)
 
+    monkeypatch.setattr(spool._Spool, "add", add_and_pause)
     assert run_paged(command, erase_once) == expected
     assert (expected[0], log_sizes) == (status, [0])
 
@@ -247,7 +257,7 @@ def test_the_log_shrinks_after_a_long_read(archive: Archive) -> None:
 
 
 def test_the_guides_backup_finishes_under_writes(archive: Archive, tmp_path: Path) -> None:
-    require_program("sqlite3", "tools")
+    require_program("sqlite3", "sqlite")
     (command,) = re.findall(r"^.*sqlite3 FILE .*VACUUM INTO.*$", GUIDE, re.MULTILINE)
     (restore,) = re.findall(r"`sqlite3 FILE '(\.restore \S+)'`", GUIDE)
     argv = "sh", "-c", command.replace("FILE", "archive.db")

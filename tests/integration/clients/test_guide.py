@@ -81,6 +81,8 @@ async def test_callbacks_play_turns_until_the_server_stops(
     stranger.on_message("u1 call")
     assert await site.is_connected() is False
     second = site.connect()
+    deadline = site.table.turns["u1"].deadline  # It has moved if the start arrived late.
+    assert deadline
     assert await site.is_connected()
     assert site.sent[-1] == f"turn u1 1 {deadline}"
 

@@ -126,7 +126,7 @@ async def test_app_is_back_within_3_seconds_of_the_network(
         if hanging:
             network.blackhole()
             await advance(page, hanging)
-            await asyncio.sleep(0.2)  # So that the last attempt hangs too.
+            await asyncio.sleep(1)  # So that the last attempt hangs too.
             await network.restore()
 
         await page.clock.run_for(2500)

@@ -213,6 +213,8 @@ async def test_turn_that_is_not_recorded(tab: Tab, server: StubServer) -> None:
     await page.set_viewport_size(PHONE)
     await tab.check_layout("turn-missing-phone")
 
+    await page.reload()  # On a slow machine, the checks may have outlasted the page's retries.
+    await tab.expect_text("#results .info", "not recorded")
     server.data.record["turn_id"] = "later"
     await tab.expect_text(".outcome", "Folded")
     await expect(page.locator("#results")).to_be_empty()
