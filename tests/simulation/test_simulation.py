@@ -28,6 +28,7 @@ SEEDS = [
     101899,  # A shard can barely process its periodic ticks.
     102479,  # A slow clock dates a connect after the reset that overtook it.
     102579,  # A stale start is sent again and again.
+    103804,  # A gateway is reset just after a `sole` connect.
 ]
 REPLAY_SEEDS = range(40, 46 if IS_LONG else 42)
 MAX_MUTATION_SEED = 300

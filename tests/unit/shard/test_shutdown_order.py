@@ -76,3 +76,26 @@ def test_player_who_had_closed_the_socket_is_not_cut_off(arrives: float) -> None
         (5.5, "gateway.reset", RESET),
     ]
     check(events, decisions=[(23, "fold")])
+
+
+@pytest.mark.parametrize(
+    "failure",
+    [
+        [(6, "gateway.reset", {"gateway": "/other"})],
+        [(4.9, "player.disconnected", {**ELSEWHERE, **RESTART, "arrives": 6})],
+    ],
+    ids=["crash", "shutdown"],
+)
+@pytest.mark.parametrize("connected_at", [3, 5], ids=["before", "after"])
+def test_player_who_is_cut_off_just_after_moving_gets_the_rest_of_the_stop(
+    failure: list[EventEntry], connected_at: float
+) -> None:
+    """If they connect after the last sign of life, both sessions end at that connect."""
+    events: list[EventEntry] = [
+        CONNECT,
+        (connected_at, "player.connected", SOLE),
+        (4.9, "gateway.heartbeat", {"source": "/other", "ttl_seconds": 30}),
+        *failure,
+        (10, "turn.started", {**BET, "policy": "adda52"}),
+    ]
+    check(events, decisions=[(59, "fold")])
