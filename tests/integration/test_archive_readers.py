@@ -135,7 +135,8 @@ def test_waiting_output_holds_no_snapshot_and_stays_complete(
     expected = run_paged(command, lambda: None)
     log_sizes: list[int] = []
     has_appended = threading.Event()
-    add = spool._Spool.add
+    spool_class = spool._Spool  # noqa: SLF001 - the only place where the command can be paused
+    add = spool_class.add
 
     def add_and_pause(queue: spool._Spool, stream: TextIO, data: bytes) -> None:
         """Wait for a new record after the first output. The command must not see that record."""
@@ -150,7 +151,7 @@ def test_waiting_output_holds_no_snapshot_and_stays_complete(
             assert retention.erase(archive, "bob", NOW, BY)
             log_sizes.append(Path(f"{archive.path}-wal").stat().st_size)
 
-    monkeypatch.setattr(spool._Spool, "add", add_and_pause)
+    monkeypatch.setattr(spool_class, "add", add_and_pause)
     assert run_paged(command, erase_once) == expected
     assert (expected[0], log_sizes) == (status, [0])
 

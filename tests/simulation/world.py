@@ -34,8 +34,12 @@ STALE_TAKEOVER = "stale-takeover (shard not checked)"
 
 It has left the deduplication window, so the worker takes it for a rollback of the journal.
 """
-IDLE_TIMEOUT = 170.0
-"""Seconds after the last fault within which all work must be finished."""
+IDLE_TIMEOUT = 300.0
+"""Seconds after the last fault within which all work must be finished.
+
+With the longest latency and the smallest prefetch, a shard processes little more than its own ticks
+and takes up to 240 s. Without `MAX_BUSY_TICKS`, seed 101899 takes 440 s.
+"""
 CONFIRM_TIMEOUT = 3.0
 """Seconds for which the backend waits for a confirm."""
 
