@@ -99,3 +99,19 @@ def test_player_who_is_cut_off_just_after_moving_gets_the_rest_of_the_stop(
         (10, "turn.started", {**BET, "policy": "adda52"}),
     ]
     check(events, decisions=[(59, "fold")])
+
+
+@pytest.mark.parametrize("order", [1, -1], ids=["restart first", "timeout first"])
+def test_new_socket_that_never_answers_does_not_end_the_stop(order: int) -> None:
+    """Its disconnect is dated at its connect, which is also when the old session ended."""
+    reports: list[EventEntry] = [
+        (5, "player.disconnected", {**RESTART, "arrives": 6}),
+        (5, "player.disconnected", {**ELSEWHERE, "arrives": 6}),
+    ]
+    events: list[EventEntry] = [
+        CONNECT,
+        (5, "player.connected", SOLE),
+        *reports[::order],
+        (10, "turn.started", {**BET, "policy": "adda52"}),
+    ]
+    check(events, decisions=[(59, "fold")])
