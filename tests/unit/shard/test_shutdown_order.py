@@ -90,7 +90,7 @@ def test_player_who_had_closed_the_socket_is_not_cut_off(arrives: float) -> None
 def test_player_who_is_cut_off_just_after_moving_gets_the_rest_of_the_stop(
     failure: list[EventEntry], connected_at: float
 ) -> None:
-    """If they connect after the last sign of life, both sessions end at that connect."""
+    """If they connect after the last heartbeat or pong, both sessions end at that connect."""
     events: list[EventEntry] = [
         CONNECT,
         (connected_at, "player.connected", SOLE),
