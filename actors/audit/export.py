@@ -44,6 +44,7 @@ def export(
 
     count = 0
     with chain.scan(db, *where) as rows:
+        # The snapshot starts with this query, so no output may come before it.
         if format_ is Format.CSV:
             writer.writerow(_FIELDS)
         for batch in rows.partitions():

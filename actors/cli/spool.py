@@ -24,7 +24,7 @@ _CHUNK_BYTES = 256 << 10
 _POLL_SECONDS = 0.1
 """The longest that the command's thread blocks at a time.
 
-Python handles a signal that arrives just before a wait only after that wait. With a longer one,
+Python handles a signal that arrives just before a wait only after that wait. Without this limit,
 Ctrl-C would sometimes do nothing until the pager reads again.
 """
 
@@ -180,6 +180,7 @@ def _exit_on_interrupt() -> Iterator[None]:
     That exception can leave a lock half acquired, and then turns into a `RuntimeError`. An ordinary
     exit would also wait to flush the stream, whose lock is held by the write that the pager blocks.
     """
+    # Only the main thread may set a handler, and a background job must go on ignoring Ctrl-C.
     is_main_thread = threading.current_thread() is threading.main_thread()
     if not is_main_thread or signal.getsignal(signal.SIGINT) is not signal.default_int_handler:
         yield

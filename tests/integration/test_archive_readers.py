@@ -13,6 +13,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from itertools import count
 from pathlib import Path
+from time import sleep
+from types import SimpleNamespace
 from typing import Any, TextIO
 
 import pytest
@@ -175,6 +177,24 @@ def test_long_output_waits_for_a_slow_reader(monkeypatch: pytest.MonkeyPatch) ->
         for _ in range(100):
             sys.stdout.write("x" * 900)
     assert len(pager.getvalue()) == 90_000
+
+
+def test_reader_that_keeps_reading_has_not_stalled(monkeypatch: pytest.MonkeyPatch) -> None:
+    now = 0.0
+
+    def read_slowly() -> None:
+        nonlocal now
+        now += spool.MAX_STALL_SECONDS / 2
+        sleep(0.05)  # Let the command start to wait.
+
+    monkeypatch.setattr(spool, "time", SimpleNamespace(monotonic=lambda: now))
+    monkeypatch.setattr(spool, "MAX_WAITING_BYTES", 1000)
+    pager = Pager(read_slowly)
+    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(pager, "utf-8"))
+    with spool.spool_output():
+        sys.stdout.write("x" * 2_000_000)
+        sys.stdout.write("x")
+    assert len(pager.getvalue()) == 2_000_001
 
 
 def test_long_output_that_is_not_read_does_not_fill_the_disk(
