@@ -35,10 +35,12 @@ def _publish_before_commit() -> Iterator[None]:
     """Publish outputs before they are journaled."""
     commit = Lease._commit
 
-    async def publish_then_commit(lease: Lease, messages: list[Message], *deliveries: Any) -> None:
+    async def publish_then_commit(
+        lease: Lease, messages: list[Message], *arguments: Any, **keywords: Any
+    ) -> None:
         for message in messages:
             await lease._context.connection.publish(message)
-        await commit(lease, messages, *deliveries)
+        await commit(lease, messages, *arguments, **keywords)
 
     with mock.patch.object(Lease, "_commit", publish_then_commit):
         yield
@@ -49,8 +51,8 @@ def _ack_before_commit() -> Iterator[None]:
     """Acknowledge deliveries before they are journaled."""
     next_batch = Lease._next_batch
 
-    def next_batch_and_ack(lease: Lease) -> tuple[list[Delivery], list[Delivery]]:
-        batch, suspects = next_batch(lease)
+    def next_batch_and_ack(lease: Lease) -> list[Delivery]:
+        batch = next_batch(lease)
         consumer: Any = lease._consumer
         if (last := batch[-1].tag) > 1:
             consumer._connection.sent.put(
@@ -59,7 +61,7 @@ def _ack_before_commit() -> Iterator[None]:
                 consumer._channel,
                 last - 1,
             )
-        return batch, suspects
+        return batch
 
     acknowledge = MemoryConsumer.acknowledge
 

@@ -15,11 +15,10 @@ from actors.broker.slots import routing_key
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, ENGINE_EVENTS
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Message
 from actors.shard.snapshots import ShardSnapshot
-from actors.worker.deduplication import POISON_DELIVERY_COUNT
 from actors.worker.journal import Record, records
 from actors.worker.journal.records import RECORD
-from actors.worker.lease import MAX_ATTEMPTS
 from actors.worker.options import Options
+from actors.worker.poison import MAX_ATTEMPTS, POISON_DELIVERY_COUNT
 from actors.worker.processor import DeliveryProcessor
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.messages import events
