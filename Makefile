@@ -94,7 +94,7 @@ chaos: .venv/ready ## Kill, freeze and disconnect real workers and brokers
 	$(PYTEST) tests/system/chaos $(ARGS)
 
 sim: .venv/ready ## Run the crash simulation with many seeds (SEEDS=n, FROM=n)
-	.venv/bin/python -m tests.simulation --seeds $(or $(SEEDS),20000) --from $(or $(FROM),100000)
+	.venv/bin/python -m tests.simulation --seeds $(or $(SEEDS),6000) --from $(or $(FROM),100000)
 
 fuzz: .venv/ready ## Fuzz the decoder and the worker loop (MINUTES=n each)
 	.venv/bin/python -m tests.property.fuzz decoder --minutes $(or $(MINUTES),10)

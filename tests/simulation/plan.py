@@ -25,6 +25,8 @@ from tests.support.workers import exchange_for
 START = from_rfc3339("2026-03-01T12:00:00Z")
 HORIZON = 16.0
 """Seconds within which turns begin and faults happen."""
+SMALL_CLOCK_ERROR = 20 * MILLISECOND
+"""The error of a clock that NTP keeps."""
 FAULT_KINDS = (
     "crash",
     "crash-at-step",
@@ -126,7 +128,7 @@ def generate(seed: int, kinds: tuple[str, ...] = FAULT_KINDS) -> Plan:
     latency = rng.choice(((0.0, 0.0), (0.0002, 0.002), (0.001, 0.02), (0.0, 0.3)))
     is_small = rng.random() < 0.5
     fifo = rng.random() < 0.4
-    skew = rng.choice((0, 0, 0, 20 * MILLISECOND, 10 * SECOND))
+    skew = rng.choice((0, 0, 0, SMALL_CLOCK_ERROR, 10 * SECOND))
     policies = _policies(rng)
     messages = _messages(rng) + _heartbeats(seed) + _storm(seed)
     return Plan(
