@@ -134,8 +134,8 @@ groups:
       # while turns start at more than twice their average rate.
       - alert: DisconnectRateHigh
         expr: >-
-          sum(increase(seatwarden_events_total{type="player.disconnected"}[1m])) > 50 + 3 * avg_over_time(
-          sum(increase(seatwarden_events_total{type="player.disconnected"}[1m]))[1h:1m] offset 2m)
+          sum(increase(seatwarden_disconnects_total[1m])) > 50 + 3 * avg_over_time(
+          sum(increase(seatwarden_disconnects_total[1m]))[1h:1m] offset 2m)
           and sum(rate(seatwarden_events_total{type="turn.started"}[1m]))
           <= 2 * sum(rate(seatwarden_events_total{type="turn.started"}[1h]))
         labels: {severity: page}

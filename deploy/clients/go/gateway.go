@@ -105,7 +105,7 @@ func (s *session) close(reason string) {
 
 // leave reports that the player has left the seat, and forgets the session (duty 16).
 func (s *session) leave() {
-	s.close("closed")
+	s.close("left")
 	s.gateway.mu.Lock()
 	defer s.gateway.mu.Unlock()
 	delete(s.gateway.sessions, s)

@@ -18,7 +18,7 @@ tests:
       - {series: 'seatwarden_unroutable_decisions_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x60}
-      - {series: 'seatwarden_events_total{instance="w1", type="player.disconnected"}', values: 0+500x120}
+      - {series: 'seatwarden_disconnects_total{instance="w1"}', values: 0+500x120}
       - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: 0+25000x120}
       - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_gateway_expiries_total{instance="w1"}', values: 0x4 8x55}
@@ -291,8 +291,8 @@ tests:
     interval: 15s
     input_series:
       - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: 0+100x280}
-      - {series: 'seatwarden_events_total{instance="w1", type="player.disconnected"}', values: 0+1x240 290+1x40}
-      - {series: 'seatwarden_events_total{instance="w2", type="player.disconnected"}', values: 0x240 50x40}
+      - {series: 'seatwarden_disconnects_total{instance="w1"}', values: 0+1x240 290+1x40}
+      - {series: 'seatwarden_disconnects_total{instance="w2"}', values: 0x240 50x40}
     promql_expr_test:
       - expr: count(ALERTS{alertstate="firing", alertname="DisconnectRateHigh"})
         eval_time: 60m30s
@@ -305,7 +305,7 @@ tests:
     interval: 30s
     input_series:
       - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: _x130 5000+5000x80}
-      - {series: 'seatwarden_events_total{instance="w1", type="player.disconnected"}', values: 0x129 100+100x70 9000+100x9}
+      - {series: 'seatwarden_disconnects_total{instance="w1"}', values: 0x129 100+100x70 9000+100x9}
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertname="DisconnectRateHigh"}[100m])
         eval_time: 100m
@@ -317,7 +317,7 @@ tests:
     interval: 30s
     input_series:
       - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: _x130 0+500x9 5000+2000x9 25000+5000x80}
-      - {series: 'seatwarden_events_total{instance="w1", type="player.disconnected"}', values: _x130 0+10x9 100+40x9 500+100x80}
+      - {series: 'seatwarden_disconnects_total{instance="w1"}', values: _x130 0+10x9 100+40x9 500+100x80}
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertname="DisconnectRateHigh"}[110m])
         eval_time: 110m
