@@ -1,6 +1,7 @@
 """The integration guide's complete examples and its answers, against the real service."""
 
 import asyncio
+import subprocess
 import sys
 from collections.abc import AsyncIterator
 from typing import Any
@@ -14,10 +15,12 @@ from tests.support.clients import CLIENTS, betting_turn, guide_section, run, unt
 
 
 class Site:
-    """The guide's server with callbacks, with one table."""
+    """The guide's asyncio server with callbacks, with one table."""
 
     def __init__(self) -> None:
-        (code,) = guide_section("Servers with callbacks")
+        (threaded,) = guide_section("callbacks.md", "With threads or gevent")
+        (replacements,) = guide_section("callbacks.md", "With asyncio")
+        code = threaded + replacements
         self.names: dict[str, Any] = {}
         exec(code, self.names)  # noqa: S102 - the project's own guide
         self.server = self.names["Server"]()
@@ -63,7 +66,7 @@ async def site(seatwarden: Seatwarden) -> AsyncIterator[Site]:
 
 
 def test_discard_example(seatwarden: Seatwarden) -> None:
-    script, output = guide_section("Discards")
+    script, output = guide_section("topics.md", "Discards")
     assert run(sys.executable, "-c", script, seatwarden.amqp_url, cwd=CLIENTS / "python") == output
 
 
@@ -106,6 +109,19 @@ async def test_callbacks_play_turns_until_the_server_stops(
     await until(lambda: not site.table.turns)
     site.game.apply.assert_not_called()
     assert [record for record in caplog.records if record.name == "asyncio"] == []
+
+
+@pytest.mark.parametrize(
+    "patch", ["", "from gevent import monkey; monkey.patch_all()"], ids=["threads", "gevent"]
+)
+def test_threaded_callbacks_use_the_game_one_at_a_time(seatwarden: Seatwarden, patch: str) -> None:
+    play = "import runpy; runpy.run_module('tests.support.threaded_callbacks', run_name='__main__')"
+    command = sys.executable, "-c", f"{patch}\n{play}", seatwarden.amqp_url
+    result = subprocess.run(
+        command, cwd=CLIENTS.parents[1], capture_output=True, text=True, timeout=120, check=False
+    )
+    assert result.returncode == 0, result.stderr
+    assert "Traceback" not in result.stderr  # A failure in a thread does not end the program.
 
 
 async def test_leaving_and_closing_cancel_the_turn(site: Site) -> None:

@@ -1,0 +1,156 @@
+"""Plays on the guide's threaded server with callbacks. Its argument is the broker's URL.
+
+This is a program, because gevent must patch a whole process.
+"""
+
+import sys
+import threading
+import time
+from collections.abc import Callable
+from datetime import datetime
+from typing import Any
+from unittest.mock import patch
+
+from seatwarden_client import BettingTurn, Outcome
+from tests.support.clients import betting_turn, guide_section
+
+SEATS = range(1, 7)
+
+
+def until(condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + 30
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.005)
+
+
+class Game:
+    """Fails if two threads use it at once, or it is shown a turn that has ended."""
+
+    def __init__(self) -> None:
+        self.table: Any = None
+        self.deadlines: dict[str, datetime | None] = {}
+        self.outcomes: dict[str, Outcome] = {}
+        self.next_turns: dict[str, BettingTurn] = {}
+        self._in_use = threading.Lock()
+
+    def show_turn(self, event: BettingTurn, at: datetime | None) -> None:
+        self._work()
+        assert event.turn_id not in self.outcomes
+        self.deadlines[event.turn_id] = at
+
+    def is_legal(self, _: BettingTurn, action: str) -> bool:
+        self._work()
+        return action == "call"
+
+    def apply(self, event: BettingTurn, outcome: Outcome) -> None:
+        self._work()
+        assert event.turn_id not in self.outcomes
+        self.outcomes[event.turn_id] = outcome
+        if next_turn := self.next_turns.get(event.turn_id):
+            self.table.start_turn(next_turn)
+
+    def _work(self) -> None:
+        is_alone = self._in_use.acquire(blocking=False)
+        assert is_alone
+        time.sleep(0.02)  # Lets the other threads run.
+        self._in_use.release()
+
+
+class Site:
+    """The server, with one table."""
+
+    def __init__(self, url: str) -> None:
+        (code,) = guide_section("callbacks.md", "With threads or gevent")
+        self.names: dict[str, Any] = {}
+        exec(code, self.names)  # noqa: S102 - the project's own guide
+        self.server = self.names["Server"]()
+        self.server.start(url)
+        self.game = Game()
+        self.table = self.server.open_table("t1", self.game)
+        self.game.table = self.table
+        self.sent: list[str] = []
+
+    def connect(self, seat: int) -> Any:
+        """Open a socket that answers every ping."""
+        connection = self.names["Connection"]()
+
+        def send(message: str) -> None:
+            if message == "ping":
+                connection.on_message("pong")
+            else:
+                self.sent.append(message)
+
+        connection.on_open(self.server.gateway, self.table, seat, f"p{seat}", send)
+        return connection
+
+    def outcome(self, turn_id: str) -> Outcome:
+        until(lambda: turn_id in self.game.outcomes)
+        return self.game.outcomes[turn_id]
+
+
+def return_and_act(site: Site) -> None:
+    site.game.next_turns["first"] = betting_turn(turn_id="second", turn_seconds=600)
+    site.connect(1).on_close()
+    site.table.start_turn(betting_turn(turn_id="first", turn_seconds=600))
+    until(lambda: site.game.deadlines.get("first"))
+
+    connection = site.connect(1)
+    assert site.sent[-1].startswith("turn first 1 ")
+    site.connect(2).on_message("first call")
+    connection.on_message("earlier call")
+    connection.on_message("first cheat")
+    assert site.table.turns["first"].cancel()
+    assert site.outcome("first") == Outcome("cancelled")
+
+    until(lambda: site.game.deadlines.get("second"))
+    connection.on_message("second call")
+    assert site.outcome("second") == Outcome("player", "call")
+    connection.on_close()
+
+
+def time_out(site: Site) -> None:
+    site.server.gateway.flush()
+    site.table.start_turn(betting_turn(turn_id="away", turn_seconds=0.1))
+    decision = site.outcome("away").decision
+    assert decision
+    assert decision.rule == "grace-expired"
+
+
+def act_all_at_once(site: Site) -> None:
+    def play(seat: int) -> None:
+        connection = site.connect(seat)
+        event = betting_turn(seat=seat, player_id=f"p{seat}", turn_id=f"u{seat}", turn_seconds=600)
+        site.table.start_turn(event)
+        connection.on_message(f"u{seat} call")
+        connection.on_message(f"u{seat} call")
+
+    for seat in SEATS:
+        threading.Thread(target=play, args=[seat]).start()
+    for seat in SEATS:
+        assert site.outcome(f"u{seat}") == Outcome("player", "call")
+
+
+def answer_pings_during_the_lock(site: Site) -> None:
+    session = site.connect(1).session
+    with site.table.lock, patch.object(session, "pong", wraps=session.pong) as pong:
+        until(lambda: pong.called)
+
+
+def stop_during_a_turn(site: Site) -> None:
+    earlier = set(threading.enumerate())
+    site.table.start_turn(betting_turn(turn_id="last", turn_seconds=600))
+    started = set(threading.enumerate()) - earlier
+    (waiter,) = [thread for thread in started if "finish_turn" in thread.name]
+    site.server.stop()
+    waiter.join()
+    assert "last" not in site.game.outcomes
+
+
+if __name__ == "__main__":
+    site = Site(sys.argv[1])
+    return_and_act(site)
+    time_out(site)
+    act_all_at_once(site)
+    answer_pings_during_the_lock(site)
+    stop_during_a_turn(site)
