@@ -30,7 +30,7 @@ from tests.integration.test_archive_commands import NOW, POLICY, append, head_of
 from tests.support.archiver import BY, new_archive
 from tests.support.cli import invoke
 from tests.support.timelines import FOLDED, play
-from tests.support.tools import require_program, run_tool
+from tests.support.tools import require_linux, require_program, run_tool
 
 GUIDE = (Path(__file__).parents[2] / "deploy/upgrades.md").read_text()
 SINCE = f"--since {to_rfc3339(0)}"
@@ -278,8 +278,9 @@ def test_the_log_shrinks_after_a_long_read(archive: Archive) -> None:
 
 
 def test_the_guides_backup_finishes_under_writes(archive: Archive, tmp_path: Path) -> None:
+    require_linux("flock")
     require_program("sqlite3", "sqlite")
-    (command,) = re.findall(r"^.*sqlite3 FILE .*VACUUM INTO.*$", GUIDE, re.MULTILINE)
+    (command,) = re.findall(r"```\n([^`]*VACUUM INTO[^`]*)```", GUIDE)
     (restore,) = re.findall(r"`sqlite3 FILE '(\.restore \S+)'`", GUIDE)
     argv = "sh", "-c", command.replace("FILE", "archive.db")
     (tmp_path / "backup").mkdir()

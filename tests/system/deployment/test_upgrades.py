@@ -22,12 +22,14 @@ from tests.support.postgres import Postgres
 from tests.support.service import Service
 from tests.support.telemetry import http_request
 from tests.support.timelines import START
-from tests.support.tools import run_tool
+from tests.support.tools import require_linux, run_tool
 from tests.support.workload import DisconnectStorm
 from tests.system.deployment.broker import generate_passwords
 from tests.system.deployment.files import DEPLOY, unit
 
 GUIDE = (DEPLOY / "upgrades.md").read_text().replace("\\\n", "")
+COMMANDS = re.findall(r"^[a-z].*(?:\n  .*)*", GUIDE, re.MULTILINE)
+"""Each line that could start a command, with the indented lines that continue it."""
 HOUSE = "name: house\ngrace: [{seconds: 9}]\n"
 
 
@@ -74,7 +76,9 @@ def run_from_guide(
     prefix: str, program: str, server: Postgres, folder: Path, port: int | None = None
 ) -> None:
     """Run the guide's command for a program, without the platform's prefix."""
-    (command,) = set(re.findall(rf"^{prefix}({program} .*)", GUIDE, re.MULTILINE))
+    pattern = re.compile(rf"^ *{prefix}{program} ", re.MULTILINE)
+    (command,) = {each for each in COMMANDS if pattern.search(each)}
+    command = re.sub(prefix, "", command)
     environment = {
         "PATH": f"{server.programs}:{os.defpath}",
         "PGHOST": LOCALHOST,
@@ -104,6 +108,7 @@ async def test_restored_archive_keeps_its_roles_and_catches_up(
         await connection.close()
         await run("writer", "archive", "run", "--once", "--amqp", broker.url)
 
+    require_linux("flock")
     first, *later = simulated_records(DisconnectStorm(2).events(START))
     with Postgres.running(postgres.programs) as server:
         generate_passwords(tmp_path, "--database", f"{LOCALHOST}:{server.port}")
@@ -120,7 +125,7 @@ async def test_restored_archive_keeps_its_roles_and_catches_up(
         with pytest.raises(subprocess.CalledProcessError):  # It must leave the last dump alone.
             run_from_guide(prefix, "pg_dump", server, tmp_path, port=1)
 
-        run_from_guide(prefix, "pg_restore", server, tmp_path)
+        run_from_guide(prefix, "pg_restore .* --clean", server, tmp_path)
         await run("owner", "archive", "migrate")
         assert await run("reader", "archive", "verify") == head
         await archive()

@@ -1,0 +1,204 @@
+"""No backup command in `deploy/upgrades.md` replaces a good file with a broken or an older one.
+
+The commands run as printed, with the real programs. A wrapper can stop a program halfway through
+its output, or make it fail there.
+"""
+
+import os
+import re
+import shutil
+import signal
+import sqlite3
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import pytest
+
+from actors.broker.node import LOCALHOST
+from tests.support.postgres import Postgres
+from tests.support.tools import require_linux, require_program, run_tool
+from tests.system.deployment.files import DEPLOY
+
+SECTION = (DEPLOY / "upgrades.md").read_text().partition("## Back up")[2].partition("## Restore")[0]
+SETUP, *BLOCKS = re.findall(r"^```\n(.*?)^```", SECTION, re.MULTILINE | re.DOTALL)
+COMMANDS = [command for block in BLOCKS for command in re.split(r"\n(?=[a-z])", block)]
+PATTERNS = {
+    "compose": r"database\W+pg_dump",
+    "postgresql": "pg_dump --host",
+    "sqlite": "VACUUM INTO",
+    "compose-settings": "tar .*deploy/compose.yaml",
+    "kubernetes-settings": "tar .*deploy/kubernetes",
+    "systemd-settings": "tar .*/etc/seatwarden",
+}
+WAIT_SECONDS = 60
+WRAPPER = """#!{python}
+import os, pathlib, subprocess, sys
+
+status = subprocess.run(["{program}", *sys.argv[1:]]).returncode
+if fault := os.environ.get("FAULT"):
+    output = max(pathlib.Path("backup").iterdir(), key=lambda path: path.stat().st_mtime_ns)
+    with output.open("r+b", buffering=0) as file:
+        content = file.read()
+        half = len(content) // 2
+        file.truncate(half)
+        if fault != "pause":
+            sys.exit(int(fault))
+        print("paused", file=sys.stderr, flush=True)
+        sys.stdin.read()
+        file.seek(half)
+        file.write(content[half:])
+sys.exit(status)
+"""
+STAND_INS = {
+    "docker": '#!/bin/sh\nuntil [ "$1" = database ]; do shift; done\nshift\nexec "$@"\n',
+    "sudo": '#!/bin/sh\nexec "$@"\n',
+}
+
+
+@dataclass
+class Checkout:
+    """A folder in which one of the commands runs."""
+
+    folder: Path
+    command: str
+    environment: dict[str, str]
+    cleanup: ExitStack
+
+    def start(self, fault: str = "") -> subprocess.Popen[bytes]:
+        """Start the command. `fault` is "pause", or the program's status after half its output."""
+        process = subprocess.Popen(
+            ["/bin/sh", "-c", self.command],
+            cwd=self.folder,
+            env=self.environment | {"FAULT": fault},
+            stdin=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            process_group=0,
+        )
+        self.cleanup.enter_context(process)
+        self.cleanup.callback(kill, process, signal.SIGKILL)
+        if fault == "pause":
+            assert process.stderr
+            assert b"paused\n" in process.stderr
+        return process
+
+    def run(self, fault: str = "") -> int:
+        return finish(self.start(fault))
+
+    def files(self) -> dict[str, bytes]:
+        """Return the backup folder's files, except for the empty locks."""
+        paths = (self.folder / "backup").iterdir()
+        return {path.name: path.read_bytes() for path in paths if path.suffix != ".lock"}
+
+
+def kill(process: subprocess.Popen[bytes], number: int) -> None:
+    with suppress(ProcessLookupError):
+        os.killpg(process.pid, number)
+
+
+def finish(process: subprocess.Popen[bytes]) -> int:
+    """Let a command continue, and return its status once all of its processes have ended."""
+    process.communicate(timeout=WAIT_SECONDS)
+    return process.returncode
+
+
+@pytest.fixture(scope="module")
+def server(postgres: Postgres) -> Iterator[Postgres]:
+    with Postgres.running(postgres.programs) as server:
+        run_tool(server.programs / "psql", "-c", "CREATE DATABASE seatwarden", server.url())
+        yield server
+
+
+@pytest.fixture(params=PATTERNS)
+def checkout(
+    request: pytest.FixtureRequest, server: Postgres, tmp_path: Path
+) -> Iterator[Checkout]:
+    """Provide a checkout with one good backup."""
+    require_linux("flock")
+    require_program("sqlite3", "sqlite")
+    (command,) = (each for each in COMMANDS if re.search(PATTERNS[request.param], each))
+    command = command.replace("HOST", LOCALHOST).replace("FILE", "archive.db")
+    command = command.replace("/etc/", f"{tmp_path}/etc/")
+    for name in re.findall(r"(?:deploy|etc)/[\w.]+", SECTION):
+        (tmp_path / name).mkdir(parents=True, exist_ok=True)
+    with closing(sqlite3.connect(tmp_path / "archive.db")) as db:
+        db.execute("CREATE TABLE records (body)")
+
+    search_path = f"{server.programs}:{os.environ['PATH']}"
+    scripts = dict(STAND_INS)
+    for name in ("pg_dump", "sqlite3", "tar"):
+        program = shutil.which(name, path=search_path)
+        scripts[name] = WRAPPER.format(python=sys.executable, program=program)
+    (tmp_path / "bin").mkdir()
+    for name, script in scripts.items():
+        (tmp_path / "bin" / name).write_text(script)
+        (tmp_path / "bin" / name).chmod(0o700)
+    environment = {
+        "PATH": f"{tmp_path}/bin:{search_path}",
+        "PGHOST": LOCALHOST,
+        "PGPORT": str(server.port),
+        "PGPASSWORD": urlsplit(server.url()).password or "",
+    }
+    run_tool("sh", "-c", SETUP, cwd=tmp_path)
+    with ExitStack() as cleanup:
+        checkout = Checkout(tmp_path, command, environment, cleanup)
+        assert checkout.run() == 0
+        yield checkout
+
+
+def test_every_command_is_tested() -> None:
+    assert len(COMMANDS) == len(PATTERNS)
+
+
+def test_overlapping_run_fails_and_changes_nothing(checkout: Checkout) -> None:
+    names = checkout.files().keys()
+    first = checkout.start("pause")
+    before = checkout.files()
+    assert checkout.run() != 0
+    assert checkout.files() == before
+    assert finish(first) == 0
+    assert checkout.files().keys() == names
+
+
+def test_failed_run_changes_nothing(checkout: Checkout) -> None:
+    good = checkout.files()
+    assert checkout.run("1") != 0
+    assert checkout.files() == good
+
+
+def test_terminated_run_changes_nothing(checkout: Checkout) -> None:
+    good = checkout.files()
+    process = checkout.start("pause")
+    kill(process, signal.SIGTERM)
+    assert finish(process) != 0
+    assert checkout.files() == good
+
+
+def test_killed_run_keeps_the_backup_and_does_not_block_the_next(checkout: Checkout) -> None:
+    good = checkout.files()
+    process = checkout.start("pause")
+    kill(process, signal.SIGKILL)
+    finish(process)
+    assert checkout.files().items() >= good.items()
+    assert checkout.run() == 0
+    assert checkout.files().keys() == good.keys()
+
+
+@pytest.mark.parametrize("checkout", ["compose"], indirect=True)
+def test_dump_that_docker_cuts_short_changes_nothing(checkout: Checkout) -> None:
+    """The output passes through Docker, so the status alone does not show that it is complete."""
+    good = checkout.files()
+    assert checkout.run("0") != 0
+    assert checkout.files() == good
+
+
+@pytest.mark.parametrize("checkout", ["sqlite"], indirect=True)
+def test_missing_database_is_not_backed_up_as_an_empty_one(checkout: Checkout) -> None:
+    good = checkout.files()
+    (checkout.folder / "archive.db").unlink()
+    assert checkout.run() != 0
+    assert checkout.files() == good
