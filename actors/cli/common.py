@@ -17,8 +17,6 @@ EXIT_FAILURE = 1
 """An operation or a check failed."""
 EXIT_USAGE = 2
 """An argument, setting or input file is invalid."""
-EXIT_INTERRUPTED = 130
-"""The user pressed Ctrl-C. Typer uses the same status."""
 
 flag = partial(typer.Option, metavar="")
 """An option without a value. Typer's help would otherwise suggest that it takes a `<bool>`."""

@@ -1,7 +1,6 @@
 """Output that does not make a command wait for a pager, a slow pipe or a paused terminal."""
 
 import io
-import os
 import signal
 import sys
 import threading
@@ -12,7 +11,7 @@ from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdo
 from tempfile import SpooledTemporaryFile
 from typing import Any, NamedTuple, Self, TextIO
 
-from actors.cli.common import EXIT_INTERRUPTED
+from actors.cli.interrupt import die_by_sigint
 
 MEMORY_BYTES = 8 << 20
 """More waiting output than this goes to a temporary file."""
@@ -185,7 +184,7 @@ def _exit_on_interrupt() -> Iterator[None]:
     if not is_main_thread or signal.getsignal(signal.SIGINT) is not signal.default_int_handler:
         yield
         return
-    signal.signal(signal.SIGINT, lambda *_: os._exit(EXIT_INTERRUPTED))
+    signal.signal(signal.SIGINT, lambda *_: die_by_sigint())
     try:
         yield
     finally:

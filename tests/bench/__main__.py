@@ -12,6 +12,7 @@ from pathlib import Path
 
 from rich.console import Console
 
+from actors.cli.interrupt import die_if_interrupted
 from seatwarden_client import ClientError
 from tests.bench.parts import DISTURBED, PARTS, Benchmark, Results, Size
 from tests.bench.peers import task_queues
@@ -100,8 +101,7 @@ def main() -> None:
 
 if __name__ == "__main__":
     try:
-        main()
+        with die_if_interrupted():
+            main()
     except (BenchmarkError, BrokerMissingError, ClientError, OSError) as error:
         sys.exit(f"benchmark failed: {error}")
-    except KeyboardInterrupt:
-        sys.exit(130)

@@ -260,7 +260,7 @@ def test_ctrl_c_ends_a_command_whose_output_is_not_read(
                 process.send_signal(signal.SIGINT)
             else:
                 process.stdin.close()
-            assert process.wait(WAIT_SECONDS) == 130
+            assert process.wait(WAIT_SECONDS) == -signal.SIGINT
         finally:
             process.kill()
         assert process.stderr.read() == b""
