@@ -1,5 +1,6 @@
 """The space that turns take in the audit stream, and in the archive with its indexes."""
 
+import asyncio
 import tempfile
 from collections import defaultdict
 from collections.abc import Iterator
@@ -8,9 +9,11 @@ from typing import Any
 from actors.audit.chain import append
 from actors.audit.database import Archive
 from actors.audit.records import to_record
+from actors.broker.rabbitmq import RabbitTransport
 from actors.policy import load_bundled
 from actors.timeline import audit_messages
 from statecharts.base.time import SECOND
+from tests.bench.harness import Service
 from tests.bench.report import BenchmarkError, Result
 from tests.support.archiver import new_archive, simulated_records
 from tests.support.postgres import Postgres, find_postgres
@@ -25,8 +28,8 @@ STREAM = "audit stream"
 STREAM_BYTES = 64 << 30
 
 
-def sizes(turns: int) -> Iterator[Result]:
-    """Store simulated turns of two kinds in SQLite and PostgreSQL, and project their growth."""
+def sizes(service: Service, turns: int) -> Iterator[Result]:
+    """Store simulated turns of two kinds in the stream and both databases, and project growth."""
     per_turn = defaultdict[str, list[float]](list)
     if (programs := find_postgres()) is None:
         raise BenchmarkError("PostgreSQL is not installed; run `tests/setup.sh postgresql`")
@@ -34,7 +37,8 @@ def sizes(turns: int) -> Iterator[Result]:
         for kind, share in (("played in time", 0), ("decided", 1)):
             mix = MixedWorkload(turns, seconds=600, timeout_share=share, table_interval=60)
             events = simulated_records(mix.events(START))
-            per_turn[STREAM].append(_stream_size(events) / turns)
+            growth = asyncio.run(_stream_growth(service, events))
+            per_turn[STREAM].append(growth / turns)
             yield Result(f"{STREAM}, turns {kind}", per_turn[STREAM][-1], "bytes/turn")
             records = list(filter(None, map(to_record, events)))
             urls = {"SQLite": f"{directory}/{share}.db", "PostgreSQL": server.create_database()}
@@ -62,11 +66,22 @@ def _project(store: str, played: float, decided: float) -> Iterator[Result]:
             yield Result(name, 365 * per_day / 1e9, "GB/year")
 
 
-def _stream_size(events: list[Any]) -> int:
-    """Return the size of a message for each record. A busy worker compresses several together."""
+async def _stream_growth(service: Service, events: list[Any]) -> int:
+    """Publish a message for each record, and return the bytes that the broker's disk gains.
+
+    They include the broker's headers for each message and chunk, so each message waits for the
+    last one's confirm. A busy worker compresses several records together.
+    """
     policies = load_bundled().by_digest
-    messages = (message for event in events for message in audit_messages.encode([event], policies))
-    return sum(len(message.body) for message in messages)
+    before = service.audit_bytes()
+    connection = await RabbitTransport(service.url).connect()
+    try:
+        for event in events:
+            for message in audit_messages.encode([event], policies):
+                await connection.publish(message)
+    finally:
+        await connection.close()
+    return service.audit_bytes() - before
 
 
 def _size(archive: Archive) -> int:

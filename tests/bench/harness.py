@@ -116,6 +116,12 @@ class Service:
         """Return the worker's metrics. The relay has none."""
         return self.worker.metrics() if self.worker else Counters(float)
 
+    def audit_bytes(self) -> int:
+        """Return the size of the audit stream on the broker's disk, which its retention limits."""
+        vhost = self.url.rpartition("/")[2]
+        segments = self.node.directory.rglob(f"{vhost}*audit*/*.segment")
+        return sum(file.stat().st_size for file in segments)
+
     def usage(self) -> Counters:
         """Return `metrics`, with the broker's message counts and the CPU time of each party."""
         totals = self.metrics()

@@ -184,7 +184,8 @@ class Benchmark:
         )
 
     def archive(self) -> Results:
-        yield from archive.sizes(self.size.archived_turns)
+        with open_service(self.node, self.profiler) as service:
+            yield from archive.sizes(service, self.size.archived_turns)
 
     def _measure(self, measure: Callable[[Service], Coroutine[Any, Any, T]]) -> T:
         """Run a measurement on a new service."""
