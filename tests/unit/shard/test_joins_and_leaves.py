@@ -77,10 +77,12 @@ def test_other_joins_are_not_recorded(connect: TimedEvent) -> None:
     "closing",
     [
         TimedEvent("turn.acted", 21, FOLD, 21.2),
+        TimedEvent("turn.acted", 21.15, {**FOLD, "by": "engine"}, 21.2),
+        TimedEvent("turn.acted", 21, {**FOLD, "by": "fallback"}, 21.2),
         TimedEvent("seat.vacated", 21, {"player_id": "p9"}, 21.2),
         TimedEvent("table.closed", 21, {}, 21.2, subject="t1"),
     ],
-    ids=lambda event: event.name,
+    ids=lambda event: event.data.get("by", event.name),
 )
 def test_leave_is_not_counted_in_a_turn_that_is_recorded_anyway(closing: TimedEvent) -> None:
     leave = TimedEvent("player.disconnected", 21.1, LEFT)
@@ -106,6 +108,23 @@ def test_leave_is_not_counted_in_a_turn_that_is_recorded_anyway(closing: TimedEv
 def test_real_absence_is_recorded_and_counted_once(events: list[TimedEvent]) -> None:
     driver = play(JOIN, START, *events, TimedEvent("turn.acted", 5, FOLD), all_turns=False)
     assert count_disconnects(driver) == 1
+
+
+@pytest.mark.parametrize(("left_at", "disconnects"), [(5, 1), (15.01, 0)])
+def test_leave_counts_only_before_the_timeout_of_a_shadow_turn(
+    left_at: float, disconnects: int
+) -> None:
+    start = TimedEvent("turn.started", 0, {**TURN, "shadow": True})
+    leave = TimedEvent("player.disconnected", left_at, LEFT)
+    timeout = TimedEvent("turn.acted", 15, {**FOLD, "by": "engine"}, 15.05)
+    assert count_disconnects(play(JOIN, start, leave, timeout, all_turns=False)) == disconnects
+
+
+def test_overtaken_join_does_not_add_to_a_real_disconnect() -> None:
+    disconnect = TimedEvent("player.disconnected", 5, SESSION)
+    driver = play(*EARLIER_HAND, *race(("start", "join")), disconnect, all_turns=False)
+    facts = driver.records[-1]["data"]["facts"]
+    assert (facts["disconnects"], facts["reconnects"]) == (1, 0)
 
 
 def test_connect_during_the_turn_is_recorded() -> None:
