@@ -200,15 +200,21 @@ def _required_topology(active: Layout, audit: Retention) -> Topology:
 
 
 async def read_audit(
-    connection: Connection, since: int, types: Collection[str], limit: int | None = None
+    connection: Connection, since: int, types: Collection[str], limit: int
 ) -> AsyncIterator[Event]:
-    """Yield the audit records of these types, from up to `limit` messages.
+    """Yield the audit records of these types, from at most the latest `limit` messages.
 
     Raises:
         StreamMissingError: If the audit stream does not exist.
     """
     end = await find_end_offset(connection, AUDIT)
     async with read_range(connection, AUDIT, to_datetime(since), end) as deliveries:
+        first = await anext(deliveries, None)
+    if first is None:
+        return
+
+    start = max(first.offset or 0, end - limit)
+    async with read_range(connection, AUDIT, start, end) as deliveries:
         async for delivery in deliveries:
             try:
                 records = audit_messages.decode(delivery.body)
@@ -218,5 +224,3 @@ async def read_audit(
                 match record:
                     case {"type": str(type_), "data": dict()} if type_ in types:
                         yield record
-            if delivery.tag == limit:
-                return
