@@ -375,7 +375,7 @@ def test_invalid_settings_or_policies_exit_with_status_2(broker: Broker, tmp_pat
 
 async def test_channel_limit_that_stops_a_worker_is_named(broker: Broker) -> None:
     await create_topology(broker)
-    needed = 13  # for two shards
+    needed = 30  # for two shards
     with broker.node.configured(channel_max=needed - 1):
         [finding] = await check("workers", broker)
     assert finding.level is Level.ERROR
@@ -387,3 +387,19 @@ async def test_channel_limit_that_stops_a_worker_is_named(broker: Broker) -> Non
             await service.wait_for("ready")
             [finding] = await check("workers", broker)
     assert finding.level is Level.WARNING  # There is only one worker.
+
+
+async def test_accepted_channel_limit_is_enough_for_a_takeover(broker: Broker) -> None:
+    shards = 8
+    accepted = doctor.CHANNELS_PER_SHARD * shards + doctor.SHARED_CHANNELS
+    settings = {"SEATWARDEN_SHARDS": str(shards)}
+    with broker.node.configured(channel_max=accepted):
+        async with Service(broker.url, settings) as first:
+            await first.wait_for("ready")
+            async with Service(broker.url, settings) as second:
+                await second.wait_for("ready")
+                await first.stop()
+                while len({line["shard"] for line in second.logged("shard_acquired")}) < shards:
+                    assert second.is_running
+                    await asyncio.sleep(0.1)
+                    assert not second.logged("connection_lost")
