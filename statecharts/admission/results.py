@@ -19,7 +19,7 @@ class Admission(Enum):
     PLAYER_LEFT = "the player left the seat", Signal.CLOSE
     TABLE_CLOSED = "the table closed", Signal.CLOSE
     EXTENDED = "the engine extended the turn", Signal.EXTEND
-    DISCONNECTED = "the player is not known to be connected", Signal.DISCONNECT
+    DISCONNECTED = "contact with the player was lost", Signal.DISCONNECT
     RECONNECTED = "the player opened a new session", Signal.RECONNECT
     RECOVERED = "the player's gateway is running again", Signal.RECOVER
     TIMER_DUE = "the timer expired", Signal.TIMEOUT

@@ -1,4 +1,4 @@
-# BetOnline cash games: 30 seconds for a player with money in the pot, then check or fold.
+# BetOnline cash games: 30 seconds for a player with their own money in the pot, then check or fold.
 # `seatwarden policy keys` describes every key.
 name: betonline
 source: https://help.betonline.ag/knowledge-base/disconnection-policy/

@@ -297,7 +297,7 @@ class Budget(Section):
 class AllInProtection(Section):
     """Treats a disconnected player as all-in for their current contribution instead of folding.
 
-    The player must face a bet and have money in the pot.
+    The player must face a bet and have their own money in the pot.
     """
 
     uses: Annotated[int, Field(ge=1, le=MAX_PROTECTION_USES, strict=True)]

@@ -1,5 +1,5 @@
-# PartyPoker's former rules: a disconnected player with money in the pot is treated as all-in, a
-# limited number of times.
+# PartyPoker's former rules: a disconnected player with their own money in the pot is treated as
+# all-in, a limited number of times.
 # `seatwarden policy keys` describes every key.
 name: partypoker-classic
 source: https://www.partypoker.es/how_to_play/using-our-poker-table/game_fairness_and_security/disconnection_and_cancellation_policy.html

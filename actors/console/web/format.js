@@ -24,7 +24,7 @@ export const RULE_SUMMARIES = {
   "grace-expired": "Grace period expired",
   "turn-timeout": "Did not act in time",
   "check-available": "Disconnected, can check",
-  "nothing-in-pot": "Disconnected, nothing in the pot",
+  "nothing-in-pot": "Disconnected, no money of their own in the pot",
   "away-before-turn": "Disconnected before the turn",
   "no-grace": "Policy has no grace period",
   "check-after-grace": "Grace period expired, can check",

@@ -61,18 +61,18 @@ EXPLANATIONS = {
             "gets the buffer",
             "Hi/Lo",
             "during the discard timer",
-            "Blinds and antes",
+            "blinds and antes",
             "rest of",
             "Earlier disconnect",
         ],
     ),
     "betonline": (
-        ["30 seconds", "requires money", "checked if possible"],
-        ["Time bank", "rest of", "Blinds and antes", "Without a grace period"],
+        ["30 seconds", "requires the player's", "checked if possible"],
+        ["Time bank", "rest of", "blinds and antes", "Without a grace period"],
     ),
     "ggpoker": (
         ["120 seconds", "from the disconnect", "30 hands"],
-        ["per table", "full budget", "not require money", "Automatic action", "Time bank"],
+        ["per table", "full budget", "not require the player's", "Automatic action", "Time bank"],
     ),
     "gridpoker": (
         ["Tournaments", "checked if possible", "sits out", "All-in protection None"],
@@ -80,7 +80,7 @@ EXPLANATIONS = {
     ),
     "ninestacks": (
         ["75 seconds", "used up first", "is folded", "is removed"],
-        ["not require money", "could check", "rest of", "All-in protection"],
+        ["not require the player's", "could check", "rest of", "All-in protection"],
     ),
     "ninestacks-tournament": (
         ["Grace period None", "used up first", "may act", "checked if possible", "keeps the seat"],
@@ -96,11 +96,11 @@ EXPLANATIONS = {
     ),
     "relax": (
         ["20 seconds", "checked if possible", "sits out when the hand ends"],
-        ["Cash games and tournaments", "Time bank", "not require money"],
+        ["Cash games and tournaments", "Time bank", "not require the player's"],
     ),
     "sportsbook": (
         ["30 seconds", "at most 100 big blinds", "otherwise 60", "is folded", "600 seconds"],
-        ["requires money", "Time bank", "side pots", "could check"],
+        ["requires the player's", "Time bank", "side pots", "could check"],
     ),
     "sportsbook-tournament": (
         ["Tournaments", "Grace period None", "is folded", "keeps the seat"],

@@ -1,5 +1,6 @@
 """Diagram content and text formats. `tests/property/test_diagrams.py` checks completeness."""
 
+import re
 from xml.etree import ElementTree as ET
 
 import pytest
@@ -13,13 +14,17 @@ from statecharts.chart import PATHS, TRANSITIONS
 from statecharts.diagrams.drawing import to_dot, to_mermaid
 from statecharts.diagrams.exports import SCXML_NAMESPACE, to_markdown, to_scxml
 from statecharts.diagrams.graph import Change, Graph, build_diff, build_graph
+from statecharts.diagrams.labels import PRESENCE_NOTES
 from statecharts.notation import Guard
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import CITED_DIGEST, Rule
 
 ADDA52 = load_bundled().default
 PARENTS = {name: path[-2].name if path[1:] else None for name, path in PATHS.items()}
-OWED = "[not connected at end of turn, facing a bet, money in the pot]"
+OWED = (
+    "[disconnected or gateway silent at end of turn, facing a bet,"
+    " the player's own money in the pot]"
+)
 
 
 def make_policy(**keys: object) -> Policy:
@@ -40,7 +45,7 @@ def test_default_policy() -> None:
     graph = build_graph(ADDA52)
     assert exits(graph, "end_of_turn") == {
         "[disconnected, can check]": "auto_action",
-        "[disconnected, facing a bet, nothing in the pot]": "auto_action",
+        "[disconnected, facing a bet, none of the player's own money in the pot]": "auto_action",
         "[disconnected, discard]": "auto_action",
         "[else]": "buffer",
     }
@@ -56,8 +61,41 @@ def test_default_policy() -> None:
     assert [row.cells for row in graph.decision_table[-3:]] == [
         ("can check", "check", "check-available", "I.i"),
         ("grace period expired", "fold", "grace-expired", "I.ii.B"),
-        ("facing a bet, nothing in the pot", "fold", "nothing-in-pot", "I.ii.A"),
+        (
+            "facing a bet, none of the player's own money in the pot",
+            "fold",
+            "nothing-in-pot",
+            "I.ii.A",
+        ),
     ]
+
+
+@pytest.mark.parametrize(
+    ("keys", "guard"),
+    [
+        ({}, "cash game, betting turn"),
+        ({"covers_formats": ["tournament"]}, "tournament game, betting turn"),
+        ({"covers_draws": True}, "cash game, betting turn or draw"),
+    ],
+)
+def test_start_admits_only_covered_turns(keys: dict[str, object], guard: str) -> None:
+    policy = make_policy(**{"covers_formats": ["cash"], **keys})
+    [edge] = (edge for edge in build_graph(policy).edges if edge.target == State.ACTING)
+    assert edge.text == f"start [{guard}]"
+
+
+def test_stacked_guards_are_joined_by_or() -> None:
+    graph = build_graph(ADDA52)
+    joins = len(graph.edges) - len({(edge.source, edge.target) for edge in graph.edges})
+    assert to_dot(graph).count("<b>or</b>") == to_mermaid(graph).count("<br>or [") == joins > 0
+
+
+@pytest.mark.parametrize("policy", [None, *load_bundled().by_name.values()])
+def test_presence_is_never_negated(policy: Policy | None) -> None:
+    graph = build_graph(policy, recovery=True)
+    for text in (to_mermaid(graph), to_markdown(policy)):
+        assert not re.search("not (dis)?connected", text)
+        assert all(note in text for note in PRESENCE_NOTES)
 
 
 def settings(graph: Graph, state: State) -> dict[str, str]:
