@@ -32,7 +32,6 @@ NAMES = (
 class Player:
     """One player, in one seat for the whole demo."""
 
-    name: str
     id: str
     seat: int
     gateway: str
@@ -45,7 +44,6 @@ def seat_players(table_id: str, rng: random.Random) -> dict[int, Player]:
     """Return a player for each seat number. The players are split between two gateways."""
     return {
         seat: Player(
-            name=name,
             id=f"{name.lower()}@{table_id}",
             seat=seat,
             gateway=f"/gateways/{table_id}-{'ab'[seat % 2]}",
@@ -66,7 +64,7 @@ class TableSnapshot:
     pot: str
     """In big blinds."""
     seats: Mapping[int, tuple[str, str]]
-    """The player's name and status (`connected`, `disconnected` or `folded`) by seat number."""
+    """The player's id and status (`connected`, `disconnected` or `folded`) by seat number."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,7 +141,7 @@ def snapshot_table(table_id: str, game: Game, players: Mapping[int, Player]) -> 
             status = "connected"
         else:
             status = "disconnected"
-        seats[seat] = players[seat].name, status
+        seats[seat] = players[seat].id, status
     pot = f"{sum(game.pots) / game.big_blind:.1f}"
     return TableSnapshot(
         table_id, game.record.name, game.record.variant, game.street, game.board, pot, seats

@@ -29,7 +29,7 @@ MAX_PROBLEMS_SHOWN = 20
 
 RULE_SUMMARIES: Mapping[Rule, str] = {
     Rule.CHECK_AVAILABLE: "check available",
-    Rule.NOTHING_IN_POT: "no money in the pot",
+    Rule.NOTHING_IN_POT: "no money of their own in the pot",
     Rule.GRACE_EXPIRED: "grace period expired",
     Rule.TURN_TIMEOUT: "connected, timed out",
     Rule.AWAY_BEFORE_TURN: "disconnected before the turn",
@@ -61,10 +61,12 @@ _DECISION_COLUMNS = {
     "time": 10, "seat": 5, "player": 6, "decision": 10, "rule": 15, "clause": 10, "reason": None,
 }  # fmt: skip
 """Widths by title. A column without one takes the remaining space."""
-_PLAIN_ROW = "{time:<10}  {seat} {player:<7}{decision:<11}{rule:<17}{reason} ({clause})"
-_WIDE_ONLY = ("game", "board", "time")
+_PLAIN_ROW = "{time:<10}  {seat} {player} {decision:<11}{rule:<17}{reason} ({clause})"
+_WIDE_ONLY = ("game", "board", "time", "seat", "clause")
 _WIDE_TERMINAL_WIDTH = 110
-_NAME_WIDTH = 8
+_LABEL_WIDTH = 8
+_ID_MARGIN = len("xenia@-10")
+"""What a player's id adds to the name of the run."""
 _BAR_WIDTH = 10
 _MIN_ROWS = 6
 """Minimum height of the table list and of the decision list."""
@@ -157,7 +159,10 @@ class LiveView:
             yield Text()
         height = available - self._rows
         latest = list(self._decisions)[-height:]
-        yield _render_rows(_DECISION_COLUMNS, latest, height, is_wide=is_wide)
+        # A shortened id could not be searched for.
+        id_width = max([len("player"), *(len(row["player"]) for row in latest)])
+        columns = {**_DECISION_COLUMNS, "player": id_width}
+        yield _render_rows(columns, latest, height, is_wide=is_wide)
         yield Text()
         yield self._render_progress()
 
@@ -191,10 +196,8 @@ class LiveView:
         if not turns:
             return Text()
         _, number, seat = min(turns, key=lambda turn: turn[:2])
-        name, _ = snapshot.seats[number]
-        if len(turns) > 1:
-            name += f" +{len(turns) - 1}"
-        text = Text(name.ljust(_NAME_WIDTH))
+        label = f"{len(turns)} seats" if len(turns) > 1 else f"seat {number}"
+        text = Text(label.ljust(_LABEL_WIDTH))
         if seat.until is None:
             return text.append(seat.decision, "bold")
         remaining = max(0, seat.until - now)
@@ -234,11 +237,11 @@ def _render_rows(
 def _describe_decision(event: Mapping[str, Any], table: TableSnapshot) -> dict[str, str]:
     data = event["data"]
     rule = Rule(data["rule"])
-    name, _ = table.seats[data["seat"]]
+    player_id, _ = table.seats[data["seat"]]
     return {
         "time": _time_of_day(event["time"]),
         "seat": f"{_number(table.table_id)}/{data['seat']}",
-        "player": name,
+        "player": player_id,
         "decision": f"{data['action']} {data.get('card', '')}".rstrip(),
         "rule": rule,
         "clause": _clause(data),
@@ -283,9 +286,11 @@ class PlainView:
         row = _describe_decision(event, table)
         run = table.table_id.rpartition("-")[0]
         row["seat"] = f"{run}-{row['seat']:<6}"
+        row["player"] = row["player"].ljust(len(run) + _ID_MARGIN)
         if not self._has_header:
             titles = {title: title for title in row}
             titles["seat"] = "table/seat".ljust(len(row["seat"]))
+            titles["player"] = "player".ljust(len(row["player"]))
             self._console.out(_PLAIN_ROW.format(**titles))
             self._has_header = True
         self._console.out(_PLAIN_ROW.format(**row))

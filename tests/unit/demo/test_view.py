@@ -72,6 +72,7 @@ def test_view_shows_all_states_and_rules_within_the_terminal() -> None:
     for rule in possible_rules(POLICIES.default):
         assert rule in output
         assert RULE_SUMMARIES[rule] in output
+    assert " edna@demo-7-1 " in output.replace("\n", " ")
     for frame in frames:
         lines = frame.splitlines()
         assert len(lines) < 24
@@ -121,12 +122,12 @@ def test_plain_view_prints_one_line_per_decision() -> None:
     for title, cell in (
         ("time", "20:00"),
         ("table", "demo"),
-        ("player", "Edna"),
+        ("player", "edna@"),
         ("reason", "no m"),
     ):
         assert header.index(title) == first.index(cell)
-    assert first.split()[:5] == ["20:00:12.6", "demo-7-1/3", "Edna", "fold", "nothing-in-pot"]
-    assert first.endswith("no money in the pot (I.ii.A)")
+    assert first.split()[:4] == ["20:00:12.6", "demo-7-1/3", "edna@demo-7-1", "fold"]
+    assert first.endswith("nothing-in-pot   no money of their own in the pot (I.ii.A)")
 
 
 @pytest.mark.parametrize("rule", Rule)
