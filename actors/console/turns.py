@@ -15,7 +15,7 @@ from actors.audit.facts import find_start, find_time, get_facts
 from actors.audit.queries import Cursor, TurnFilter
 from actors.audit.records import MALFORMED, describe_skipped
 from actors.audit.reply import write_reply
-from actors.console.archive import query, transitions_taken
+from actors.console.archive import query
 from actors.console.errors import ApiError
 from actors.console.projections.monitor import Monitor
 from actors.console.views import Json, describe_rule_source, describe_seat
@@ -32,7 +32,6 @@ NO_RECORD: Json = {
     "connection": [],
     "explanation": [],
     "reply": None,
-    "path": [],
     "decision_row": None,
     "rule_source": None,
     "session_ids": {},
@@ -170,10 +169,9 @@ def _describe_ending(data: TurnData) -> Json:
 
 
 def describe_record(data: TurnData, *, is_simulated: bool = False) -> Json:
-    """Return an audit record's data with its explanation and its path through the statechart."""
+    """Return an audit record's data with its explanation and the reply to the player."""
     decision = find_decision(data["entries"])
-    path = [transition for transition, _ in transitions_taken(data)]
-    description = {**NO_RECORD, "record": data, "path": path}
+    description = {**NO_RECORD, "record": data}
     try:
         rule_source = None
         row = None

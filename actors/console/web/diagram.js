@@ -109,14 +109,15 @@ class Diagram {
     return boxes.find((box) => !obstacles.some((other) => overlaps(box, other))) ?? boxes[0];
   }
 
-  /** Highlight the visited states, and number the edges in the order they were taken. */
-  showPath(transitionIds, states) {
-    const drawn = transitionIds.filter((id) => this.edges.some(({ ids }) => ids.includes(id)));
+  /** Highlight the visited states, and mark each edge that was taken with its entry's `number`. */
+  showPath(transitions) {
     for (const { node, ids } of this.edges) {
-      const steps = drawn.flatMap((id, index) => (ids.includes(id) ? [index + 1] : []));
+      const taken = transitions.filter((entry) => ids.includes(entry.transition_id));
+      const steps = taken.map((entry) => entry.number);
       node.classList.toggle("taken", steps.length > 0);
       this.setBadge(node, steps.join(","), "badge-step");
     }
+    const states = transitions.flatMap(({ from, to }) => [from, to]);
     for (const state of states) this.states.get(state)?.classList.add("visited");
   }
 

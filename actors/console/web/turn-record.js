@@ -41,7 +41,7 @@ const SESSION_COLUMNS = [
 /** Render a response of `/api/turn`, using `headingTag` for its sections.
     Add the returned `content` to the page before calling `drawDiagram`, which measures it. */
 export function renderTurn(turn, headingTag = "h2") {
-  const { record, path } = turn;
+  const { record } = turn;
   const sessions = (record.sessions ?? []).map((item) => ({
     ...item,
     id: turn.session_ids[item.session],
@@ -84,13 +84,14 @@ export function renderTurn(turn, headingTag = "h2") {
     record.omitted_entries > 0 &&
       el("p", { class: "muted" }, `Entries omitted from the middle: ${record.omitted_entries}`),
     el(headingTag, {}, "Statechart path"),
+    el("p", { class: "muted" }, "The numbers are those of the events above."),
     diagramContainer,
   ];
 
   async function drawDiagram() {
     const transitions = entries.filter((entry) => entry.kind === "transition");
     const diagram = await loadDiagram(diagramContainer, record.policy?.digest);
-    diagram?.showPath(path, new Set(transitions.flatMap(({ from, to }) => [from, to])));
+    diagram?.showPath(transitions);
     diagram?.showDecision(turn.decision_row);
   }
 

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
+from actors.audit.entries import select_transitions
 from tests.support.cli import invoke
 from tests.support.console.client import running_console
 from tests.support.workers import WorkerHarness
@@ -40,7 +41,7 @@ async def test_form_returns_the_decision_and_its_timeline() -> None:
     assert data["errors"] == []
     assert (run["decision"]["action"], run["decision"]["at_seconds"]) == ("fold", 38)
     assert "00:00:38.000" in run["explanation"][0]
-    assert run["path"][-1] == "grace-over"
+    assert select_transitions(run["record"]["entries"])[-1]["transition_id"] == "grace-over"
     assert run["record"]["turn_id"] == "h1-1"
     assert run["passed"] is None
 
@@ -162,7 +163,7 @@ async def test_scenario_may_expect_a_refusal() -> None:
     text = "scenarios: [{name: a, events: [[0, nonsense, {}]], refused: [[0, unknown-type]]}]"
     [run] = (await run_request({"scenario": text}))["runs"]
     assert run["passed"] is True
-    assert (run["decision"], run["record"], run["explanation"], run["path"]) == (None, None, [], [])
+    assert (run["decision"], run["record"], run["explanation"]) == (None, None, [])
 
 
 async def test_refusals_are_listed() -> None:

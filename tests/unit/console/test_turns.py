@@ -8,6 +8,7 @@ from urllib.parse import urlencode
 import pytest
 
 from actors.audit.answer import explain_sentences
+from actors.audit.entries import select_transitions
 from actors.console.turns import UNSUPPORTED_RECORD, describe_record
 from actors.timeline.late_reports import TOO_LATE
 from statecharts import guards
@@ -99,8 +100,9 @@ async def test_closed_turn_has_an_explanation(harness: WorkerHarness, console: C
     assert data["explanation"] == explain_sentences(data["record"])
     [decision] = timelines.entries_of(data["record"]["entries"], "decision")
     assert (decision["action"], decision["rule"]) == ("check", "check-available")
-    assert (data["path"][0], data["path"][-1]) == ("turn-begins", "decision-closed")
-    assert set(data["path"]) <= {item.id for item in TRANSITIONS}
+    path = [entry["transition_id"] for entry in select_transitions(data["record"]["entries"])]
+    assert (path[0], path[-1]) == ("turn-begins", "decision-closed")
+    assert set(path) <= {item.id for item in TRANSITIONS}
 
 
 async def test_open_turn_is_returned_as_its_seat(harness: WorkerHarness, console: Client) -> None:
