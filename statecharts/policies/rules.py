@@ -78,45 +78,41 @@ class Rationale:
     """The justification for a rule."""
 
     sentence: str
-    """An explanation addressed to the player."""
+    """An explanation addressed to the player. A lost connection is stated before it."""
     source: str = ASSUMPTION
     """The clause of adda52's published policy, if one applies."""
 
 
 RATIONALES: Mapping[Rule, Rationale] = {
     Rule.CHECK_AVAILABLE: Rationale(
-        "We had lost contact with you when your time ran out. There was no bet to call, so you "
-        "checked automatically.",
+        "There was no bet to call when your time ran out, so you checked automatically.",
         source="I.i",
     ),
     Rule.NOTHING_IN_POT: Rationale(
-        "We had lost contact with you and you were facing a bet when your time ran out. You had no "
-        "money in the pot that qualified for a grace period, so your hand was folded.",
+        "You were facing a bet when your time ran out. You had no money of your own in the pot "
+        "that qualified for a grace period, so your hand was folded.",
         source="I.ii.A",
     ),
     Rule.GRACE_EXPIRED: Rationale(
-        "We had lost contact with you and you were facing a bet when the extra time ran out, so "
-        "your hand was folded.",
+        "You were facing a bet when the extra time ran out, so your hand was folded.",
         source="I.ii.B",
     ),
     Rule.TURN_TIMEOUT: Rationale(
         "Your time ran out. The automatic action is to check if possible and otherwise fold."
     ),
     Rule.AWAY_BEFORE_TURN: Rationale(
-        "We lost contact with you before your turn and did not regain it. No grace period "
-        "applies in that case, so your hand was folded."
+        "No grace period applies if you are away for the whole turn, so your hand was folded."
     ),
     Rule.NO_GRACE: Rationale(
-        "We had lost contact with you and you were facing a bet when your time ran out. This game "
-        "has no grace period, so your hand was folded."
+        "You were facing a bet when your time ran out. This game has no grace period, so your hand "
+        "was folded."
     ),
     Rule.CHECK_AFTER_GRACE: Rationale(
-        "We had lost contact with you when the extra time ran out. There was no bet to call, so "
-        "you checked automatically."
+        "There was no bet to call when the extra time ran out, so you checked automatically."
     ),
     Rule.NO_FREE_CHECK: Rationale(
-        "We had lost contact with you when your time ran out, so your hand was folded. In this "
-        "game, that applies even when there is no bet to call."
+        "Your time ran out while you were away, so your hand was folded. In this game, that "
+        "applies even when there is no bet to call."
     ),
     Rule.CHOSEN_CARD: Rationale(
         "Your discard time ran out, so the card that you had chosen was discarded.",
@@ -131,14 +127,19 @@ RATIONALES: Mapping[Rule, Rationale] = {
     ),
     Rule.STOOD_PAT: Rationale("Your time to draw ran out, so you kept your cards."),
     Rule.GRACE_USED_UP: Rationale(
-        "We had lost contact with you and you were facing a bet when your time ran out. You had no "
-        "grace time left, so your hand was folded."
+        "You were facing a bet when your time ran out. You had no grace time left, so your hand "
+        "was folded."
     ),
     Rule.ALL_IN_PROTECTED: Rationale(
-        "We had lost contact with you and you were facing a bet when your time ran out. All-in "
-        "protection kept you in the hand for the part of the pot that you had matched."
+        "You were facing a bet when your time ran out. All-in protection kept you in the hand for "
+        "the part of the pot that you had matched."
     ),
 }
+
+RULES_FOR_ANY_PRESENCE = frozenset(
+    {Rule.TURN_TIMEOUT, Rule.CHOSEN_CARD, Rule.RIGHTMOST_CARD, Rule.BRING_IN_POSTED, Rule.STOOD_PAT}
+)
+"""Every other rule applies because contact with the player was lost."""
 
 _SENTENCES_BY_ACTION: Mapping[tuple[Rule, Action], str] = {
     (Rule.TURN_TIMEOUT, Action.CHECK): (
@@ -148,6 +149,15 @@ _SENTENCES_BY_ACTION: Mapping[tuple[Rule, Action], str] = {
 }
 
 
-def explain_to_player(rule: Rule, action: Action) -> str:
-    """Return an explanation of a decision that can be shown to the player."""
-    return _SENTENCES_BY_ACTION.get((rule, action), RATIONALES[rule].sentence)
+def explain_to_player(rule: Rule, action: Action, *, is_loss_stated: bool = False) -> str:
+    """Return an explanation of a decision that can be shown to the player.
+
+    Args:
+        rule: The decision's rule.
+        action: Its action.
+        is_loss_stated: Whether the text before it already states that contact was lost.
+    """
+    sentence = _SENTENCES_BY_ACTION.get((rule, action), RATIONALES[rule].sentence)
+    if is_loss_stated or rule in RULES_FOR_ANY_PRESENCE:
+        return sentence
+    return f"We had lost contact with you. {sentence}"

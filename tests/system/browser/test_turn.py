@@ -164,8 +164,8 @@ async def test_refused_turn_shows_its_ending(tab: Tab, server: StubServer) -> No
         timelines.TimedEvent("turn.acted", 20, {**timelines.DECISION_APPLIED, "by": "fallback"}),
     )
     page = await tab.open(TURN)
-    for part in (".outcome", ".reply"):
-        await tab.expect_text(part, "20:15:20.000")
+    await tab.expect_text(".outcome", "20:15:20.000")
+    await tab.expect_text(".reply", "20:15:20")
     await page.locator(".diagram svg").wait_for()
 
 
@@ -181,6 +181,9 @@ async def test_path_is_marked_in_the_diagram(tab: Tab) -> None:
         "buffer-over:grace-begins",
         "grace-over",
     } <= set(taken)
+    rows = page.locator(".entries tbody tr", has_text="\N{RIGHTWARDS ARROW}")
+    numbers = await rows.locator("td:first-child").all_text_contents()
+    assert set(await page.locator(".badge-step").all_text_contents()) == set(numbers)
     visited = await page.eval_on_selector_all(
         ".visited", "all => all.map((node) => node.dataset.state)"
     )

@@ -286,7 +286,7 @@ def test_late_extension_is_not_extra_time() -> None:
     reconnect = TimedEvent("player.connected", 21, NEW_SESSION)
     extension = TimedEvent("turn.extended", 22, {"turn_id": "h77-12", "seconds": 10})
     text = answer(*FOLDED[:3], reconnect, extension, TimedEvent("turn.acted", 35.25, RAISE))
-    assert "counts 5 s of extra time" in text
+    assert "used 5 s of extra time" in text
 
 
 @pytest.mark.parametrize(
@@ -462,7 +462,7 @@ def test_before_the_turn_is_stated_only_if_certain(
 def test_date_of_a_disconnect_is_given_as_the_last_contact(arrival: float) -> None:
     data = record_turn(*FOLDED[:2], TimedEvent("player.disconnected", 7, SESSION, arrival), CLOSED)
     for text in (explain_outcome(data), write_reply(data) or ""):
-        [sentence] = (sentence for sentence in text.split(". ") if "20:15:07.000" in sentence)
+        [sentence] = (sentence for sentence in text.split(". ") if "20:15:07" in sentence)
         assert "last contact" in sentence
 
 
@@ -493,3 +493,23 @@ def test_reason_that_denied_protection_is_named(
     protection = {"uses": 1, "not_for_reasons": ["kicked"]}
     driver = play_with_policy({"all_in_protection": protection, **keys}, *events, CLOSED)
     assert (reason in explain(driver)) == is_denied
+
+
+@pytest.mark.parametrize("turn", [{}, {"to_call": 0}, {"contributed": 0}])
+@pytest.mark.parametrize("is_dated", [True, False])
+def test_reply_states_the_loss_once_and_no_milliseconds(
+    turn: dict[str, int], is_dated: bool
+) -> None:
+    events = [TimedEvent("turn.started", 0, {**TURN, **turn, "connected": is_dated})]
+    if is_dated:
+        events.append(TimedEvent("player.disconnected", 7.123, SESSION))
+    applied = {**DECISION_APPLIED, "action": "check" if "to_call" in turn else "fold"}
+    reply = write_reply(record_turn(*events, TimedEvent("turn.acted", 48.1, applied))) or ""
+    assert reply.count("contact") == 1
+    assert not re.search(r"\.\d\d| ms", reply)
+
+
+def test_ordinary_turn_does_not_mention_impairment() -> None:
+    data = record_turn(*FOLDED)
+    reasons = [entry.get("reason") for entry in data["entries"]]
+    assert "impaired" not in f"{reasons} {explain_outcome(data)}"

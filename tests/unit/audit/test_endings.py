@@ -70,8 +70,8 @@ def test_held_decision_is_found_and_dated_by_the_real_fold(archive_url: str) -> 
     assert (decided, nothing) == (folded, [])
     assert from_rfc3339(folded["ending"]["at"]) == START + 78 * SECOND
     assert "20:16:18.000" in folded["explanation"][0]
-    assert "20:16:18.000" in folded["reply"]
-    assert "20:15:48.000" not in folded["reply"]
+    assert "20:16:18" in folded["reply"]
+    assert "20:15:48" not in folded["reply"]
 
 
 @pytest.mark.parametrize("by", ["decision", "fallback"])
@@ -103,7 +103,7 @@ def test_disconnect_in_an_extension_that_the_decision_missed(tmp_path: Path) -> 
     applied = TimedEvent("turn.acted", 50, DECISION_APPLIED)
     driver = play(CONNECTED, STARTED, extended, replace(DROPPED, seconds=30), applied)
     [[page]] = search(tmp_path / "a.db", driver, 0)
-    assert "20:15:30.000" in page["reply"]
+    assert "20:15:30" in page["reply"]
     assert "20:15:20.000" not in " ".join(page["explanation"])  # The turn did not end then.
 
 
@@ -121,7 +121,7 @@ def test_late_reports_are_added_to_a_turn_that_the_engine_timed_out(
     periods = [(period["presence"], period["since"][17:19]) for period in page["connection"]]
     assert periods[-2:] == [("disconnected", "07"), ("connected", "18")]
     for text in (page["reply"], " ".join(page["explanation"])):
-        assert text.index("20:15:07.000") < text.index("20:15:18.000")
+        assert text.index("20:15:07") < text.index("20:15:18")
 
 
 @pytest.mark.parametrize(
@@ -143,7 +143,7 @@ def test_turn_left_to_the_engine_shows_its_ending(
     [[page]] = search(path := tmp_path / "a.db", driver, 1)
     ending = page["ending"]
     assert (ending["how"], ending["action"], ending["uncovered"]) == (How.FALLBACK, "fold", reason)
-    assert all(time in page["reply"] for time in ("20:15:00.000", "20:15:07.000", "20:16:10.000"))
+    assert all(time in page["reply"] for time in ("20:15:00", "20:15:07", "20:16:10"))
     assert [period["presence"] for period in page["connection"]] == ["connected", "disconnected"]
     with archived(path) as db:
         report = build_report(db)
@@ -196,8 +196,8 @@ def test_fold_after_a_power_cut_is_found(tmp_path: Path, saved_at: int, decided:
     fallback = replace(FALLBACK, data={**FALLBACK.data, "player_id": "p9"})
     [[page]] = search(tmp_path / "a.db", driver.fail_over().send(fallback, fallback), 1)
     assert (page["ending"]["how"], page["ending"]["action"]) == (How.FALLBACK, "fold")
-    assert "20:16:10.000" in page["reply"]
-    assert ("20:15:00.000" in page["reply"]) == (saved_at > 0)
+    assert "20:16:10" in page["reply"]
+    assert ("20:15:00" in page["reply"]) == (saved_at > 0)
 
 
 def back(seconds: float, arrives: float | None = None) -> TimedEvent:

@@ -128,7 +128,7 @@ def test_reply_names_the_action_taken(to_call: int, action: Action) -> None:
 
 def test_no_reply_for_replaced_decision() -> None:
     raised = TimedEvent("turn.acted", 49, {**DECISION_APPLIED, "action": "raise", "by": "player"})
-    reply = explain_to_player(Rule.GRACE_EXPIRED, Action.FOLD)
+    reply = explain_to_player(Rule.GRACE_EXPIRED, Action.FOLD, is_loss_stated=True)
     assert reply in render(play(*FOLDED[:3], FOLDED[-1]))
     assert reply not in render(play(*FOLDED[:3], raised), verbose=True)
 

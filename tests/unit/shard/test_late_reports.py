@@ -158,10 +158,12 @@ def test_which_reconnects_count(tmp_path: Path, case: str) -> None:
     shown = [entry for entry in record["data"]["entries"] if entry["kind"] == "late_reconnect"]
     assert [entry["reconnected_at"] for entry in shown] == times[-1:]
     reply, is_in_time = write_reply(record["data"]) or "", any(time < 48 for time in expected)
-    assert (explain_to_player(Rule.GRACE_EXPIRED, Action.FOLD) in reply) != is_in_time
+    rule = explain_to_player(Rule.GRACE_EXPIRED, Action.FOLD, is_loss_stated=True)
+    assert (rule in reply) != is_in_time
     for entry in shown:
-        assert entry["reconnected_at"][11:23] in reply
-        assert not is_in_time or entry["at"][11:23] in reply
+        assert entry["reconnected_at"][11:19] in reply
+        delay = (from_rfc3339(entry["at"]) - from_rfc3339(entry["reconnected_at"])) / SECOND
+        assert not is_in_time or f"{round(delay, 1):g} s later" in reply
 
 
 @pytest.mark.parametrize(
