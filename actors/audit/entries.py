@@ -53,15 +53,6 @@ def find_uncovered(entries: Sequence[Entry]) -> UncoveredEntry | None:
     return next((entry for entry in entries if entry["kind"] == "uncovered"), None)
 
 
-def find_last_presence(entries: Sequence[Entry]) -> str | None:
-    """Return the player's presence according to the last entry that states it."""
-    presence = None
-    for entry in entries:
-        if entry["kind"] == "event" or entry["kind"] == "transition":
-            presence = entry.get("presence", presence)
-    return presence
-
-
 def entry_time(entry: Entry) -> str:
     """Return the time that gives an entry its place in the timeline."""
     if entry["kind"] == "event":
