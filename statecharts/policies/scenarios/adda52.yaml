@@ -28,8 +28,8 @@ scenarios:
       - [0, turn.started, {to_call: 0, contributed: 0, pots: [300]}]
       - [1, player.disconnected, {}]
     decisions: [[20, check, {rule: check-available}]]
-  # I.ii.A: facing a bet with nothing in the pot.
-  - name: disconnected player with nothing in the pot is folded at the end of the turn
+  # I.ii.A: facing a bet with no money of their own in the pot.
+  - name: disconnected player with no money of their own in the pot is folded at the end of the turn
     events:
       - [0, turn.started, {to_call: 100, contributed: 0, pots: [100000]}]
       - [5, player.disconnected, {}]
@@ -179,7 +179,7 @@ scenarios:
     events: [[0, turn.started, {to_call: 100, contributed: 50, pots: [150]}]]
     states: [[0, acting, 20], [20, buffer, 23], [23, auto_action]]
     decisions: [[23, fold, {rule: turn-timeout}]]
-  - name: connected player with nothing in the pot is folded after the buffer
+  - name: connected player with no money of their own in the pot is folded after the buffer
     events: [[0, turn.started, {to_call: 100, contributed: 0, pots: [150]}]]
     decisions: [[23, fold, {rule: turn-timeout}]]
   - name: engine's connected flag applies when no session is known
@@ -204,7 +204,7 @@ scenarios:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [150], time_bank_seconds: 30}]
       - [5, player.disconnected, {}]
     decisions: [[50, check, {rule: check-available}]]
-  - name: disconnected player with nothing in the pot is folded after the time bank
+  - name: disconnected player with no money of their own in the pot is folded after the time bank
     events:
       - [0, turn.started, {to_call: 100, contributed: 0, pots: [150], time_bank_seconds: 30}]
       - [5, player.disconnected, {}]

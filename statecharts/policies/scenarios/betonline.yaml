@@ -14,12 +14,12 @@ scenarios:
       - [5, player.disconnected, {}]
     states: [[0, acting, 20], [20, disconnection_grace, 50], [50, auto_action]]
     decisions: [[50, check, {rule: check-after-grace}]]
-  - name: player with nothing in the pot is folded without a grace period
+  - name: player with no money of their own in the pot is folded without a grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 0, pots: [450]}]
       - [5, player.disconnected, {}]
     decisions: [[20, fold, {rule: nothing-in-pot}]]
-  - name: player with nothing in the pot is checked without a grace period
+  - name: player with no money of their own in the pot is checked without a grace period
     events:
       - [0, turn.started, {to_call: 0, contributed: 0, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -47,7 +47,7 @@ scenarios:
       - [5, player.disconnected, {}]
     states: [[0, acting, 20], [20, time_bank, 50], [50, disconnection_grace, 80], [80, auto_action]]
     time_bank_used: [[80, 30]]
-  - name: disconnected player with nothing in the pot gets no time bank
+  - name: disconnected player with no money of their own in the pot gets no time bank
     events:
       - [0, turn.started, {to_call: 100, contributed: 0, pots: [450], time_bank_seconds: 30}]
       - [5, player.disconnected, {}]

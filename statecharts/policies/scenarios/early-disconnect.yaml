@@ -44,7 +44,7 @@ scenarios:
   - name: a player who left before the turn is still checked
     events: [[-10, player.disconnected], [0, turn.started, {<<: *bet, to_call: 0}]]
     decisions: [[20, check, {rule: check-available}]]
-  - name: a player with nothing in the pot is folded for that reason, even if they left before the turn
+  - name: a player with no money of their own in the pot is folded for that reason, even if they left before the turn
     events: [[-10, player.disconnected], [0, turn.started, {<<: *bet, contributed: 0}]]
     decisions: [[20, fold, {rule: nothing-in-pot}]]
   - name: a report in the buffer that dates the disconnect before the turn takes nothing away

@@ -12,7 +12,7 @@ scenarios:
       - [0, player.disconnected, {}]
       - [10, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
     states: [[10, acting, 30], [30, disconnection_grace, 120], [120, auto_action]]
-  - name: no money in the pot is needed
+  - name: the player needs no money of their own in the pot
     events:
       - [0, turn.started, {to_call: 100, contributed: 0, pots: [150]}]
       - [5, player.disconnected, {}]

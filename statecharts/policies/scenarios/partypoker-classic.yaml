@@ -42,7 +42,7 @@ scenarios:
       - [20, fold, {rule: no-grace, turn_id: h1-1}]
       - [50, protect, {rule: all-in-protected, turn_id: h2-1}]
       - [80, protect, {rule: all-in-protected, turn_id: h3-1}]
-  - name: player with nothing in the pot is folded
+  - name: player with no money of their own in the pot is folded
     events:
       - [0, turn.started, {to_call: 100, contributed: 0, pots: [150]}]
       - [5, player.disconnected, {}]

@@ -19,7 +19,7 @@ scenarios:
       - [5, player.disconnected, {}]
     states: [[0, acting, 20], [20, disconnection_grace, 80], [80, auto_action]]
     decisions: [[80, fold, {rule: grace-expired}]]
-  - name: player with nothing in the pot gets no grace period
+  - name: player with no money of their own in the pot gets no grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 0, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -46,7 +46,7 @@ scenarios:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
     advice: [[50, sit_out, {at_most_seconds: 600}]]
-  - name: player with nothing in the pot is folded even if a check is available
+  - name: player with no money of their own in the pot is folded even if a check is available
     events:
       - [0, turn.started, {to_call: 0, contributed: 0, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -63,7 +63,7 @@ scenarios:
       - [5, player.disconnected, {}]
     states: [[0, acting, 20], [20, time_bank, 50], [50, disconnection_grace, 80], [80, auto_action]]
     time_bank_used: [[80, 30]]
-  - name: disconnected player with nothing in the pot gets no time bank
+  - name: disconnected player with no money of their own in the pot gets no time bank
     events:
       - [0, turn.started, {to_call: 100, contributed: 0, pots: [450], time_bank_seconds: 30}]
       - [5, player.disconnected, {}]
