@@ -78,8 +78,8 @@ clients: .venv/ready ## Test the Node.js client, the contract, the examples and 
 	$(PYTEST) tests/system/clients tests/system/contract $(ARGS)
 
 deployment: .venv/ready ## Run the shipped programs, broker users and database roles as local processes
-	@tests/setup.sh rabbitmq postgresql
-	$(PYTEST) $(patsubst %,tests/system/deployment/test_%.py,platforms files permissions users archive upgrades) $(ARGS)
+	@tests/setup.sh rabbitmq postgresql sqlite
+	$(PYTEST) $(patsubst %,tests/system/deployment/test_%.py,platforms files permissions users archive upgrades backups) $(ARGS)
 
 alerts: .venv/ready ## Test the Prometheus alert rules
 	@tests/setup.sh promtool
