@@ -49,7 +49,7 @@ if fault := os.environ.get("FAULT"):
         if fault != "pause":
             sys.exit(int(fault))
         print("paused", file=sys.stderr, flush=True)
-        sys.stdin.read()
+        os.read(7, 1)
         file.seek(half)
         file.write(content[half:])
 sys.exit(status)
@@ -71,8 +71,10 @@ class Checkout:
 
     def start(self, fault: str = "") -> subprocess.Popen[bytes]:
         """Start the command. `fault` is "pause", or the program's status after half its output."""
+        # A pause lasts until the input closes. A command may redirect it, so keep a copy.
+        script = f"exec 7<&0\n{self.command}"
         process = subprocess.Popen(
-            ["/bin/sh", "-c", self.command],
+            ["/bin/sh", "-c", script],
             cwd=self.folder,
             env=self.environment | {"FAULT": fault},
             stdin=subprocess.PIPE,
