@@ -81,9 +81,9 @@ deployment: .venv/ready ## Run the shipped programs, broker users and database r
 	@tests/setup.sh rabbitmq postgresql sqlite
 	$(PYTEST) $(patsubst %,tests/system/deployment/test_%.py,platforms files permissions users archive upgrades backups) $(ARGS)
 
-alerts: .venv/ready ## Test the Prometheus alert rules
+alerts: .venv/ready ## Test the Prometheus alert rules and the dashboard
 	@tests/setup.sh promtool
-	.venv/bin/pytest tests/system/deployment/test_alerts.py $(ARGS)
+	.venv/bin/pytest tests/system/deployment/test_alerts.py tests/system/deployment/test_dashboard.py $(ARGS)
 
 browser: .venv/ready ## Test the web console in Chromium
 	@tests/setup.sh rabbitmq browser

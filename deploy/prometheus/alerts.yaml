@@ -1,4 +1,6 @@
 # Each alert has a runbook in deploy/runbooks.md. The workers' scrape job must be named `seatwarden`.
+# The rules work at any scrape interval up to Prometheus's default of 1m, at which a rate needs a
+# range of over 2m.
 groups:
   - name: seatwarden
     rules:
@@ -10,9 +12,13 @@ groups:
           summary: No worker is processing any shard, so no decisions are being made.
           runbook: deploy/runbooks.md#noliveshards
 
+      # Workers are scraped at different times, so during a rolling restart their latest samples
+      # can keep missing the shards that have moved.
       - alert: ShardsUnowned
-        expr: max(sum by (instance) (seatwarden_shards)) > sum(seatwarden_shards{state="live"})
-        for: 1m
+        expr: >-
+          max(sum by (instance) (seatwarden_shards))
+          > sum(max_over_time(seatwarden_shards{state="live"}[2m]))
+        for: 30s
         labels: {severity: page}
         annotations:
           summary: Some shards have no active worker, so their tables get no decisions.
@@ -123,24 +129,24 @@ groups:
       - alert: ShardDataLost
         expr: >-
           increase(seatwarden_shard_gaps_total[10m]) > 0
-          or (seatwarden_shard_gaps_total > 0 and time() - process_start_time_seconds < 600)
+          or (seatwarden_shard_gaps_total > 0 and ignoring (reason) time() - process_start_time_seconds < 600)
         labels: {severity: page}
         annotations:
           summary: "The broker has lost part of a shard: {{ $labels.reason }}."
           runbook: deploy/runbooks.md#sharddatalost
 
-      # The threshold is 50 more than three times the site's average minute in the last hour.
-      # That average is too low when traffic returns after downtime, so the alert is inactive
-      # while turns start at more than twice their average rate.
+      # The threshold is 60 more than twice the average for 3 minutes of the previous half hour.
+      # That average is too low when traffic returns after downtime or a tournament starts, so the
+      # alert is inactive while turns start at more than 1.5 times their average rate.
       - alert: DisconnectRateHigh
         expr: >-
-          sum(increase(seatwarden_disconnects_total[1m])) > 50 + 3 * avg_over_time(
-          sum(increase(seatwarden_disconnects_total[1m]))[1h:1m] offset 2m)
-          and sum(rate(seatwarden_events_total{type="turn.started"}[1m]))
-          <= 2 * sum(rate(seatwarden_events_total{type="turn.started"}[1h]))
+          sum(increase(seatwarden_disconnects_total[3m]))
+          > 60 + 2 * sum(increase(seatwarden_disconnects_total[30m] offset 3m)) / 10
+          and sum(rate(seatwarden_events_total{type="turn.started"}[3m]))
+          <= 1.5 * sum(rate(seatwarden_events_total{type="turn.started"}[30m] offset 3m))
         labels: {severity: page}
         annotations:
-          summary: Far more players than usual have disconnected in the last minute.
+          summary: Far more players than usual have disconnected in the last 3 minutes.
           runbook: deploy/runbooks.md#disconnectratehigh
 
       - alert: LeasesLost

@@ -1,37 +1,38 @@
 # Tests for `promtool test rules`. A check without expected results asserts that nothing fires.
+# The intervals are Prometheus's defaults. test_alerts.py tries others.
 rule_files: [../../../deploy/prometheus/alerts.yaml]
-evaluation_interval: 30s
+evaluation_interval: 1m
 tests:
   - name: healthy service
-    interval: 30s
+    interval: 1m
     input_series:
-      - {series: 'up{job="seatwarden", instance="w1"}', values: 1x60}
-      - {series: 'seatwarden_ready{job="seatwarden", instance="w1"}', values: 1x60}
-      - {series: 'seatwarden_blocked{instance="w1"}', values: 0x60}
-      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x60}
-      - {series: 'seatwarden_shards{instance="w1", state="failing"}', values: 0x60}
-      - {series: 'seatwarden_shards{instance="w2", state="live"}', values: 0x60}
-      - {series: 'seatwarden_shards{instance="w2", state="standby"}', values: 8x60}
-      - {series: 'seatwarden_backlog_messages{instance="w1", shard="0"}', values: 12x60}
-      - {series: 'process_resident_memory_bytes{job="seatwarden", instance="w1"}', values: 280000000x60}
-      - {series: 'process_resident_memory_bytes{job="prometheus", instance="p"}', values: 900000000x60}
-      - {series: 'seatwarden_unroutable_decisions_total{instance="w1"}', values: 0x60}
-      - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x60}
-      - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x60}
-      - {series: 'seatwarden_disconnects_total{instance="w1"}', values: 0+500x120}
-      - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: 0+25000x120}
-      - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x60}
-      - {series: 'seatwarden_gateway_expiries_total{instance="w1"}', values: 0x4 8x55}
-      - {series: 'seatwarden_future_dated_events_total{instance="w1"}', values: 0x60}
-      - {series: 'seatwarden_leases_lost_total{instance="w1", reason="connection"}', values: 0+8x60}
-      - {series: 'seatwarden_refused_events_total{instance="w1", code="invalid"}', values: 0+1x60}
-      - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="0.01"}', values: 0+99.5x60}
-      - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="5"}', values: 0+100x60}
-      - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="+Inf"}', values: 0+100x60}
-      - {series: 'rabbitmq_disk_space_available_bytes{instance="b1"}', values: 80000000000x60}
-      - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="b1"}', values: 4000000000x60}
-      - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="0.002"}', values: 0+120x60}
-      - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="+Inf"}', values: 0+120x60}
+      - {series: 'up{job="seatwarden", instance="w1"}', values: 1x30}
+      - {series: 'seatwarden_ready{job="seatwarden", instance="w1"}', values: 1x30}
+      - {series: 'seatwarden_blocked{instance="w1"}', values: 0x30}
+      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x30}
+      - {series: 'seatwarden_shards{instance="w1", state="failing"}', values: 0x30}
+      - {series: 'seatwarden_shards{instance="w2", state="live"}', values: 0x30}
+      - {series: 'seatwarden_shards{instance="w2", state="standby"}', values: 8x30}
+      - {series: 'seatwarden_backlog_messages{instance="w1", shard="0"}', values: 12x30}
+      - {series: 'process_resident_memory_bytes{job="seatwarden", instance="w1"}', values: 280000000x30}
+      - {series: 'process_resident_memory_bytes{job="prometheus", instance="p"}', values: 900000000x30}
+      - {series: 'seatwarden_unroutable_decisions_total{instance="w1"}', values: 0x30}
+      - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x30}
+      - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x30}
+      - {series: 'seatwarden_disconnects_total{instance="w1"}', values: 0+1000x60}
+      - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: 0+50000x60}
+      - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x30}
+      - {series: 'seatwarden_gateway_expiries_total{instance="w1"}', values: 0x2 8x27}
+      - {series: 'seatwarden_future_dated_events_total{instance="w1"}', values: 0x30}
+      - {series: 'seatwarden_leases_lost_total{instance="w1", reason="connection"}', values: 0+16x30}
+      - {series: 'seatwarden_refused_events_total{instance="w1", code="invalid"}', values: 0+2x30}
+      - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="0.01"}', values: 0+199x30}
+      - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="5"}', values: 0+200x30}
+      - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="+Inf"}', values: 0+200x30}
+      - {series: 'rabbitmq_disk_space_available_bytes{instance="b1"}', values: 80000000000x30}
+      - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="b1"}', values: 4000000000x30}
+      - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="0.002"}', values: 0+240x30}
+      - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="+Inf"}', values: 0+240x30}
     alert_rule_test:
       - {eval_time: 20m, alertname: NoLiveShards}
       - {eval_time: 20m, alertname: WorkerNotReady}
@@ -57,31 +58,31 @@ tests:
       - {eval_time: 20m, alertname: BrokerDiskLow}
 
   - name: both workers are ready but one shard has no owner
-    interval: 30s
+    interval: 1m
     input_series:
-      - {series: 'up{job="seatwarden", instance="w1"}', values: 1x20}
-      - {series: 'seatwarden_ready{job="seatwarden", instance="w1"}', values: 1x20}
-      - {series: 'seatwarden_ready{job="seatwarden", instance="w2"}', values: 1x20}
-      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 4x20}
-      - {series: 'seatwarden_shards{instance="w1", state="standby"}', values: 4x20}
-      - {series: 'seatwarden_shards{instance="w2", state="live"}', values: 4x4 3x16}
-      - {series: 'seatwarden_shards{instance="w2", state="standby"}', values: 4x4 5x16}
+      - {series: 'up{job="seatwarden", instance="w1"}', values: 1x10}
+      - {series: 'seatwarden_ready{job="seatwarden", instance="w1"}', values: 1x10}
+      - {series: 'seatwarden_ready{job="seatwarden", instance="w2"}', values: 1x10}
+      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 4x10}
+      - {series: 'seatwarden_shards{instance="w1", state="standby"}', values: 4x10}
+      - {series: 'seatwarden_shards{instance="w2", state="live"}', values: 4x2 3x8}
+      - {series: 'seatwarden_shards{instance="w2", state="standby"}', values: 4x2 5x8}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing", alertname!~"Archive.*"})', eval_time: 3m}
       - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!~"Archive.*"})
-        eval_time: 5m
+        eval_time: 6m
         exp_samples: [{labels: '{alertname="ShardsUnowned"}', value: 1}]
 
   - name: the broker goes down, then the only worker
-    interval: 30s
+    interval: 1m
     input_series:
-      - {series: 'up{job="seatwarden", instance="w1"}', values: 1x10 0x10}
-      - {series: 'seatwarden_ready{job="seatwarden", instance="w1"}', values: 1x4 0x6}
-      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x4 0x6}
+      - {series: 'up{job="seatwarden", instance="w1"}', values: 1x5 0x5}
+      - {series: 'seatwarden_ready{job="seatwarden", instance="w1"}', values: 1x2 0x3}
+      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x2 0x3}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing", alertname!~"Archive.*"})', eval_time: 2m}
       - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!~"Archive.*"})
-        eval_time: 3m30s
+        eval_time: 4m
         exp_samples: [{labels: '{alertname="NoLiveShards"}', value: 1}]
       - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!~"Archive.*"})
         eval_time: 5m
@@ -90,43 +91,43 @@ tests:
           - {labels: '{alertname="WorkerNotReady"}', value: 1}
 
   - name: one of two workers is down
-    interval: 30s
+    interval: 1m
     input_series:
-      - {series: 'up{job="seatwarden", instance="w1"}', values: 0x20}
-      - {series: 'up{job="seatwarden", instance="w2"}', values: 1x20}
-      - {series: 'seatwarden_ready{job="seatwarden", instance="w2"}', values: 1x20}
-      - {series: 'seatwarden_shards{instance="w2", state="live"}', values: 8x20}
+      - {series: 'up{job="seatwarden", instance="w1"}', values: 0x10}
+      - {series: 'up{job="seatwarden", instance="w2"}', values: 1x10}
+      - {series: 'seatwarden_ready{job="seatwarden", instance="w2"}', values: 1x10}
+      - {series: 'seatwarden_shards{instance="w2", state="live"}', values: 8x10}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing", alertname!~"Archive.*"})
         eval_time: 5m
         exp_samples: [{labels: '{alertname="WorkerNotReady", instance="w1"}', value: 1}]
 
   - name: all remaining worker alerts
-    interval: 30s
+    interval: 1m
     input_series:
-      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x40}
-      - {series: 'seatwarden_blocked{instance="w1"}', values: 1x40}
-      - {series: 'seatwarden_backlog_messages{instance="w1", shard="0"}', values: 9000x40}
-      - {series: 'seatwarden_backlog_messages{instance="w1", shard="1"}', values: 4000x40}
-      - {series: 'seatwarden_unroutable_decisions_total{instance="w1"}', values: 0x38 1x2}
-      - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x38 1x2}
-      - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x38 1x2}
-      - {series: 'seatwarden_shard_gaps_total{instance="w1"}', values: 0x38 1x2}
-      - {series: 'seatwarden_shard_gaps_total{instance="new"}', values: _x38 1x2}
-      - {series: 'process_start_time_seconds{instance="new"}', values: _x38 1130x2}
-      - {series: 'seatwarden_shard_gaps_total{instance="old"}', values: 1x40}
-      - {series: 'process_start_time_seconds{instance="old"}', values: 0x40}
-      - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x38 1x2}
-      - {series: 'seatwarden_gateway_expiries_total{instance="w1"}', values: 0x38 1x2}
-      - {series: 'seatwarden_future_dated_events_total{instance="w1"}', values: 0x38 1x2}
-      - {series: 'seatwarden_leases_lost_total{instance="w1", reason="expired"}', values: 0+1x40}
-      - {series: 'seatwarden_refused_events_total{instance="w1", code="invalid"}', values: 0+6x40}
-      - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="0.01"}', values: 0+90x40}
-      - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="5"}', values: 0+100x40}
-      - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="+Inf"}', values: 0+100x40}
-      - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="0.2"}', values: 0+100x40}
-      - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="0.5"}', values: 0+120x40}
-      - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="+Inf"}', values: 0+120x40}
+      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x20}
+      - {series: 'seatwarden_blocked{instance="w1"}', values: 1x20}
+      - {series: 'seatwarden_backlog_messages{instance="w1", shard="0"}', values: 9000x20}
+      - {series: 'seatwarden_backlog_messages{instance="w1", shard="1"}', values: 4000x20}
+      - {series: 'seatwarden_unroutable_decisions_total{instance="w1"}', values: 0x19 1x1}
+      - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x19 1x1}
+      - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x19 1x1}
+      - {series: 'seatwarden_shard_gaps_total{instance="w1", reason="queue_lost"}', values: 0x19 1x1}
+      - {series: 'seatwarden_shard_gaps_total{instance="new", reason="queue_lost"}', values: _x19 1x1}
+      - {series: 'process_start_time_seconds{instance="new"}', values: _x19 1130x1}
+      - {series: 'seatwarden_shard_gaps_total{instance="old", reason="queue_lost"}', values: 1x20}
+      - {series: 'process_start_time_seconds{instance="old"}', values: 0x20}
+      - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x19 1x1}
+      - {series: 'seatwarden_gateway_expiries_total{instance="w1"}', values: 0x19 1x1}
+      - {series: 'seatwarden_future_dated_events_total{instance="w1"}', values: 0x19 1x1}
+      - {series: 'seatwarden_leases_lost_total{instance="w1", reason="expired"}', values: 0+2x20}
+      - {series: 'seatwarden_refused_events_total{instance="w1", code="invalid"}', values: 0+12x20}
+      - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="0.01"}', values: 0+180x20}
+      - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="5"}', values: 0+200x20}
+      - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="+Inf"}', values: 0+200x20}
+      - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="0.2"}', values: 0+200x20}
+      - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="0.5"}', values: 0+240x20}
+      - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="+Inf"}', values: 0+240x20}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!~"Archive.*"})
         eval_time: 20m
@@ -146,48 +147,48 @@ tests:
           - {labels: '{alertname="LeasesLost"}', value: 1}
 
   - name: one queue elects a leader, and another has lost its majority
-    interval: 30s
+    interval: 1m
     input_series:
       - {series: 'seatwarden_stalled_messages{instance="w1", recipient="/engines/a"}', values: _ 4 stale}
-      - {series: 'seatwarden_stalled_messages{instance="w1", recipient="/engines/b"}', values: _ 4+4x5 stale}
+      - {series: 'seatwarden_stalled_messages{instance="w1", recipient="/engines/b"}', values: _ 4+8x2 stale}
     promql_expr_test:
       - expr: count by (alertname, recipient) (ALERTS{alertstate="firing", alertname=~"Outputs.*"})
-        eval_time: 1m
+        eval_time: 2m
         exp_samples: [{labels: '{alertname="OutputsStalled", recipient="/engines/b"}', value: 1}]
     alert_rule_test:
-      - {eval_time: 30s, alertname: OutputsStalled}
+      - {eval_time: 1m, alertname: OutputsStalled}
       - {eval_time: 4m, alertname: OutputsStalled}
 
   - name: a gateway sends no heartbeats until it is fixed
-    interval: 30s
+    interval: 1m
     input_series:
-      - {series: 'seatwarden_sessions_without_heartbeats{instance="w1", gateway="other"}', values: 0x6}
-      - {series: 'seatwarden_sessions_without_heartbeats{instance="w1", gateway="/gateways/a"}', values: _ 1 2 stale}
+      - {series: 'seatwarden_sessions_without_heartbeats{instance="w1", gateway="other"}', values: 0x3}
+      - {series: 'seatwarden_sessions_without_heartbeats{instance="w1", gateway="/gateways/a"}', values: _ 2 stale}
     promql_expr_test:
       - expr: count by (alertname, gateway) (ALERTS{alertstate="firing", alertname=~"Gateway.*"})
-        eval_time: 30s
+        eval_time: 1m
         exp_samples: [{labels: '{alertname="GatewayWithoutHeartbeats", gateway="/gateways/a"}', value: 1}]
     alert_rule_test:
       - {eval_time: 2m, alertname: GatewayWithoutHeartbeats}
 
   - name: one worker cannot read the heartbeats, while the broker blocks another and is lost to a third
-    interval: 30s
+    interval: 1m
     input_series:
-      - {series: 'seatwarden_heartbeats_unreadable{instance="w1"}', values: 0 1x3 0x2}
-      - {series: 'seatwarden_connected{instance="w1"}', values: 1x7}
-      - {series: 'seatwarden_blocked{instance="w1"}', values: 0x7}
-      - {series: 'seatwarden_heartbeats_unreadable{instance="w2"}', values: 1x7}
-      - {series: 'seatwarden_connected{instance="w2"}', values: 1x7}
-      - {series: 'seatwarden_blocked{instance="w2"}', values: 1x7}
-      - {series: 'seatwarden_heartbeats_unreadable{instance="w3"}', values: 1x7}
-      - {series: 'seatwarden_connected{instance="w3"}', values: 0x7}
-      - {series: 'seatwarden_blocked{instance="w3"}', values: 0x7}
+      - {series: 'seatwarden_heartbeats_unreadable{instance="w1"}', values: 0 1x1 0x1}
+      - {series: 'seatwarden_connected{instance="w1"}', values: 1x3}
+      - {series: 'seatwarden_blocked{instance="w1"}', values: 0x3}
+      - {series: 'seatwarden_heartbeats_unreadable{instance="w2"}', values: 1x3}
+      - {series: 'seatwarden_connected{instance="w2"}', values: 1x3}
+      - {series: 'seatwarden_blocked{instance="w2"}', values: 1x3}
+      - {series: 'seatwarden_heartbeats_unreadable{instance="w3"}', values: 1x3}
+      - {series: 'seatwarden_connected{instance="w3"}', values: 0x3}
+      - {series: 'seatwarden_blocked{instance="w3"}', values: 0x3}
     promql_expr_test:
       - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing", alertname=~"Heartbeats.*"})
         eval_time: 2m
         exp_samples: [{labels: '{alertname="HeartbeatsUnreadable", instance="w1", severity="page"}', value: 1}]
     alert_rule_test:
-      - {eval_time: 30s, alertname: HeartbeatsUnreadable}
+      - {eval_time: 1m, alertname: HeartbeatsUnreadable}
       - {eval_time: 3m, alertname: HeartbeatsUnreadable}
 
   - name: a gateway reports disconnects late
@@ -206,11 +207,11 @@ tests:
         exp_samples: [{labels: '{gateway="a"}', value: 1}]
 
   - name: the broker runs low on disk
-    interval: 30s
+    interval: 1m
     input_series:
-      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x60}
-      - {series: 'rabbitmq_disk_space_available_bytes{instance="b1"}', values: 80000000000x4 11000000000x30}
-      - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="b1"}', values: 4000000000x40}
+      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x30}
+      - {series: 'rabbitmq_disk_space_available_bytes{instance="b1"}', values: 80000000000x2 11000000000x15}
+      - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="b1"}', values: 4000000000x20}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing", alertname!~"Archive.*"})', eval_time: 2m}
       - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!~"Archive.*"})
@@ -219,10 +220,10 @@ tests:
           - {labels: '{alertname="BrokerDiskLow"}', value: 1}
 
   - name: a broker on a volume of 10 GiB is reported while it is still empty
-    interval: 30s
+    interval: 1m
     input_series:
-      - {series: 'rabbitmq_disk_space_available_bytes{instance="b1"}', values: 10737418240x20}
-      - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="b1"}', values: 4000000000x20}
+      - {series: 'rabbitmq_disk_space_available_bytes{instance="b1"}', values: 10737418240x10}
+      - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="b1"}', values: 4000000000x10}
     promql_expr_test:
       - expr: count(ALERTS{alertname="BrokerDiskLow", alertstate="firing"})
         eval_time: 6m
@@ -239,9 +240,9 @@ tests:
       - {expr: 'ALERTS{alertname="PolicyReloadFailed"}', eval_time: 63m}
 
   - name: an engine crashes and leaves decisions unapplied
-    interval: 30s
+    interval: 1m
     input_series:
-      - {series: 'seatwarden_unapplied_decisions_total{instance="w1"}', values: 0x3 3x40}
+      - {series: 'seatwarden_unapplied_decisions_total{instance="w1"}', values: 0x1 3x20}
     promql_expr_test:
       - expr: count(ALERTS{alertname="DecisionsUnapplied", alertstate="firing"})
         eval_time: 2m
@@ -288,36 +289,36 @@ tests:
         eval_time: 95m
 
   - name: a hundred players disconnect at once, spread over two workers
-    interval: 15s
+    interval: 1m
     input_series:
-      - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: 0+100x280}
-      - {series: 'seatwarden_disconnects_total{instance="w1"}', values: 0+1x240 290+1x40}
-      - {series: 'seatwarden_disconnects_total{instance="w2"}', values: 0x240 50x40}
+      - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: 0+400x70}
+      - {series: 'seatwarden_disconnects_total{instance="w1"}', values: 0+4x60 294+4x10}
+      - {series: 'seatwarden_disconnects_total{instance="w2"}', values: 0x60 50x10}
     promql_expr_test:
       - expr: count(ALERTS{alertstate="firing", alertname="DisconnectRateHigh"})
-        eval_time: 60m30s
+        eval_time: 61m
         exp_samples: [{labels: '{}', value: 1}]
     alert_rule_test:
       - {eval_time: 60m, alertname: DisconnectRateHigh}
-      - {eval_time: 62m, alertname: DisconnectRateHigh}
+      - {eval_time: 64m, alertname: DisconnectRateHigh}
 
   - name: usual traffic returns after an idle hour, and 35 minutes later many players disconnect
-    interval: 30s
+    interval: 1m
     input_series:
-      - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: _x130 5000+5000x80}
-      - {series: 'seatwarden_disconnects_total{instance="w1"}', values: 0x129 100+100x70 9000+100x9}
+      - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: _x65 10000+10000x40}
+      - {series: 'seatwarden_disconnects_total{instance="w1"}', values: 0x64 200+200x35 9200+200x4}
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertname="DisconnectRateHigh"}[100m])
         eval_time: 100m
       - expr: count(ALERTS{alertstate="firing", alertname="DisconnectRateHigh"})
-        eval_time: 100m30s
+        eval_time: 101m
         exp_samples: [{labels: '{}', value: 1}]
 
   - name: the workers start after an hour of downtime, and the players return over ten minutes
-    interval: 30s
+    interval: 1m
     input_series:
-      - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: _x130 0+500x9 5000+2000x9 25000+5000x80}
-      - {series: 'seatwarden_disconnects_total{instance="w1"}', values: _x130 0+10x9 100+40x9 500+100x80}
+      - {series: 'seatwarden_events_total{instance="w1", type="turn.started"}', values: _x65 0+1000x4 5000+4000x4 25000+10000x40}
+      - {series: 'seatwarden_disconnects_total{instance="w1"}', values: _x65 0+20x4 100+80x4 500+200x40}
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertname="DisconnectRateHigh"}[110m])
         eval_time: 110m

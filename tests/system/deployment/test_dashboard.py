@@ -70,6 +70,14 @@ def test_queries_use_the_dashboard_variables() -> None:
     assert variables == ["datasource", "instance", "docs"]
 
 
+def test_rates_have_data_at_the_default_scrape_interval() -> None:
+    """Without a minimum step, Grafana assumes a scrape every 15 s, and asks for a 1m range."""
+    for panel in PANELS:
+        for target in panel["targets"]:
+            if "$__rate_interval" in target["expr"]:
+                assert target.get("interval") == "1m", panel["title"]
+
+
 def test_queries_have_no_identifying_labels() -> None:
     for panel in PANELS:
         for target in panel["targets"]:
