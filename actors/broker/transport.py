@@ -253,6 +253,9 @@ class Connection(Protocol):
         """Return one line for each missing or mismatched exchange or queue, changing nothing.
 
         AMQP 0-9-1 cannot inspect bindings.
+
+        Raises:
+            TransportError: If a queue is unavailable, or the user may not declare something.
         """
 
     async def queue_stats(self, queue: str) -> QueueStats | None:

@@ -164,7 +164,7 @@ def doctor(
 ) -> None:
     """Check the settings, archive, broker, workers and backend, and suggest fixes.
 
-    Run it with the workers' settings. It is safe in production: it publishes only probes.
+    Run it with the workers' user and settings. It is safe in production: it publishes only probes.
 
     Exit status: 0 no errors, 1 errors found, 2 invalid settings or policies.
     """

@@ -37,7 +37,7 @@ from actors.broker.transport import (
     QueueStats,
     StreamPosition,
     Topology,
-    TransportError,
+    TopologyConflictError,
     UnavailableError,
     close_consumer,
     has_delivery_limit,
@@ -296,11 +296,9 @@ class RabbitConnection:
 
         try:
             await self._request(redeclare)
-        except ConnectionLostError:
-            raise
         except errors.NotFoundError:
             return "missing"
-        except TransportError as error:
+        except TopologyConflictError as error:
             return str(error).removeprefix("PRECONDITION_FAILED - ")
         return None
 

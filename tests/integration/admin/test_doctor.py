@@ -172,7 +172,15 @@ async def test_missing_permission(
     assert error.level is Level.ERROR
     assert missing in error.message
     assert "rabbitmqctl set_permissions" in error.remedy
-    assert set(findings) >= set(doctor.CHECKS), "the other checks still run"
+    assert set(findings) & set(doctor.CHECKS) == {"permissions"}
+
+
+async def test_permission_that_only_another_check_needs(broker: Broker) -> None:
+    await create_topology(broker)
+    set_permissions(broker, "^seatwarden.doctor", ".*", ".*")
+    findings = await run_all_checks(broker)
+    assert set(findings) & set(doctor.CHECKS) == {"permissions"}
+    assert [finding.level for finding in findings["permissions"]] == [Level.ERROR]
 
 
 async def test_documented_permissions_are_sufficient(broker: Broker) -> None:

@@ -2,6 +2,8 @@
 
 import asyncio
 import json
+import re
+import shlex
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
@@ -17,8 +19,10 @@ from statecharts.messages.batches import load_all
 from tests.support.cli import invoke
 from tests.support.clients import watch
 from tests.support.service import Service
-from tests.system.deployment.broker import VHOST, DeployedBroker
+from tests.system.deployment.broker import DEFINITIONS, RABBITMQ, VHOST, DeployedBroker
 
+PERMISSIONS = json.loads((RABBITMQ / DEFINITIONS).read_text())["permissions"]
+OTHER_USERS = [each["user"] for each in PERMISSIONS if each["user"] != "seatwarden"]
 SESSION: dict[str, Any] = {"player_id": "p1", "session_id": "s1"}
 TURN: dict[str, Any] = {
     "hand_id": "h1",
@@ -153,3 +157,33 @@ async def test_client_raises_if_denied_on_start(
     gateway = Gateway(deployed.url(user).replace(old, new), user_id=user_id)
     with pytest.raises(AccessDeniedError, match=cause):
         await gateway.__aenter__()
+
+
+@pytest.mark.parametrize("user", OTHER_USERS)
+def test_doctor_reports_the_wrong_user_once(deployed: DeployedBroker, user: str) -> None:
+    result = invoke("doctor", "--json", "--timeout=60", "--amqp", deployed.url(user))
+    findings = json.loads(result.stdout)["findings"]
+    errors = [finding["check"] for finding in findings if finding["level"] == "error"]
+    assert (result.exit_code, errors) == (1, ["permissions"]), result.stdout
+
+
+@pytest.mark.parametrize("vhost", [VHOST, "%2F"])
+def test_doctor_advises_only_the_shipped_permissions_of_the_workers(
+    deployed: DeployedBroker, vhost: str
+) -> None:
+    url = deployed.url("backend").removesuffix(VHOST) + vhost
+    result = invoke("doctor", "--timeout=60", "--amqp", url)
+    [arguments] = re.findall(r"set_permissions -p VHOST (.+)", result.stdout)
+    [shipped] = [each for each in PERMISSIONS if each["user"] == "seatwarden"]
+    assert shlex.split(arguments) == [
+        shipped[key] for key in ("user", "configure", "write", "read")
+    ]
+
+
+@pytest.mark.parametrize("user", OTHER_USERS)
+def test_topology_check_does_not_take_a_refusal_for_a_difference(
+    deployed: DeployedBroker, user: str
+) -> None:
+    result = invoke("topology", "check", "--amqp", deployed.url(user))
+    assert (result.exit_code, result.stdout) == (1, "")
+    assert "ACCESS_REFUSED" in result.stderr
