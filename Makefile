@@ -79,7 +79,7 @@ clients: .venv/ready ## Test the Node.js client, the contract, the examples and 
 
 deployment: .venv/ready ## Run the shipped programs, broker users and database roles as local processes
 	@tests/setup.sh rabbitmq postgresql sqlite
-	$(PYTEST) $(patsubst %,tests/system/deployment/test_%.py,platforms files permissions users archive upgrades backups) $(ARGS)
+	$(PYTEST) $(patsubst %,tests/system/deployment/test_%.py,platforms files permissions users archive upgrades backups restores health_checks) $(ARGS)
 
 alerts: .venv/ready ## Test the Prometheus alert rules and the dashboard
 	@tests/setup.sh promtool

@@ -47,7 +47,8 @@ WORKDIR /
 EXPOSE 8641 8642
 STOPSIGNAL SIGTERM
 # Check liveness, not readiness: restarting does not help a worker that cannot reach the broker.
+# Docker can set http_proxy in every container, and a proxy cannot reach this port.
 HEALTHCHECK --interval=10s --timeout=6s --start-period=20s --retries=3 \
-    CMD ["python", "-c", "import os, urllib.request as web; web.urlopen('http://127.0.0.1:%s/live' % os.environ['SEATWARDEN_HEALTH'].rpartition(':')[2], timeout=5)"]
+    CMD ["python", "-c", "import os, urllib.request as web; web.build_opener(web.ProxyHandler({})).open('http://127.0.0.1:%s/live' % os.environ['SEATWARDEN_HEALTH'].rpartition(':')[2], timeout=5)"]
 ENTRYPOINT ["seatwarden"]
 CMD ["run"]

@@ -19,6 +19,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from actors.audit.database import Archive
 from actors.broker.node import LOCALHOST
 from tests.support.postgres import Postgres
 from tests.support.tools import require_linux, require_program, run_tool
@@ -112,6 +113,8 @@ def finish(process: subprocess.Popen[bytes]) -> int:
 def server(postgres: Postgres) -> Iterator[Postgres]:
     with Postgres.running(postgres.programs) as server:
         run_tool(server.programs / "psql", "-c", "CREATE DATABASE seatwarden", server.url())
+        with Archive(server.url("seatwarden"), writable=True) as archive:
+            archive.migrate()
         yield server
 
 
@@ -127,6 +130,7 @@ def checkout(
     command = command.replace("/etc/", f"{tmp_path}/etc/")
     for name in re.findall(r"(?:deploy|etc)/[\w.]+", SECTION):
         (tmp_path / name).mkdir(parents=True, exist_ok=True)
+    shutil.copy(DEPLOY / "postgresql/check-dump.sh", tmp_path / "deploy/postgresql")
     with closing(sqlite3.connect(tmp_path / "archive.db")) as db:
         db.execute("CREATE TABLE records (body)")
 

@@ -2,15 +2,10 @@
 
 from __future__ import annotations
 
-import http.server
 import json
 import shutil
-import subprocess
 import sys
-import threading
 import venv
-from collections.abc import Iterator
-from contextlib import contextmanager
 from importlib.metadata import version
 from pathlib import Path
 
@@ -89,34 +84,3 @@ def test_pip_installs_no_unlocked_dependencies() -> None:
         for command in argument.split("&&") if instruction == "RUN" else ():
             if "pip install" in command or "pip wheel" in command:
                 assert "--require-hashes" in command or "--no-deps" in command
-
-
-@contextmanager
-def health_server(status: int) -> Iterator[int]:
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def do_GET(self) -> None:
-            self.send_response(status if self.path == "/live" else 404)
-            self.end_headers()
-
-        def log_message(self, *_: object) -> None:
-            pass
-
-    with http.server.HTTPServer(("127.0.0.1", 0), Handler) as server:
-        thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01})
-        thread.start()
-        yield server.server_port
-        server.shutdown()
-        thread.join()
-
-
-@pytest.mark.parametrize(("status", "healthy"), [(200, True), (503, False)])
-def test_health_check_uses_liveness(status: int, healthy: bool) -> None:
-    (check,) = [argument for instruction, argument in final_stage() if instruction == "HEALTHCHECK"]
-    program, *arguments = json.loads(check.partition("CMD ")[2])
-    assert program == "python"
-    with health_server(status) as port:
-        environment = {"SEATWARDEN_HEALTH": f"0.0.0.0:{port}"}
-        result = subprocess.run(
-            [sys.executable, *arguments], env=environment, capture_output=True, check=False
-        )
-    assert (result.returncode == 0) == healthy

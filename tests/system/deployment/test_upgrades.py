@@ -76,8 +76,10 @@ def run_from_guide(
     prefix: str, program: str, server: Postgres, folder: Path, port: int | None = None
 ) -> None:
     """Run the guide's command for a program, without the platform's prefix."""
-    pattern = re.compile(rf"^ *{prefix}{program} ", re.MULTILINE)
-    (command,) = {each for each in COMMANDS if pattern.search(each)}
+    pattern = re.compile(rf"^ *{prefix}{program} .*", re.MULTILINE)
+    # test_restores.py runs the other lines of a restore, which need stand-ins for the platform.
+    commands = pattern.findall(GUIDE) if "pg_restore" in program else COMMANDS
+    (command,) = {each for each in commands if pattern.search(each)}
     command = re.sub(prefix, "", command)
     environment = {
         "PATH": f"{server.programs}:{os.defpath}",
@@ -90,7 +92,7 @@ def run_from_guide(
 
 
 @pytest.mark.parametrize(
-    "prefix", ["", "docker compose .* exec -T database +"], ids=["host", "compose"]
+    "prefix", ["", "docker compose .* exec -T database *"], ids=["host", "compose"]
 )
 async def test_restored_archive_keeps_its_roles_and_catches_up(
     prefix: str, broker: Broker, postgres: Postgres, tmp_path: Path
@@ -109,6 +111,7 @@ async def test_restored_archive_keeps_its_roles_and_catches_up(
         await run("writer", "archive", "run", "--once", "--amqp", broker.url)
 
     require_linux("flock")
+    (tmp_path / "deploy").symlink_to(DEPLOY)
     first, *later = simulated_records(DisconnectStorm(2).events(START))
     with Postgres.running(postgres.programs) as server:
         generate_passwords(tmp_path, "--database", f"{LOCALHOST}:{server.port}")

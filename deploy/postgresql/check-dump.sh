@@ -1,0 +1,36 @@
+#!/bin/sh
+# Fails unless DUMP is a complete dump of the archive, which its server's version can restore.
+#
+#   deploy/postgresql/check-dump.sh DUMP [COMMAND...]
+#
+# COMMAND, such as `docker exec -i database`, runs pg_restore in another place.
+set -eu
+dump=${1:?usage: check-dump.sh DUMP [COMMAND...]}
+shift
+
+fail() {
+    echo "$dump $1" >&2
+    exit 1
+}
+
+# Prints the number before the first dot in a line of the dump's header.
+major_version() {
+    printf '%s\n' "$contents" | sed -n "s/^; *Dumped $1 version: \([0-9]*\).*/\1/p"
+}
+
+[ -s "$dump" ] || fail "is missing or empty."
+
+# A restore drops the database before it reads the data, so it would find any damage too late.
+"$@" pg_restore --file /dev/null < "$dump" || fail "cannot be read to its end."
+
+contents=$("$@" pg_restore --list < "$dump")
+case $contents in
+*"dbname: seatwarden"[[:space:]]*"TABLE DATA public records "*) ;;
+*) fail "has no archive from the database seatwarden." ;;
+esac
+
+server=$(major_version "from database")
+client=$(major_version "by pg_dump")
+if [ "$client" -gt "$server" ]; then
+    fail "was written by pg_dump $client, so PostgreSQL $server may refuse it. Use pg_dump and pg_restore $server."
+fi

@@ -1,0 +1,277 @@
+"""Each restore in `deploy/upgrades.md` works as printed, or fails and leaves the data alone.
+
+PostgreSQL is set up, backed up and restored by an administrator who is no superuser, as on a
+managed server. The platforms' own programs are stand-ins.
+"""
+
+import os
+import re
+import shutil
+import sqlite3
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from dataclasses import dataclass
+from pathlib import Path
+
+import psycopg
+import pytest
+
+from actors.audit.database import Archive
+from actors.broker.node import LOCALHOST
+from tests.support.postgres import Postgres
+from tests.support.tools import TIMEOUT_SECONDS, require_linux, require_program, run_tool
+from tests.system.deployment.broker import generate_passwords
+from tests.system.deployment.files import DEPLOY
+
+GUIDE = (DEPLOY / "README.md").read_text() + (DEPLOY / "upgrades.md").read_text()
+CODE = re.compile(r"^```\n(.*?)^```|`([^`\n]+)`", re.MULTILINE | re.DOTALL)
+COMMANDS = [block or span for block, span in CODE.findall(GUIDE)]
+POSTGRESQL_RESTORES = {
+    "compose": "stop archiver console",
+    "kubernetes": "--replicas=0",
+    "systemd": "systemctl stop seatwarden-archiver",
+}
+SQLITE_RESTORE = r"(?=.*FILE).*restore.*archive\.backup"
+SETTINGS_RESTORE = "tar -xzPf"
+STAND_INS = {
+    "docker": 'case "$*" in *" exec -T database "*) shift 6; exec "$@";; esac',
+    "kubectl": "",
+    "sudo": "",
+}
+ADMINISTRATOR = "administrator"
+NOBODY = 65534
+DAMAGE: dict[str, Callable[[Path], object]] = {
+    "missing": Path.unlink,
+    "empty": lambda file: os.truncate(file, 0),
+    "half": lambda file: os.truncate(file, file.stat().st_size // 2),
+    "nearly complete": lambda file: os.truncate(file, file.stat().st_size - 8),
+    "text": lambda file: file.write_text("<html>Access denied</html>\n"),
+}
+ADD_PLAYER = "INSERT INTO players VALUES ('{0}', '{0}', '')"
+LIST_PLAYERS = "SELECT player_id FROM players ORDER BY 1"
+
+
+@dataclass
+class Checkout:
+    """A folder in which an operator pastes the guide's commands."""
+
+    folder: Path
+    environment: dict[str, str]
+
+    def run(self, script: str) -> int:
+        argv = ("/bin/sh", "-c", script)
+        return subprocess.call(argv, cwd=self.folder, env=self.environment, timeout=TIMEOUT_SECONDS)
+
+    def paste(self, pattern: str) -> int:
+        """Run the only command or block that matches a pattern, and return its status."""
+        (command,) = (each for each in COMMANDS if re.search(pattern, each))
+        command = re.sub(r"\bFILE\b", "data/archive.db", command.replace("HOST", LOCALHOST))
+        return self.run(command.replace("--username postgres", f"--username {ADMINISTRATOR}"))
+
+    def install(self, program: str, script: str) -> None:
+        file = self.folder / "bin" / program
+        file.write_text(f"#!/bin/sh\n{script}\n")
+        file.chmod(0o700)
+
+
+@pytest.fixture
+def checkout(tmp_path: Path) -> Checkout:
+    require_linux("flock")
+    ignored = shutil.ignore_patterns("secrets", "clients")
+    shutil.copytree(DEPLOY, tmp_path / "deploy", ignore=ignored)
+    (tmp_path / "bin").mkdir()
+    checkout = Checkout(tmp_path, {"PATH": f"{tmp_path}/bin:{os.environ['PATH']}"})
+    for program, script in STAND_INS.items():
+        checkout.install(program, script)
+    assert checkout.paste("install -d -m 700") == 0
+    return checkout
+
+
+# -- PostgreSQL
+
+
+@dataclass
+class Database:
+    """An archive on PostgreSQL, with the player `old` in its backup and `new` since then."""
+
+    server: Postgres
+    secrets: Path
+    backup: Path
+
+    def url(self, role: str) -> str:
+        return (self.secrets / role).read_text().strip()
+
+    def add_player(self, name: str) -> None:
+        with psycopg.connect(self.url("archive_writer")) as db:
+            db.execute(ADD_PLAYER.format(name))
+
+    def list_players(self) -> list[str]:
+        with psycopg.connect(self.url("archive_reader")) as db:
+            return [name for (name,) in db.execute(LIST_PLAYERS)]
+
+
+@pytest.fixture
+def database(checkout: Checkout, postgres: Postgres) -> Iterator[Database]:
+    folder = checkout.folder
+    with Postgres.running(postgres.programs) as server:
+        with psycopg.connect(server.url()) as db:
+            db.execute(f"CREATE ROLE {ADMINISTRATOR} LOGIN CREATEROLE CREATEDB PASSWORD 'secret'")
+        checkout.environment |= {
+            "PATH": f"{folder}/bin:{server.programs}:{os.environ['PATH']}",
+            "PGHOST": LOCALHOST,
+            "PGPORT": str(server.port),
+            "PGPASSWORD": "secret",
+        }
+        database = Database(server, folder / "deploy/secrets", folder / "backup/archive.dump")
+        generate_passwords(database.secrets, "--database", f"{LOCALHOST}:{server.port}")
+        assert checkout.paste("psql --host") == 0
+        with Archive(database.url("archive_owner"), writable=True) as archive:
+            archive.migrate()
+        database.add_player("old")
+        assert checkout.paste("pg_dump --host") == 0
+        database.add_player("new")
+        yield database
+
+
+@pytest.mark.parametrize("platform", POSTGRESQL_RESTORES)
+def test_postgresql_is_replaced_only_by_a_whole_dump_of_an_archive(
+    platform: str, checkout: Checkout, database: Database
+) -> None:
+    def dump(options: str) -> Callable[[Path], int]:
+        return lambda file: checkout.run(f"pg_dump -U {ADMINISTRATOR} -Fc {options} > {file}")
+
+    others = {"no data": dump("--schema-only seatwarden"), "other database": dump("postgres")}
+    good = database.backup.read_bytes()
+    for name, damage in (DAMAGE | others).items():
+        damage(database.backup)
+        assert checkout.paste(POSTGRESQL_RESTORES[platform]) != 0, name
+        assert database.list_players() == ["new", "old"], name
+        database.backup.write_bytes(good)
+
+    assert checkout.paste(POSTGRESQL_RESTORES[platform]) == 0
+    database.add_player("later")
+    assert database.list_players() == ["later", "old"]
+
+
+def test_dump_by_a_newer_client_fails_and_keeps_the_backup(
+    checkout: Checkout, database: Database
+) -> None:
+    """Only one version is installed, so the stand-in changes the version in the dump's header."""
+    good = database.backup.read_bytes()
+    with psycopg.connect(database.server.url()) as db:
+        version = str(db.info.parameter_status("server_version")).encode()
+    # The server's version comes first, and then the client's.
+    before, _, after = good.rpartition(version)
+    newer = checkout.folder / "newer.dump"
+    newer.write_bytes(before + b"99" + version[2:] + after)
+    checkout.install("pg_dump", f"cat {newer}")
+    assert checkout.paste("pg_dump --host") != 0
+    assert database.backup.read_bytes() == good
+
+
+@pytest.mark.parametrize("command", ["pg_dump --host", r"database\W+pg_dump"])
+def test_new_server_is_not_backed_up_over_the_archive(
+    command: str, checkout: Checkout, database: Database
+) -> None:
+    with psycopg.connect(database.url("archive_owner")) as db:
+        db.execute("DROP OWNED BY archive_owner")
+    good = database.backup.read_bytes()
+    assert checkout.paste(command) != 0
+    assert database.backup.read_bytes() == good
+
+
+# -- SQLite
+
+
+def query(file: Path, statement: str) -> list[str]:
+    with closing(sqlite3.connect(file)) as db, db:
+        return [value for (value,) in db.execute(statement)]
+
+
+@pytest.fixture
+def file(checkout: Checkout) -> Path:
+    """Provide an archive with the player `old` in its backup, and `new` since then."""
+    require_program("sqlite3", "sqlite")
+    file = checkout.folder / "data/archive.db"
+    file.parent.mkdir()
+    with Archive(file, writable=True) as archive:
+        archive.migrate()
+    query(file, ADD_PLAYER.format("old"))
+    assert checkout.paste("VACUUM INTO") == 0
+    query(file, ADD_PLAYER.format("new"))
+    return file
+
+
+def replace_with_another_database(file: Path) -> None:
+    file.unlink()
+    query(file, "CREATE TABLE other (value)")
+
+
+def erase_last_page(file: Path) -> None:
+    size = file.stat().st_size
+    os.truncate(file, size - 4096)
+    os.truncate(file, size)
+
+
+SQLITE_DAMAGE = DAMAGE | {"other database": replace_with_another_database, "hole": erase_last_page}
+
+
+@pytest.mark.parametrize("damage", SQLITE_DAMAGE)
+def test_sqlite_is_not_replaced_by_a_bad_backup(
+    damage: str, checkout: Checkout, file: Path
+) -> None:
+    SQLITE_DAMAGE[damage](checkout.folder / "backup/archive.backup")
+    assert checkout.paste(SQLITE_RESTORE) != 0
+    assert query(file, LIST_PLAYERS) == ["new", "old"]
+
+
+@pytest.mark.parametrize("damage", ["empty", "other database"])
+def test_sqlite_backup_is_not_replaced_by_a_bad_archive(
+    damage: str, checkout: Checkout, file: Path
+) -> None:
+    SQLITE_DAMAGE[damage](file)
+    assert checkout.paste("VACUUM INTO") != 0
+    assert query(checkout.folder / "backup/archive.backup", LIST_PLAYERS) == ["old"]
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_sqlite_is_restored_for_its_owner_despite_an_old_log(
+    is_lost: bool, checkout: Checkout, file: Path
+) -> None:
+    write = f"db = sqlite3.connect('{file}'); db.executescript({ADD_PLAYER.format('logged')!r})"
+    run_tool(Path(sys.executable), "-c", f"import os, sqlite3; {write}; os._exit(0)")
+    assert file.with_name("archive.db-wal").stat().st_size
+    owner = os.geteuid() or NOBODY
+    file.chmod(0o600)
+    for path in (file.parent, *file.parent.iterdir()):
+        shutil.chown(path, owner)
+    if is_lost:
+        file.unlink()
+
+    assert checkout.paste(SQLITE_RESTORE) == 0
+    assert {path.stat().st_uid for path in file.parent.iterdir()} == {owner}
+    assert file.stat().st_mode & 0o777 == 0o600
+    assert query(file, LIST_PLAYERS) == ["old"]
+
+
+# -- The settings
+
+
+def test_settings_are_replaced_only_by_a_whole_backup(checkout: Checkout) -> None:
+    password = checkout.folder / "deploy/secrets/engine"
+    password.parent.mkdir()
+    password.write_text("old")
+    assert checkout.paste("tar .*deploy/kubernetes") == 0
+    password.write_text("new")
+    backup = checkout.folder / "backup/settings.tar.gz"
+    good = backup.read_bytes()
+    for name, damage in DAMAGE.items():
+        damage(backup)
+        assert checkout.paste(SETTINGS_RESTORE) != 0, name
+        assert password.read_text() == "new", name
+        backup.write_bytes(good)
+
+    assert checkout.paste(SETTINGS_RESTORE) == 0
+    assert password.read_text() == "old"
