@@ -28,6 +28,7 @@ from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
 from statecharts.messages.payloads import MAX_STRING_LENGTH
+from statecharts.policies.fields import JOURNAL_CONTEXT
 from statecharts.policies.policy import Policy
 
 Row = Mapping[Any, Any]
@@ -273,7 +274,9 @@ def _find_digest(text: str) -> str:
     try:
         if any(isinstance(token, yaml.AliasToken) for token in yaml.scan(text)):
             raise ValueError("the policy has aliases, which can expand without limit")
-        return Policy.model_validate(yaml.safe_load(text)).digest
+        # A check that a later release adds must not make an untouched archive invalid. But unlike
+        # the journal's reader, this refuses unknown keys: the digest would not cover them.
+        return Policy.model_validate(yaml.safe_load(text), context=JOURNAL_CONTEXT).digest
     except (yaml.YAMLError, RecursionError) as error:
         raise ValueError("the policy is not valid YAML") from error
 

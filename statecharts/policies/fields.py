@@ -36,7 +36,7 @@ HOUR: Final = 3600
 DAY: Final = 86_400
 
 JOURNAL_CONTEXT: Final = {"from_journal": True}
-"""Validation context for a policy from the journal, which was validated when first loaded."""
+"""Validation context for a journaled or archived policy, which was checked when first loaded."""
 
 _POT_LIMITS = "pot_below_big_blinds or pot_at_most_big_blinds"
 
