@@ -152,6 +152,49 @@ def test_leave_that_earns_time_or_ends_in_a_timeout_is_recorded_and_counted(
     assert count_disconnects(play(JOIN, START, leave, *ending, all_turns=False)) == 1
 
 
+EARLY_LEAVE = TimedEvent("player.disconnected", 21.02, LEFT, 21.005)
+"""Its gateway's clock is ahead, so the player may have left before the turn ended."""
+
+
+@pytest.mark.parametrize(
+    "history",
+    [
+        [],
+        [
+            TimedEvent("player.connected", 2, NEW_SESSION),
+            TimedEvent("player.disconnected", 3, NEW_SESSION),
+        ],
+    ],
+    ids=["one session", "second tab"],
+)
+@pytest.mark.parametrize("closing", ["seat.vacated", "turn.cancelled"])
+def test_leave_in_the_buffer_that_earns_a_grace_period_is_no_return(
+    history: list[TimedEvent], closing: str
+) -> None:
+    end = TimedEvent(closing, 45, {"player_id": "p9", "turn_id": "h77-12"})
+    record = play(JOIN, START, *history, EARLY_LEAVE, end, all_turns=False).records[-1]
+    columns = extract_facts(record)
+    assert record["data"]["facts"]["presence"] == "disconnected"
+    assert (columns["disconnects"], columns["returned"]) == (1, 0)
+
+
+@pytest.mark.parametrize("arrives", [21.01, 23.5], ids=["in the buffer", "in the grace period"])
+def test_leave_in_the_buffer_that_overtakes_its_fold_is_not_counted(arrives: float) -> None:
+    fold = TimedEvent("turn.acted", 21, FOLD, arrives)
+    assert count_disconnects(play(JOIN, START, EARLY_LEAVE, fold, all_turns=True)) == 0
+
+
+def test_player_who_returns_and_then_leaves_has_returned() -> None:
+    events = [
+        TimedEvent("player.disconnected", 5, SESSION),
+        TimedEvent("player.connected", 25, NEW_SESSION),
+        TimedEvent("player.disconnected", 30, {**NEW_SESSION, "reason": "left"}),
+        TimedEvent("seat.vacated", 30.5, {"player_id": "p9"}),
+    ]
+    columns = extract_facts(play(JOIN, START, *events, all_turns=False).records[-1])
+    assert (columns["disconnects"], columns["returned"]) == (1, 1)
+
+
 def test_delayed_join_that_earns_time_is_recorded_and_counted() -> None:
     join = TimedEvent("player.connected", -0.01, SESSION, 21)
     driver = play(START, join, TimedEvent("turn.acted", 40, FOLD), all_turns=False)

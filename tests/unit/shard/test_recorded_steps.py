@@ -145,6 +145,24 @@ def test_free_time_is_what_the_player_took_beyond_the_20_s_of_the_turn(
     assert facts["impairment"] == "gateway-reset"
 
 
+@pytest.mark.parametrize(
+    "started", [-5, 1, 4, 60], ids=["open", "within the TTL", "after", "later"]
+)
+@pytest.mark.parametrize("reports", [False, True], ids=["reset only", "restart and reset"])
+def test_clean_stop_is_not_recorded_as_silence(started: float, reports: bool) -> None:
+    script = Script()
+    script.send(-10, "player.connected")
+    if started < 0:
+        script.start(started)
+    script.send(-0.5, "gateway.heartbeat", ttl_seconds=2.5)
+    if reports:
+        script.send(-0.01, "player.disconnected", reason="server-restart")
+    script.send(0, "gateway.reset", gateway="/scenario")
+    if started > 0:
+        script.start(started)
+    assert script.facts()["impairment"] == "gateway-reset"
+
+
 def test_silence_that_overtook_the_start_is_recorded_as_the_cause() -> None:
     script = Script()
     script.send(-10, "player.connected")
