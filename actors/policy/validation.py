@@ -12,7 +12,7 @@ from pydantic import ValidationError
 from actors.policy.documents import Document, KeyPath, PolicyError, Problem
 from actors.policy.reference import describe_values, find_schema
 from statecharts.policies.fields import GraceTier, NestedValueError, find_tier_problems
-from statecharts.policies.policy import Policy, assumed_keys, find_conflicts, is_set
+from statecharts.policies.policy import Policy, find_conflicts, is_set
 
 _MAX_REPORTED_ERRORS = 100
 
@@ -48,7 +48,7 @@ class _Validator:
         problems = [*self._document.duplicate_keys, *self._check_scalars()]
         policy = None
         try:
-            policy = Policy.model_validate(self._keys)
+            policy = Policy.from_keys(self._keys)
         except ValidationError as error:
             problems += self._convert_errors(error)
             problems += self._check_remaining_tiers()
@@ -56,7 +56,7 @@ class _Validator:
         problems += self._check_assumed()
         if problems or policy is None:
             raise PolicyError(*sorted(problems))
-        return policy.model_copy(update={"assumed": assumed_keys(policy, self._keys)})
+        return policy
 
     def _problem(self, path: KeyPath, reason: str, line: int | None = None) -> Problem:
         line = line or self._document.line_of((*self._within, *path))

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import doctest
+import re
 from pathlib import Path
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import pytest
+import yaml
 
 import statecharts
+from actors import policy as policies
 from actors.policy.scenarios import encode_event
-from statecharts import Seat, ShardContext, TimerFired, decode, step
+from statecharts import Policy, Seat, ShardContext, TimerFired, decode, step
 from statecharts.admission import Admission
 from statecharts.base.states import Impairment
 from statecharts.machine import Outcome
@@ -76,3 +79,11 @@ def test_snapshot_that_is_malformed_or_lacks_its_policy_is_rejected() -> None:
         load(snapshot, {})
     with pytest.raises(SnapshotError):
         load(["t1", "not a seat number"], {})
+
+
+def test_readme_loads_a_policy_as_the_service_does() -> None:
+    """Omitted keys are assumptions, which the `basis` of a decision reports."""
+    text = "name: house\ngrace: [{seconds: 9}]\n"
+    [recipe] = re.findall(r"^>>> policy = (.+)$", README.read_text("utf-8"), re.MULTILINE)
+    names = {"Policy": Policy, "yaml": yaml, "bundled": Mock(read_text=lambda: text)}
+    assert eval(recipe, names) == policies.parse(text, "house.yaml")  # noqa: S307 - our own guide
