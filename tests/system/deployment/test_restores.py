@@ -4,6 +4,7 @@ PostgreSQL is set up, backed up and restored by an administrator who is no super
 managed server. The platforms' own programs are stand-ins.
 """
 
+import gzip
 import os
 import re
 import shutil
@@ -46,7 +47,6 @@ DAMAGE: dict[str, Callable[[Path], object]] = {
     "missing": Path.unlink,
     "empty": lambda file: os.truncate(file, 0),
     "half": lambda file: os.truncate(file, file.stat().st_size // 2),
-    "nearly complete": lambda file: os.truncate(file, file.stat().st_size - 8),
     "text": lambda file: file.write_text("<html>Access denied</html>\n"),
 }
 ADD_PLAYER = "INSERT INTO players VALUES ('{0}', '{0}', '')"
@@ -105,7 +105,9 @@ class Database:
 
     def add_player(self, name: str) -> None:
         with psycopg.connect(self.url("archive_writer")) as db:
-            db.execute(ADD_PLAYER.format(name))
+            # With so much data, half a dump still has the table of contents that starts a restore.
+            salt = os.urandom(100_000)
+            db.execute("INSERT INTO players VALUES (%s, %s, %s)", (name, name, salt))
 
     def list_players(self) -> list[str]:
         with psycopg.connect(self.url("archive_reader")) as db:
@@ -215,7 +217,11 @@ def erase_last_page(file: Path) -> None:
     os.truncate(file, size)
 
 
-SQLITE_DAMAGE = DAMAGE | {"other database": replace_with_another_database, "hole": erase_last_page}
+SQLITE_DAMAGE = DAMAGE | {
+    "nearly complete": lambda file: os.truncate(file, file.stat().st_size - 8),
+    "other database": replace_with_another_database,
+    "hole": erase_last_page,
+}
 
 
 @pytest.mark.parametrize("damage", SQLITE_DAMAGE)
@@ -267,7 +273,8 @@ def test_settings_are_replaced_only_by_a_whole_backup(checkout: Checkout) -> Non
     password.write_text("new")
     backup = checkout.folder / "backup/settings.tar.gz"
     good = backup.read_bytes()
-    for name, damage in DAMAGE.items():
+    others = {"compressed text": lambda file: file.write_bytes(gzip.compress(b"Access denied"))}
+    for name, damage in (DAMAGE | others).items():
         damage(backup)
         assert checkout.paste(SETTINGS_RESTORE) != 0, name
         assert password.read_text() == "new", name
