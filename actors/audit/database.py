@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import re
 import sqlite3
 import threading
@@ -32,7 +33,7 @@ _ROLES = (
     f"the archiver needs the role {WRITER_ROLE}, and the tables that `seatwarden archive migrate`"
     " creates; that command, `prune` and `erase` need the role archive_owner"
 )
-_SKIPPED = "skipped_records"
+_NULL_HANDLER = logging.NullHandler()
 _EXPECTED = "expected a file path or postgresql://user:password@host/database"
 
 
@@ -154,7 +155,8 @@ class Archive:
         """Provide a connection that has run `statements`. SQLite needs an explicit BEGIN."""
         try:
             with self.engine.begin() as connection:
-                connection.info[_SKIPPED] = {}  # `info` outlives a transaction.
+                # Not in `info`, which cannot be read once the connection is lost.
+                connection.execution_options(skipped_records={})
                 for statement in statements:
                     connection.exec_driver_sql(statement)
                 yield connection
@@ -171,7 +173,7 @@ class Archive:
 
 def skipped_records(db: sa.Connection) -> dict[int, str]:
     """Return the records that readers have left out in this transaction: warnings by `seq`."""
-    skipped: dict[int, str] = db.info[_SKIPPED]
+    skipped: dict[int, str] = db.get_execution_options()["skipped_records"]
     return skipped
 
 
@@ -251,6 +253,10 @@ def _enable_wal(connection: sqlite3.Connection) -> None:
 
 
 def _postgres_engine(url: sa.URL, *, writable: bool) -> sa.Engine:
+    # After an error that they raise, the libraries log each failure to clean up a lost connection.
+    # Without a handler, Python would print those tracebacks to stderr.
+    for library in ("psycopg", "sqlalchemy.pool"):
+        logging.getLogger(library).addHandler(_NULL_HANDLER)
     defaults = {
         "client_encoding": "utf8",
         "connect_timeout": str(TIMEOUT_SECONDS),

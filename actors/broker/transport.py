@@ -26,6 +26,8 @@ StreamPosition = int | Literal["first", "next"] | datetime
 """The position at which to start reading a stream."""
 
 CLOSED_BY_CLIENT = "closed by this client"
+CUT_OFF = "the connection to the broker was cut off; check the broker, the network and any proxy"
+"""Why a connection was lost, if neither side closed it with a reason."""
 _CLOSE_TIMEOUT_SECONDS = 2.0
 
 
@@ -340,6 +342,11 @@ def is_access_refused(error: Exception) -> bool:
     A refused subscription or publish ends the connection, so the error's class is not enough.
     """
     return isinstance(error, LoginError) or "ACCESS_REFUSED" in str(error)
+
+
+def is_cut_off(error: Exception | None) -> bool:
+    """Return whether an open connection ended without a reason from the broker."""
+    return isinstance(error, ConnectionLostError) and CUT_OFF in str(error)
 
 
 def parse_version(broker_version: str) -> tuple[int, ...]:

@@ -24,6 +24,7 @@ from actors.broker.transport import (
     Transport,
     TransportError,
     UnavailableError,
+    is_cut_off,
 )
 from actors.worker import layout
 from actors.worker.context import ActivePolicies, WorkerContext
@@ -161,6 +162,8 @@ class Worker:
                 self._last_error = error
                 if connection is None:
                     self._layout = None
+                if is_cut_off(error):  # An outage. The moments between the cuts must not add up.
+                    self._unready_seconds = 0
                 if stop.is_set() and connection is not None:
                     raise WorkerAbortedError(f"graceful shutdown failed: {error}") from None
                 pause = self._back_off()
@@ -428,6 +431,8 @@ class Worker:
         """Return whether the broker is unreachable or blocks publishers."""
         if self._connection is not None:
             return self.is_blocked
+        if is_cut_off(self._last_error):
+            return True
         is_away = isinstance(self._last_error, ConnectError | UnavailableError)
         return is_away and not isinstance(self._last_error, LoginError)
 

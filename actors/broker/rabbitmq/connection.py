@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import TypeVar
 from urllib.parse import urlsplit
@@ -22,6 +22,7 @@ from actors.broker.rabbitmq.channels import (
     StreamPublisher,
 )
 from actors.broker.rabbitmq.session import Session
+from actors.broker.rabbitmq.sockets import Resolver, SocketFactory
 from actors.broker.topology import is_stream
 from actors.broker.transport import (
     CLOSED_BY_CLIENT,
@@ -58,7 +59,7 @@ class RabbitTransport:
     Attributes:
         url: `amqp://user:password@host:5672/vhost`, or `amqps://` for TLS.
         heartbeat: The AMQP heartbeat timeout in seconds.
-        timeout: The time allowed for connecting, in seconds.
+        timeout: The time allowed for connecting once the host has been looked up, in seconds.
         name: The connection name shown by the broker's management tools.
     """
 
@@ -66,6 +67,7 @@ class RabbitTransport:
     heartbeat: int = 5
     timeout: float = 10
     name: str = "seatwarden"
+    _resolver: Resolver = field(default_factory=Resolver, init=False, compare=False)
 
     def __repr__(self) -> str:
         return f"RabbitTransport({redact_url(self.url)!r})"
@@ -81,10 +83,12 @@ class RabbitTransport:
         url = with_options(self.url, heartbeat=self.heartbeat)
         context = None
         try:
+            addresses = await self._resolver.look_up(urlsplit(url).hostname or "")
             async with asyncio.timeout(self.timeout):
                 if urlsplit(url).scheme == "amqps":
                     context = await asyncio.to_thread(tls.create_context, url)
-                session = await Session.open(url, self.name, context)
+                factory = SocketFactory(addresses, context, self.timeout)
+                session = await Session.open(url, self.name, factory)
                 return RabbitConnection(session, self)
         except (*errors.CONNECTION_ERRORS, ConnectionLostError, tls.TlsError) as error:
             raise errors.translate_connect_error(error, redact_url(self.url)) from error

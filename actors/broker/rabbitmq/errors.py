@@ -1,7 +1,6 @@
 """Translation of aiormq and socket errors into transport errors."""
 
 import asyncio
-import errno
 import re
 import socket
 import ssl
@@ -10,6 +9,7 @@ from aiormq import exceptions as amqp
 
 from actors.broker.tls import TlsError
 from actors.broker.transport import (
+    CUT_OFF,
     AuthenticationError,
     ConnectError,
     LoginError,
@@ -19,17 +19,26 @@ from actors.broker.transport import (
     VhostAccessError,
 )
 
-CONNECTION_ERRORS = (amqp.AMQPError, OSError, RuntimeError)
+# aiormq raises `StopAsyncIteration` if the peer has closed the socket before it starts to read.
+CONNECTION_ERRORS = (amqp.AMQPError, OSError, RuntimeError, StopAsyncIteration)
 
 # RabbitMQ 3.10 leaves out "running".
 _NO_REPLICA = re.compile(r"does not have a (running )?replica")
 _REFUSED = "connection refused; check the host and port, and that the broker is running"
-_CLOSED = "the server closed the connection; check that this is an AMQP port"
+_CLOSED = (
+    "the server closed the connection; check that this is an AMQP port and, if it is a proxy's,"
+    " that the broker is running"
+)
 # The TLS alert is lost if the broker resets the connection before the client reads it.
 _CLOSED_WITH_TLS = (
-    "the broker closed the TLS connection; it may require a client certificate"
-    " (SEATWARDEN_AMQP_CERT_FILE) or have rejected the one provided. See the broker's log"
+    "the server closed the TLS connection; the broker may be down behind a proxy, require a client"
+    " certificate (SEATWARDEN_AMQP_CERT_FILE) or have rejected the one provided. See its log"
 )
+# What uvloop raises for a write to a closed socket, and pamqp for a frame that ends in other data.
+_BROKEN_STREAM = re.compile("the handler is closed|Last byte error")
+# The TLS failures that only a change of configuration cures. Any other can be a proxy that ends the
+# handshake, or answers it with an HTTP error, while the broker is down.
+_TLS_REFUSAL = re.compile("CERTIFICATE|UNKNOWN_CA|HANDSHAKE_FAILURE|PROTOCOL|DENIED|SECURITY")
 # A node whose disk has filled up refuses correct passwords until it is restarted.
 _LOGIN_REFUSED = "wrong user name or password, or the node's disk has been full ({})"
 # aiormq does not expose the broker's reply text for this error.
@@ -44,12 +53,9 @@ _CAUSES: tuple[tuple[type[BaseException], type[ConnectError], str], ...] = (
     (TimeoutError, ConnectError, "timed out"),
     (amqp.ProbableAuthenticationError, AuthenticationError, _LOGIN_REFUSED),
     (amqp.AuthenticationError, AuthenticationError, "no supported authentication mechanism ({})"),
-    (amqp.InvalidFrameError, VhostAccessError, _VHOST_DENIED),
     (TlsError, LoginError, "{}"),
     (socket.gaierror, ConnectError, "host name not found ({})"),
     (ConnectionRefusedError, ConnectError, _REFUSED),
-    (ConnectionResetError, ConnectError, _CLOSED),
-    (asyncio.IncompleteReadError, ConnectError, _CLOSED),
 )
 _SET_CERTIFICATE = "a client certificate; set SEATWARDEN_AMQP_CERT_FILE"
 _TLS_HINTS = {
@@ -64,7 +70,7 @@ _TLS_HINTS = {
     "BAD_CERTIFICATE|CERTIFICATE_UNKNOWN": "the broker rejected the client certificate",
     "CERTIFICATE_EXPIRED": "the client certificate has expired; renew it",
     "PROTOCOL_VERSION": "the broker must support TLS 1.2 or later",
-    "WRONG_VERSION_NUMBER": "the port does not use TLS",
+    "WRONG_VERSION_NUMBER": "the port does not use TLS, or a proxy has answered with an error",
 }
 """Advice, by a pattern in OpenSSL's verification message or, in upper case, its reason."""
 
@@ -84,12 +90,28 @@ def is_connection_error(error: BaseException) -> bool:
     )
 
 
-def describe(error: BaseException | None) -> str:
-    """Return the reason why a connection or channel closed."""
+def _is_cut(error: BaseException) -> bool:
+    """Return whether the socket has ended, or delivered something other than AMQP."""
+    # aiormq has subclasses for the broker's own reasons, and no error for an end between frames.
+    if type(error) in {Exception, StopAsyncIteration, amqp.AMQPConnectionError}:
+        return True
+    if isinstance(error, ConnectionResetError | BrokenPipeError | EOFError | ssl.SSLError):
+        return True
+    return bool(_BROKEN_STREAM.search(str(error)))
+
+
+def describe_loss(error: BaseException | None) -> str:
+    """Return the reason why an open connection or channel closed."""
     if isinstance(error, asyncio.CancelledError):
         return "missed heartbeats from the broker"
-    arguments = error.args if error else ()
-    detail = [part for part in arguments if isinstance(part, str)]
+    if error is None or _is_cut(error):
+        return CUT_OFF
+    return describe(error)
+
+
+def describe(error: BaseException) -> str:
+    """Return an error's text, without its codes."""
+    detail = [part for part in error.args if isinstance(part, str)]
     if detail == ["INTERNAL_ERROR"]:
         return "INTERNAL_ERROR in the broker; see its log for the cause"
     return " ".join(detail) or "the connection closed unexpectedly"
@@ -104,24 +126,27 @@ def _describe_tls_error(error: ssl.SSLError) -> str:
         if hint:
             message += f"; {hint}"
         return message
-    return f"TLS failed: {hint or 'check that the port uses TLS'} ({detail})"
+    return f"TLS failed: {hint or 'check that the port uses TLS, and any proxy'} ({detail})"
 
 
 def _diagnose(error: BaseException) -> tuple[type[ConnectError], str]:
     """Return the kind and likely cause of a failed connection attempt."""
-    if f"[Errno {errno.ECONNREFUSED}]" in str(error.__cause__):  # Several addresses were tried.
-        return ConnectError, _REFUSED
-    if isinstance(error, amqp.InvalidFrameError) and "Heartbeat" in str(error):
-        return ConnectError, _STALLED
+    if isinstance(error, amqp.InvalidFrameError):
+        if "Heartbeat" in str(error):
+            return ConnectError, _STALLED
+        if "Connection.Close" in str(error):
+            return VhostAccessError, _VHOST_DENIED
     for cause in (error, error.__cause__):
         if isinstance(cause, ssl.SSLError):
-            # A proxy in front of a stopped broker ends the handshake without an alert.
-            if isinstance(cause, ssl.SSLEOFError | ssl.SSLZeroReturnError):
-                return ConnectError, _describe_tls_error(cause)
-            return LoginError, _describe_tls_error(cause)
+            kind = LoginError if _TLS_REFUSAL.search(cause.reason or "") else ConnectError
+            return kind, _describe_tls_error(cause)
         for caught, kind, message in _CAUSES:
             if isinstance(cause, caught):
                 return kind, message.format(describe(cause))
+    if type(error) is amqp.AMQPConnectionError:  # It also wraps "no route to host", for example.
+        error = error.__cause__ or error
+    if _is_cut(error):
+        return ConnectError, _CLOSED
     return ConnectError, describe(error)
 
 

@@ -2,21 +2,21 @@
 
 import asyncio
 import logging
-import ssl
 from collections.abc import Callable, Coroutine, Mapping
 from contextlib import suppress
 from functools import partial
 from typing import Any, Self, TypeVar, cast
 
 import aio_pika
-from aiormq import Channel, TransportFactory
+from aiormq import Channel
 from aiormq.abc import AbstractChannel, ChannelFrame
-from aiormq.exceptions import AMQPConnectionError, ConnectionClosed
+from aiormq.exceptions import ConnectionClosed
 from pamqp import commands
 from pamqp.constants import REPLY_SUCCESS
 from yarl import URL
 
-from actors.broker.rabbitmq.errors import describe, is_connection_error
+from actors.broker.rabbitmq.errors import describe_loss, is_connection_error
+from actors.broker.rabbitmq.sockets import SocketFactory
 from actors.broker.transport import ConnectionLostError
 
 T = TypeVar("T")
@@ -25,29 +25,6 @@ Operation = Callable[[], Coroutine[Any, Any, T]]
 CLOSE_TIMEOUT_SECONDS = 3.0
 _BLOCKED_POLL_SECONDS = 0.1
 _NULL_HANDLER = logging.NullHandler()
-
-
-class _SocketFactory(TransportFactory):
-    """Opens the socket for aiormq and keeps it, so that it can be aborted."""
-
-    writer: asyncio.StreamWriter
-
-    def __init__(self, tls: ssl.SSLContext | None) -> None:
-        self._tls = tls
-
-    async def create(
-        self,
-        url: URL,
-        **options: Any,  # noqa: ANN401 - the signature is aiormq's
-    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        options.pop("ssl_context_provider", None)
-        try:
-            reader, self.writer = await asyncio.open_connection(
-                url.host, url.port, ssl=self._tls, **options
-            )
-        except OSError as error:
-            raise AMQPConnectionError(*error.args) from error
-        return reader, self.writer
 
 
 class Session:
@@ -89,7 +66,7 @@ class Session:
         self.start(self._poll_blocked)
 
     @classmethod
-    async def open(cls, url: str, name: str, tls: ssl.SSLContext | None) -> Self:
+    async def open(cls, url: str, name: str, factory: SocketFactory) -> Self:
         """Connect and authenticate. Errors from aio-pika are not translated."""
         # The libraries log each failure that they also raise. Without a handler, Python would
         # print those tracebacks to stderr.
@@ -97,7 +74,6 @@ class Session:
             logging.getLogger(library).addHandler(_NULL_HANDLER)
         # Not a RobustConnection: reconnecting silently would hide the loss of a shard.
         connection = aio_pika.Connection(URL(url), client_properties={"connection_name": name})
-        factory = _SocketFactory(tls)
         connection.kwargs["transport_factory"] = factory
         try:
             await connection.connect()
@@ -197,13 +173,15 @@ class Session:
 
     def on_closed(self, closing: asyncio.Future[Any]) -> None:
         """End the session with the reason from a connection's or channel's `closing` future."""
-        self.end(describe(_error_of(closing)))
+        self.end(describe_loss(_error_of(closing)))
 
     def _on_finished(self, result: asyncio.Future[T] | None, task: asyncio.Task[T]) -> None:
         self._tasks.remove(task)
         error = _error_of(task)
         if error is not None and (result is None or is_connection_error(error)):
-            self.end(describe(error))
+            if self._underlay.is_closed:  # The operation's error may be only a consequence.
+                error = _error_of(self._underlay.closing)
+            self.end(describe_loss(error))
         elif result is not None and not result.done():
             if error is None:
                 result.set_result(task.result())

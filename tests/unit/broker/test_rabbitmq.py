@@ -1,7 +1,9 @@
 """Connection errors, URL redaction and queue arguments, without a broker."""
 
 import asyncio
+import errno
 import socket
+from unittest.mock import Mock
 
 import pytest
 
@@ -13,6 +15,7 @@ from actors.broker.transport import (
     Queue,
     VhostAccessError,
 )
+from tests.support.rabbitmq.sockets import fake_name_server, wait_for_close
 from tests.support.rabbitmq.stalled import stalled_broker
 
 
@@ -27,6 +30,12 @@ async def _connect_error(url: str, seconds: float = 60) -> str:
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
 async def test_connection_refused(host: str) -> None:
     assert "connection refused" in await _connect_error(f"amqp://guest:secret@{host}:1/")
+
+
+async def test_unreachable_host_is_not_reported_as_closed(monkeypatch: pytest.MonkeyPatch) -> None:
+    failure = OSError(errno.EHOSTUNREACH, "No route to host")
+    monkeypatch.setattr(asyncio, "open_connection", Mock(side_effect=failure))
+    assert "No route to host" in await _connect_error("amqp://guest:secret@127.0.0.1/")
 
 
 async def test_unknown_host(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -78,6 +87,28 @@ async def test_server_with_another_protocol() -> None:
     async with await asyncio.start_server(refuse, "127.0.0.1", 0) as server:
         port = server.sockets[0].getsockname()[1]
         assert "AMQP port" in await _connect_error(f"amqp://guest:secret@127.0.0.1:{port}/")
+
+
+async def test_server_that_closes_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    wait_for_close(monkeypatch)
+    async with await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1") as server:
+        port = server.sockets[0].getsockname()[1]
+        assert "proxy" in await _connect_error(f"amqp://guest:secret@127.0.0.1:{port}/")
+
+
+async def test_slow_lookup_is_named_and_gets_more_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("actors.broker.rabbitmq.sockets.LOOKUP_SECONDS", 0.05)
+    fake_name_server(monkeypatch, ["127.0.0.1"], seconds=0.3)
+    transport = RabbitTransport("amqp://broker.test:1/")
+    errors = []
+    for _ in range(8):
+        with pytest.raises(ConnectError) as caught:
+            await transport.connect()
+        errors.append(str(caught.value))
+        if "name servers" not in errors[-1]:
+            break
+    assert "name servers" in errors[0]
+    assert "connection refused" in errors[-1]
 
 
 @pytest.mark.parametrize(

@@ -9,11 +9,11 @@ from typing import NoReturn
 import pytest
 
 from actors.broker.topology import HEARTBEATS, ROSTER
-from actors.broker.transport import AuthenticationError, ConnectError, VhostAccessError
+from actors.broker.transport import CUT_OFF, AuthenticationError, ConnectError, VhostAccessError
 from actors.worker.options import Options
 from actors.worker.worker import WorkerAbortedError
 from tests.simulation.loop import SimLoop
-from tests.support.broker import FaultyBroker
+from tests.support.broker import FaultyBroker, FaultyConnection
 from tests.support.workers import JOURNAL, WorkerHarness, running_worker
 
 TIMEOUT_SECONDS = 30
@@ -57,6 +57,32 @@ def test_worker_outlasts_an_outage(begin: Fault, end: Fault) -> None:
         end(harness.broker)
         await harness.advance(2)
         await asyncio.wait_for(harness.worker.ready.wait(), TIMEOUT_SECONDS)
+
+    run_in_virtual_time(scenario)
+
+
+@pytest.mark.parametrize("seconds", [0, 2])
+def test_worker_outlasts_a_proxy_that_cuts_each_connection_after_the_login(
+    seconds: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def scenario(harness: WorkerHarness) -> None:
+        broker = harness.broker
+        connect = broker.connect
+
+        def connect_briefly(user: str) -> FaultyConnection:
+            connection = connect(user)
+            connection.sent.is_held = True
+            asyncio.get_running_loop().call_later(seconds, broker.cut, connection, CUT_OFF)
+            return connection
+
+        with monkeypatch.context() as patch:
+            patch.setattr(broker, "connect", connect_briefly)
+            for connection in broker.connections:
+                broker.cut(connection, CUT_OFF)
+            await asyncio.sleep(20 * TIMEOUT_SECONDS)
+            assert not harness.worker.ready.is_set()
+        await pass_time(harness, 15)
+        assert harness.worker.ready.is_set()
 
     run_in_virtual_time(scenario)
 
