@@ -1,7 +1,9 @@
+import dns from 'node:dns';
 import { once } from 'node:events';
+import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import amqp from 'amqplib';
-import { ClientError, withTimeout } from './errors.js';
+import { ClientError, deferred, withTimeout } from './errors.js';
 import { tokenOf } from './messages.js';
 import { refuse } from './validation.js';
 
@@ -19,6 +21,8 @@ const DENIALS = [
   [/ACCESS_REFUSED/, 'permission', "Connect as a user with the permissions of this client's role"],
   [/user_id property/, 'permission', 'Set userId to the authenticated user'],
 ];
+/** By a client's URL, the limit for looking up its host, once that has outgrown `timeoutMs`. */
+const lookupLimits = new WeakMap();
 
 function isValidUrl(text) {
   if (!/^amqps?:\/\/[^/?#]/.test(text) || !URL.canParse(text)) return false;
@@ -37,6 +41,9 @@ export function parseUrls(role, url) {
       refuse(role, 'certificates are always verified: to trust a private CA, set socketOptions.ca');
     }
     if (!parsed.searchParams.has('heartbeat')) parsed.searchParams.set('heartbeat', '5');
+    // A proxy's HTTP error looks like a huge frame. If it arrived with the end of the handshake, amqplib
+    // would reject it before anyone could listen for errors, which would end the process.
+    parsed.searchParams.set('maxFrameSize', '0');
     return parsed;
   });
 }
@@ -145,9 +152,23 @@ export class Connection {
     });
   }
 
+  /** Give a lookup its own limit, which doubles when exceeded. With a fixed one, every attempt might fail. */
+  async #guardLookup(lookedUp, connected) {
+    const { hostname } = this.#url;
+    if (hostname.startsWith('[') || isIP(hostname)) return; // An address needs no lookup.
+    const limitMs = lookupLimits.get(this.#url) ?? this.#options.timeoutMs;
+    await withTimeout(Promise.race([lookedUp, connected]), limitMs, () => {
+      lookupLimits.set(this.#url, 2 * limitMs);
+      return new Error(`Looking up ${hostname} took over ${limitMs} ms: check the name servers`);
+    });
+  }
+
   async #open(setUp, nameSuffix = '') {
     try {
-      await this.#guard(this.#connect(this.#options.source + nameSuffix), 'connection');
+      const lookedUp = deferred();
+      const connected = this.#connect(this.#options.source + nameSuffix, lookedUp.resolve);
+      await this.#guardLookup(lookedUp.promise, connected);
+      await this.#guard(connected, 'connection');
       await setUp();
     } catch (error) {
       this.destroy(error);
@@ -155,11 +176,19 @@ export class Connection {
     this.isOpen = !this.hasEnded;
   }
 
-  async #connect(name) {
+  async #connect(name, onLookedUp) {
+    const lookUp = this.#options.socketOptions?.lookup ?? dns.lookup;
+    const lookup = (host, options, callback) => {
+      lookUp(host, options, (...result) => {
+        onLookedUp();
+        callback(...result);
+      });
+    };
     this.#model = await amqp.connect(this.#url.href, {
       noDelay: true,
       clientProperties: { connection_name: name },
       ...this.#options.socketOptions,
+      lookup,
       // No option or environment variable may let an impostor steal the password.
       rejectUnauthorized: true,
       checkServerIdentity,

@@ -89,7 +89,7 @@ class Consumer:
 
         while True:
             try:
-                async with open_link(url, f"{source} outputs") as link:
+                async with open_link(url, f"{source} outputs", self._connector.resolver) as link:
                     async with asyncio.timeout(2 * CONNECT_TIMEOUT_SECONDS):  # It may be electing.
                         await self._subscribe(link, self._role, source)
                     backoff.reset()
