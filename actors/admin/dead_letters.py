@@ -25,7 +25,9 @@ from actors.broker.transport import (
     Connection,
     Delivery,
     QueueStats,
+    TransportError,
     has_delivery_limit,
+    is_access_refused,
 )
 from actors.worker.messages import PUBLISHER
 from statecharts.base.digests import digest128
@@ -41,7 +43,6 @@ MAX_SOURCES_SHOWN = 3
 MAX_BYTES_SHOWN = 2000
 _POLL_ATTEMPTS = 25
 _ARGUMENT_MISMATCH = "inequivalent arg"
-_ACCESS_REFUSED = "ACCESS_REFUSED"
 _ATTRIBUTES = ("id", "source", "type", "time", "subject")
 _TABLE = re.compile(TABLE_ID_PATTERN)
 _REFUSALS: Mapping[str, Mapping[str, str]] = yaml.safe_load(
@@ -222,11 +223,15 @@ async def _wait_until_unused(connection: Connection) -> QueueStats | None:
 
 async def _check_delivery_limit(connection: Connection) -> None:
     """Raise QueueUnavailableError if repeated reads could make the broker drop messages."""
-    if differences := await connection.differences(shared_topology().only(DEAD_LETTERS)):
-        if _ACCESS_REFUSED in differences[0]:
-            # Comparing needs the permission to declare, with which a read-only user could replace
-            # the queue and stop the workers. The bundled definitions lift the limit with a policy.
-            return
+    try:
+        differences = await connection.differences(shared_topology().only(DEAD_LETTERS))
+    except TransportError as error:
+        if not is_access_refused(error):
+            raise
+        # Comparing needs the permission to declare, with which a read-only user could replace the
+        # queue and stop the workers. The bundled definitions lift the limit with a policy.
+        return
+    if differences:
         if _ARGUMENT_MISMATCH not in differences[0]:
             raise QueueUnavailableError(differences[0])
         raise QueueUnavailableError(
