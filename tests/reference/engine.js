@@ -30,6 +30,7 @@ class Table {
         player_id: `${this.id}-player-${betting.seat}`,
         turn_seconds: TURN_SECONDS,
         format: 'cash',
+        connected: false, // Unless a gateway has reported the player.
       });
       const { table_id, hand_id, turn_id } = this.turn.event;
       this.prompt = { ...this.turn.event, legal, step: this.hand.actions.length, started: Date.now() };
@@ -81,5 +82,15 @@ process.on('disconnect', () => process.exit());
 rmSync(address, { force: true });
 server.listen(address);
 await seatwarden.start();
-for (const table of tables.values()) table.play();
+for (const table of tables.values()) {
+  table.play().catch((error) => {
+    if (error.code !== 'closed') throw error;
+  });
+}
+
+async function stop() {
+  await seatwarden.close(); // This cancels the open turns.
+  process.exit();
+}
+process.once('SIGTERM', stop).once('SIGINT', stop);
 process.send(address);

@@ -3,13 +3,16 @@
 import { Gateway } from 'seatwarden-client';
 import { WebSocket, WebSocketServer } from 'ws';
 
+const MAX_UNSENT_BYTES = 2 ** 20;
 const { url, name, engineAddresses } = JSON.parse(process.env.CONFIG);
 const viewers = new Map(); // socket -> table id
 const tables = new Map(); // table id -> its latest turn and the socket of its engine
 const logError = (error) => console.error(`${name}: ${error.message}`);
 
 function send(socket, message) {
-  if (socket?.readyState === WebSocket.OPEN) socket.send(JSON.stringify(message));
+  if (socket?.readyState !== WebSocket.OPEN) return;
+  socket.send(JSON.stringify(message));
+  if (socket.bufferedAmount > MAX_UNSENT_BYTES) socket.terminate(); // It has stopped reading.
 }
 
 function broadcast(message) {
@@ -79,3 +82,10 @@ setInterval(() => {
   for (const socket of viewers.keys()) send(socket, { type: 'keepalive' });
 }, 1000);
 server.on('listening', () => process.send(`ws://127.0.0.1:${server.address().port}`));
+
+async function stop() {
+  server.close(); // This leaves the sockets open. Closed first, they would count as the players' own disconnects.
+  await seatwarden.close();
+  process.exit();
+}
+process.once('SIGTERM', stop).once('SIGINT', stop);

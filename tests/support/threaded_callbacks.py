@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable
 from datetime import datetime
 from typing import Any
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 from seatwarden_client import BettingTurn, Outcome
 from tests.support.clients import betting_turn, guide_section
@@ -75,13 +75,14 @@ class Site:
         """Open a socket that answers every ping."""
         connection = self.names["Connection"]()
 
-        def send(message: str) -> None:
+        def write(message: str) -> None:
             if message == "ping":
                 connection.on_message("pong")
             else:
                 self.sent.append(message)
 
-        connection.on_open(self.server.gateway, self.table, seat, f"p{seat}", send)
+        outbox = self.names["Outbox"](write, Mock())
+        connection.on_open(self.server.gateway, self.table, seat, f"p{seat}", outbox)
         return connection
 
     def outcome(self, turn_id: str) -> Outcome:
@@ -96,6 +97,7 @@ def return_and_act(site: Site) -> None:
     until(lambda: site.game.deadlines.get("first"))
 
     connection = site.connect(1)
+    until(lambda: site.sent)
     assert site.sent[-1].startswith("turn first 1 ")
     site.connect(2).on_message("first call")
     connection.on_message("earlier call")

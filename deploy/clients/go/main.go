@@ -41,6 +41,7 @@ func main() {
 			"hand_id": hand, "turn_id": newID(), "player_id": "p9", "format": "cash",
 			"to_call": 100, "big_blind": 100,
 			"contributed": 0, "pots": []int{150}, // In the whole hand, not only on this street.
+			"connected": false, // Unless a gateway has reported the player.
 		},
 	}
 	engine.start(t)

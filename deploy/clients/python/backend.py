@@ -11,8 +11,9 @@ import socket
 import sys
 import time
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from itertools import count
+from queue import Full, Queue
 from threading import Lock, RLock, Thread
 from typing import TextIO
 from uuid import uuid4
@@ -23,12 +24,37 @@ TURN_SECONDS = float(os.environ.get("TURN_SECONDS", "6"))
 BIG_BLIND = 100
 MAX_LINE_LENGTH = 4096
 MAX_LINES_PER_SECOND = 100
+MAX_QUEUED_LINES = 1000
 
 
-def send(connection: socket.socket, line: str) -> None:
-    """Send a line. If the socket has failed, its reader finds out."""
-    with suppress(OSError):
-        connection.sendall(f"{line}\n".encode())
+class Outbox:
+    """Writes to a socket from its own thread. A write blocks once the player stops reading."""
+
+    def __init__(self, connection: socket.socket) -> None:
+        self.connection = connection
+        self.lines: Queue[str] = Queue(MAX_QUEUED_LINES)
+        Thread(target=self.run, daemon=True).start()
+
+    def send(self, line: str) -> None:
+        """Queue a line, or disconnect a player who is too far behind."""
+        try:
+            self.lines.put_nowait(line)
+        except Full:
+            self.close()
+
+    def close(self) -> None:
+        """End the connection, which makes the thread's current or next write fail."""
+        with suppress(OSError):  # It has ended already.
+            self.connection.shutdown(socket.SHUT_RDWR)
+        with suppress(Full):
+            self.lines.put_nowait("")
+
+    def run(self) -> None:
+        """Write until the socket fails, which its reader also finds out."""
+        with suppress(OSError):
+            while True:
+                line = self.lines.get()
+                self.connection.sendall(f"{line}\n".encode())
 
 
 def read_lines(file: TextIO) -> Iterator[str]:
@@ -47,18 +73,18 @@ class Table:
     def __init__(self, table_id: str, engine: sync.Engine) -> None:
         self.id = table_id
         self.engine = engine
-        self.seats: dict[int, socket.socket] = {}
+        self.seats: dict[int, Outbox] = {}
         self.turn: sync.Turn | None = None
         self.dealing = Lock()
         self.showing = RLock()  # Keeps a returning player's lines in order with everyone's.
 
-    def sit(self, seat: int, connection: socket.socket) -> None:
+    def sit(self, seat: int, outbox: Outbox) -> None:
         """Give a seat to a connection. The first player starts the game."""
         with self.showing:
-            self.seats[seat] = connection
+            self.seats[seat] = outbox
             if turn := self.turn:  # A player who returns may have missed both lines.
-                send(connection, f"turn {turn.event.turn_id} {turn.event.seat}")
-                send(connection, f"deadline {turn.deadline}")
+                outbox.send(f"turn {turn.event.turn_id} {turn.event.seat}")
+                outbox.send(f"deadline {turn.deadline}")
         if self.dealing.acquire(blocking=False):
             Thread(target=self.run, daemon=True).start()
 
@@ -94,6 +120,7 @@ class Table:
             table_id=self.id, seat=seat, player_id=f"{self.id}-{seat}", format="cash",
             hand_id=hand_id, turn_id=uuid4().hex, turn_seconds=TURN_SECONDS, big_blind=BIG_BLIND,
             to_call=to_call, contributed=whole_hand_bets[position], pots=[sum(whole_hand_bets)],
+            connected=False,  # Unless a gateway has reported the player.
         )  # fmt: skip
         with self.showing:
             turn = self.engine.start_turn(event, on_deadline=lambda at: self.show("deadline", at))
@@ -108,8 +135,8 @@ class Table:
         """Send a line to the table's players."""
         line = " ".join(str(word) for word in words)
         with self.showing:
-            for connection in self.seats.values():
-                send(connection, line)
+            for outbox in self.seats.values():
+                outbox.send(line)
 
     def act(self, seat: int, line: str) -> None:
         """Pass on an action, unless it was meant for an earlier turn."""
@@ -126,19 +153,20 @@ def serve(url: str, listener: socket.socket) -> None:
     tables: dict[str, Table] = {}
 
     def handle(connection: socket.socket) -> None:
-        with connection, connection.makefile(errors="replace") as file, suppress(ConnectionError):
+        with connection, connection.makefile(errors="replace") as file, suppress(OSError):
             lines = read_lines(file)
             table_id, _, seat = next(lines, "").partition(" ")
             if table_id.isalnum() and seat in ("0", "1"):
                 table = tables.setdefault(table_id, Table(table_id, engine))
-                play(table, int(seat), connection, lines)
+                with closing(Outbox(connection)) as outbox, suppress(ClientClosedError):
+                    play(table, int(seat), outbox, lines)
             else:
-                send(connection, "error: send TABLE SEAT, such as: t1 0")
+                connection.sendall(b"error: send TABLE SEAT, such as: t1 0\n")
 
-    def play(table: Table, seat: int, connection: socket.socket, lines: Iterable[str]) -> None:
-        with gateway.watch(f"{table.id}-{seat}", ping=lambda: send(connection, "ping")) as session:
+    def play(table: Table, seat: int, outbox: Outbox, lines: Iterable[str]) -> None:
+        with gateway.watch(f"{table.id}-{seat}", ping=lambda: outbox.send("ping")) as session:
             session.join(table.id, seat)
-            table.sit(seat, connection)  # Only now, so that the first turn has a session.
+            table.sit(seat, outbox)  # Only now, so that the first turn has a session.
             for line in lines:
                 if line == "pong":
                     session.pong()

@@ -30,6 +30,7 @@ from seatwarden_client import (
 
 TURN_SECONDS = float(os.environ.get("TURN_SECONDS", "6"))
 MAX_BYTES_PER_SECOND = 16_384
+MAX_UNSENT_BYTES = 2**20
 
 engine = Engine(sys.argv[1])
 gateway = Gateway(sys.argv[1])
@@ -56,8 +57,11 @@ async def play(
 ) -> None:
     """Report a player's connection, and pass on their actions."""
     await socket.accept()
-    # ASGI gives no access to WebSocket pings, so the ping is a message.
-    with gateway.watch(f"{table_id}-{seat}", lambda: socket.send_text("ping")) as session:
+    with (
+        suppress(ClientClosedError),  # The server is stopping.
+        # ASGI gives no access to WebSocket pings, so the ping is a message.
+        gateway.watch(f"{table_id}-{seat}", lambda: send(socket, "ping")) as session,
+    ):
         session.join(table_id, seat)
         sockets[table_id].add(socket)
         if table_id not in dealers:
@@ -73,10 +77,6 @@ async def play(
                     act(table_id, seat, text)
         finally:
             sockets[table_id].discard(socket)
-            # Uvicorn closes the sockets before the lifespan ends. Its close code, 1012, proves
-            # nothing, because a player can send it too.
-            if server.should_exit:
-                session.close("server-restart")
 
 
 def act(table_id: str, seat: int, text: str) -> None:
@@ -102,6 +102,7 @@ async def deal(table_id: str) -> None:
                 hand_id=uuid4().hex, turn_id=uuid4().hex, turn_seconds=TURN_SECONDS,
                 to_call=50, big_blind=100,
                 contributed=50, pots=[150],  # In the whole hand, not only on this street.
+                connected=False,  # Unless a gateway has reported the player.
             )  # fmt: skip
             turn = engine.start_turn(event, on_deadline=lambda at: show(table_id, "deadline", at))
             turns[table_id] = turn
@@ -119,19 +120,33 @@ async def show(table_id: str, *words: object) -> None:
 
 
 async def send(socket: WebSocket, *words: object) -> None:
-    """Send a message. If the socket has failed, its reader finds out."""
+    """Send a message, without waiting (see `pause_writing`). The reader notices a failure."""
     with suppress(WebSocketDisconnect, RuntimeError):
         await socket.send_text(" ".join(str(word) for word in words))
 
 
 class LimitedProtocol(WebSocketsSansIOProtocol):
-    """Drops a socket that floods the server. Even pongs, which no handler sees, could stall it."""
+    """Drops a socket that floods the server or stops reading."""
 
     second = 0
     received = 0
 
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Leave room for a burst of messages to a healthy player."""
+        super().connection_made(transport)
+        self.transport.set_write_buffer_limits(MAX_UNSENT_BYTES)
+
+    def pause_writing(self) -> None:
+        """Drop the socket once its buffer is full. Uvicorn would make the table wait for it."""
+        self.transport.abort()
+
+    def shutdown(self) -> None:
+        """Close the socket. Uvicorn would wait until the player has read everything."""
+        super().shutdown()
+        self.transport.abort()
+
     def data_received(self, data: bytes) -> None:
-        """Count the bytes before they are parsed."""
+        """Count bytes, because even pongs, which no handler sees, could stall the server."""
         second = int(self.loop.time())
         if second != self.second:
             self.second = second
@@ -143,9 +158,16 @@ class LimitedProtocol(WebSocketsSansIOProtocol):
             super().data_received(data)
 
 
-config = uvicorn.Config(app, port=int(sys.argv[2]), ws=LimitedProtocol, ws_max_size=4096)
-server = uvicorn.Server(config)
+class Server(uvicorn.Server):
+    """Closes the clients before the sockets, or a shutdown would count as players' disconnects."""
+
+    async def main_loop(self) -> None:
+        """Serve until a signal. Uvicorn then closes the sockets, and ends the lifespan last."""
+        await super().main_loop()
+        await asyncio.gather(gateway.close(), engine.close())
+
 
 if __name__ == "__main__":
+    config = uvicorn.Config(app, port=int(sys.argv[2]), ws=LimitedProtocol, ws_max_size=4096)
     with suppress(KeyboardInterrupt):
-        server.run()
+        Server(config).run()

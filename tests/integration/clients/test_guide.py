@@ -5,7 +5,7 @@ import subprocess
 import sys
 from collections.abc import AsyncIterator
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -33,13 +33,14 @@ class Site:
         """Open a socket that answers every ping."""
         connection = self.names["Connection"]()
 
-        def send(message: str) -> None:
+        async def write(message: str) -> None:
             if message == "ping":
                 connection.on_message("pong")
             else:
                 self.sent.append(message)
 
-        connection.on_open(self.server.gateway, self.table, 1, player_id, send)
+        outbox = self.names["Outbox"](write, AsyncMock())
+        connection.on_open(self.server.gateway, self.table, 1, player_id, outbox)
         return connection
 
     async def outcome(self) -> Outcome:
@@ -98,6 +99,7 @@ async def test_callbacks_play_turns_until_the_server_stops(
 
     second.on_close()
     assert not second.session.is_alive
+    await second.outbox.task
     await site.server.gateway.flush()
     site.table.start_turn(betting_turn(turn_id="u2", turn_seconds=0.1))
     outcome = await site.outcome()
@@ -122,6 +124,17 @@ def test_threaded_callbacks_use_the_game_one_at_a_time(seatwarden: Seatwarden, p
     )
     assert result.returncode == 0, result.stderr
     assert "Traceback" not in result.stderr  # A failure in a thread does not end the program.
+
+
+async def test_player_who_was_offline_when_their_seat_changed_gets_a_grace_period(
+    site: Site,
+) -> None:
+    site.connect().on_close()
+    await site.server.gateway.flush()
+    site.table.start_turn(betting_turn(seat=2, turn_seconds=0.1))
+    outcome = await site.outcome()
+    assert outcome.decision
+    assert outcome.decision.rule == "grace-expired"
 
 
 async def test_leaving_and_closing_cancel_the_turn(site: Site) -> None:

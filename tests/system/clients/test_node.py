@@ -98,6 +98,10 @@ async def test_client(package: Path, deployed: DeployedBroker) -> None:
     )
 
 
+async def test_failed_connections(package: Path, deployed: DeployedBroker) -> None:
+    await run_node("test/connection.test.mjs", cwd=package, ENGINE_URL=deployed.url("engine"))
+
+
 async def test_guide_needs_only_a_url_and_leaves_no_queue(
     package: Path, project: Path, deployed: DeployedBroker
 ) -> None:
@@ -111,7 +115,7 @@ async def test_guide_needs_only_a_url_and_leaves_no_queue(
         cwd=package,
         BACKEND_URL=deployed.url("backend"),
         PROJECT=str(project),
-        PORTS=",".join(map(str, free_ports(7))),
+        PORTS=",".join(map(str, free_ports(9))),
     )
     assert count_queues() >= 10
     # A policy can only shorten the five minutes that the clients have asked for.

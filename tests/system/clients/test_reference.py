@@ -13,6 +13,8 @@ from typing import Any
 import pytest
 
 from actors.broker.node import Installation
+from seatwarden_client import Gateway
+from seatwarden_client.testing import Seatwarden
 from tests.support.clients import CLIENTS
 from tests.support.profiles import LONG
 from tests.support.service import Service
@@ -84,6 +86,27 @@ async def test_gateway_without_heartbeats_denies_a_grace_period(project: Path) -
     gateway.write_text(sabotage + gateway.read_text())
     verdict = await play(project)
     assert {violation["code"] for violation in verdict["violations"]} == {"denied_grace"}
+
+
+async def test_stopped_engine_leaves_no_turn_open(project: Path, seatwarden: Seatwarden) -> None:
+    config = {"url": seatwarden.amqp_url, "name": "e", "tableIds": ["t1"]}
+    config |= {"address": "engine.sock", "directory": "."}
+    engine = project / "engine.js"
+    code = engine.read_text().replace("TURN_SECONDS = 4", "TURN_SECONDS = 600")
+    engine.write_text(code.replace("process.send(", "console.log("))
+    environment = {**os.environ, "CONFIG": json.dumps(config)}
+    process = await asyncio.create_subprocess_exec("node", engine, cwd=project, env=environment)
+    async with asyncio.timeout(120), Gateway(seatwarden.amqp_url) as observer:
+        try:
+            while not (await observer.query("t1")).seats:  # noqa: ASYNC110 - there is no event
+                await asyncio.sleep(0.1)
+            (seat,) = (await observer.query("t1")).seats
+            assert seat.connected is False  # No gateway has reported the player.
+        finally:
+            process.terminate()
+            await process.wait()
+        assert process.returncode == 0
+        assert {seat.state for seat in (await observer.query("t1")).seats} == {"idle"}
 
 
 def test_bot_keeps_an_idle_socket_and_replaces_a_silent_one(project: Path) -> None:

@@ -3,8 +3,10 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { on, once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
+import http from 'node:http';
 import net from 'node:net';
 import { describe, test } from 'node:test';
+import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { io } from 'socket.io-client';
 import { WebSocket } from 'ws';
@@ -50,6 +52,19 @@ async function startProxy(t, port) {
   });
   const silence = () => sockets.forEach((socket) => socket.unpipe());
   return { proxy, silence };
+}
+
+/** Return a function that makes long-polling requests as a proxy does, all on one connection. */
+function shareConnection(t, port) {
+  const agent = new http.Agent({ keepAlive: true, maxSockets: 1 });
+  t.after(() => agent.destroy());
+  return async (query = '', body = undefined) => {
+    const url = `http://127.0.0.1:${port}/socket.io/?EIO=4&transport=polling${query}`;
+    const options = { agent, method: body ? 'POST' : 'GET', headers: { cookie: `a=${'x'.repeat(4096)}` } };
+    const [response] = await once(http.request(url, options).end(body), 'response');
+    const { localPort } = response.socket;
+    return { status: response.statusCode, localPort, body: await text(response) };
+  };
 }
 
 describe('processes that share one URL', { concurrency: true, timeout: 110_000 }, () => {
@@ -109,10 +124,28 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
     await once(socket, 'open');
     // Connect and answer pings, so that socket.io's own timeouts do not end the connection.
     socket.send('40');
-    socket.on('message', (text) => String(text) === '2' && socket.send('3'));
+    socket.on('message', (data) => String(data) === '2' && socket.send('3'));
     const flood = setInterval(() => Array.from({ length: 500 }, () => socket.pong(Buffer.alloc(100))), 100);
     t.after(() => clearInterval(flood));
     await new Promise((resolve) => socket.on('close', resolve));
+  });
+
+  test("players with large cookies can share a proxy's connection", async (t) => {
+    const request = shareConnection(t, (await serve(t)).port);
+    const responses = await Promise.all(Array.from({ length: 100 }, () => request()));
+    assert.ok(responses.every(({ status }) => status === 200));
+    assert.equal(new Set(responses.map(({ localPort }) => localPort)).size, 1);
+  });
+
+  test('a flood of pongs by long polling disconnects only that player', async (t) => {
+    const request = shareConnection(t, (await serve(t)).port);
+    const open = async () => `&sid=${JSON.parse((await request()).body.slice(1)).sid}`;
+    const flooder = await open();
+    const pongs = Array(2000).fill('3').join('\x1e');
+    const responses = await Promise.all(Array.from({ length: 100 }, () => request(flooder, pongs)));
+    assert.equal(responses.at(-1).status, 400);
+    const other = await request(await open(), '3');
+    assert.deepEqual([other.status, other.localPort], [200, responses[0].localPort]);
   });
 
   test('a table moves to a new process during a deployment, with a full clock', async (t) => {

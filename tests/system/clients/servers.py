@@ -1,0 +1,173 @@
+"""Runs a Python example as printed. The arguments are its name, the broker's URL and a port.
+
+Each line of input makes the engine's client pass large updates to the example's `on_deadline`.
+The guides' excerpts get what they leave to the reader: a socket server, a game and a turn.
+"""
+
+import asyncio
+import os
+import runpy
+import signal
+import socket
+import sys
+from collections.abc import Callable
+from contextlib import closing, suppress
+from functools import partial
+from textwrap import indent
+from threading import Thread
+from typing import Any
+
+import websockets.asyncio.server
+from websockets.exceptions import ConnectionClosed
+
+from seatwarden_client import BettingTurn, ClientClosedError, Engine, Gateway, Outcome, Turn
+from tests.support.clients import CLIENTS, betting_turn, guide_section
+
+PADDING = "x" * 8000
+EVENT = betting_turn(seat=0, player_id="t1-0", turn_seconds=600)
+
+
+def send_updates_on_request() -> None:
+    """Read lines of update numbers, once a turn has started."""
+    start_turn = Engine.start_turn
+
+    def start_first_turn(engine: Engine, event: BettingTurn, **options: Any) -> Turn:
+        async def show(numbers: list[str]) -> None:
+            for number in numbers:
+                update = f"update-{number}-{PADDING}"
+                await engine._backend.call(options["on_deadline"], update)  # noqa: SLF001
+
+        def read() -> None:
+            numbers = os.read(0, 4096).decode().split()
+            tasks.append(asyncio.create_task(show(numbers)))
+
+        tasks: list[asyncio.Task[None]] = []
+        asyncio.get_running_loop().add_reader(0, read)
+        Engine.start_turn = start_turn  # type: ignore[method-assign]
+        return start_turn(engine, event, **options)
+
+    Engine.start_turn = start_first_turn  # type: ignore[method-assign,assignment]
+
+
+class Game:
+    """Shows everything to every player."""
+
+    def __init__(self) -> None:
+        self.outboxes: list[Any] = []
+
+    def show_turn(self, _: BettingTurn, at: object) -> None:
+        for outbox in self.outboxes:
+            outbox.send(f"deadline {at}")
+
+    def is_legal(self, *_: object) -> bool:
+        return True
+
+    def apply(self, *_: BettingTurn | Outcome) -> None:
+        pass
+
+
+def load_callbacks(*titles: str) -> dict[str, Any]:
+    names: dict[str, Any] = {}
+    for title in titles:
+        (code,) = guide_section("callbacks.md", title)
+        exec(code, names)  # noqa: S102 - the project's own guide
+    return names
+
+
+def serve_threaded_callbacks(url: str, port: int) -> None:
+    def handle(tcp: socket.socket) -> None:
+        def write(message: str) -> None:
+            tcp.sendall(f"{message}\n".encode())
+
+        connection = names["Connection"]()
+        with tcp, tcp.makefile() as lines:
+            seat = int(lines.readline().split()[1])
+            outbox = names["Outbox"](write, partial(tcp.shutdown, socket.SHUT_RDWR))
+            game.outboxes.append(outbox)
+            connection.on_open(server.gateway, table, seat, f"t1-{seat}", outbox)
+            with suppress(OSError):
+                for line in lines:
+                    connection.on_message(line.strip())
+            connection.on_close()
+
+    names = load_callbacks("With threads or gevent")
+    game = Game()
+    server = names["Server"]()
+    server.start(url)
+    table = server.open_table("t1", game)
+    table.start_turn(EVENT)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    with socket.create_server(("127.0.0.1", port)) as listener:
+        try:
+            while True:
+                Thread(target=handle, args=[listener.accept()[0]], daemon=True).start()
+        finally:
+            server.stop()
+
+
+async def serve_asyncio_callbacks(url: str, port: int) -> None:
+    async def handle(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        async def write(message: str) -> None:
+            writer.write(f"{message}\n".encode())
+            await writer.drain()
+
+        async def close() -> None:
+            writer.close()
+
+        connection = names["Connection"]()
+        seat = int((await reader.readline()).split()[1])
+        outbox = names["Outbox"](write, close)
+        game.outboxes.append(outbox)
+        connection.on_open(server.gateway, table, seat, f"t1-{seat}", outbox)
+        with closing(writer), suppress(ConnectionError, asyncio.CancelledError):
+            async for line in reader:
+                connection.on_message(line.decode().strip())
+        connection.on_close()
+
+    names = load_callbacks("With threads or gevent", "With asyncio")
+    game = Game()
+    server = names["Server"]()
+    await server.start(url)
+    table = await server.open_table("t1", game)
+    table.start_turn(EVENT)
+    stopping = asyncio.Event()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stopping.set)
+    with closing(await asyncio.start_server(handle, "127.0.0.1", port)):
+        try:
+            await stopping.wait()
+        finally:
+            await server.stop()
+
+
+def serve_readme(url: str, port: int) -> None:
+    example, limits = guide_section("python/README.md", "With asyncio")
+    # The excerpt has one player, and ends with their turn.
+    example = example.replace('"p9"', 'f"t1-{websocket.request.path[-1]}"')
+    example = example.replace('"t1", 4', '"t1", int(websocket.request.path[-1])')
+    example += "    await asyncio.Event().wait()\n"
+    names = vars(websockets.asyncio.server) | {"asyncio": asyncio, "signal": signal}
+    names |= {"Engine": Engine, "Gateway": Gateway, "suppress": suppress}
+    names |= {"ClientClosedError": ClientClosedError, "ConnectionClosed": ConnectionClosed}
+    names |= {"url": url, "host": "127.0.0.1", "port": port}
+    main = f"async def main(event, bank_ms):\n{indent(example, '    ')}"
+    exec(limits + main, names)  # noqa: S102 - the project's own guide
+    asyncio.run(names["main"](EVENT, 0))
+
+
+def run_script(name: str, *_: object) -> None:
+    runpy.run_path(str(CLIENTS / "python" / name), run_name="__main__")
+
+
+EXAMPLES: dict[str, Callable[[str, int], None]] = {
+    "backend": partial(run_script, "backend.py"),
+    "fastapi": partial(run_script, "fastapi_backend.py"),
+    "websockets": serve_readme,
+    "threaded-callbacks": serve_threaded_callbacks,
+    "asyncio-callbacks": lambda url, port: asyncio.run(serve_asyncio_callbacks(url, port)),
+}
+
+if __name__ == "__main__":
+    serve = EXAMPLES[sys.argv.pop(1)]
+    send_updates_on_request()
+    with suppress(KeyboardInterrupt, asyncio.CancelledError):
+        serve(sys.argv[1], int(sys.argv[2]))

@@ -1,0 +1,267 @@
+"""Every example server meets a player who stops reading, and its own shutdown."""
+
+import asyncio
+import json
+import os
+import re
+import signal
+import socket
+import sys
+from asyncio.subprocess import PIPE, Process
+from collections.abc import AsyncIterator, Callable
+from contextlib import AsyncExitStack, suppress
+from pathlib import Path
+from typing import Any
+
+import aio_pika
+import pytest
+from websockets.asyncio import client
+from websockets.exceptions import ConnectionClosed
+
+from actors.broker.node import free_ports
+from actors.broker.topology import EVENT_EXCHANGES
+from seatwarden_client.testing import Seatwarden
+from tests.support.clients import CLIENTS, guide_section, run, until
+from tests.system.clients.servers import EXAMPLES, PADDING
+from tests.system.clients.test_backend import PATCH
+from tests.system.clients.test_node import NPM_OPTIONS, copy_package
+
+ROOT = CLIENTS.parents[1]
+SERVERS = [*EXAMPLES, "socket.io", "reference"]
+WITH_LINES = ("backend", "threaded-callbacks", "asyncio-callbacks")
+RUN_EXAMPLE = "import runpy; runpy.run_module('tests.system.clients.servers', run_name='__main__')"
+BATCH = 20
+"""How many updates are sent before the healthy player must have read them."""
+NODE_UPDATES = """
+process.stdin.on('data', (numbers) => {
+  for (const number of String(numbers).trim().split(' ')) {
+    const update = `update-${number}-PADDING`;
+    BROADCAST;
+  }
+});
+""".replace("PADDING", PADDING)
+
+
+class Player:
+    """Answers pings, and keeps the number of the latest update."""
+
+    def __init__(
+        self,
+        transport: asyncio.Transport,
+        messages: AsyncIterator[str | bytes],
+        write: Callable[[str], object],
+        pong: str,
+    ) -> None:
+        self.transport = transport
+        self.write = write
+        self.pong = pong
+        self.update = 0
+        self.pings = 0
+        self.reading = asyncio.create_task(self._read(messages))
+
+    async def _read(self, messages: AsyncIterator[str | bytes]) -> None:
+        with suppress(ConnectionError, ConnectionClosed):
+            async for message in messages:
+                text = message.decode().strip() if isinstance(message, bytes) else message
+                if match := re.search(r"update-(\d+)-", text):
+                    self.update = int(match[1])
+                elif text in ("ping", "2", '{"type":"keepalive"}'):
+                    self.pings += 1
+                    self.write(self.pong)
+
+
+class Site:
+    """An example server with one table, and the events that it has published."""
+
+    process: Process
+
+    def __init__(self, server: str, stack: AsyncExitStack) -> None:
+        self.server = server
+        self.stack = stack
+        (self.port,) = free_ports(1)
+        self.events: list[dict[str, Any]] = []
+        self.updates = 0
+
+    async def collect(self, message: aio_pika.abc.AbstractIncomingMessage) -> None:
+        body = json.loads(message.body or "[]")  # A tick has no body.
+        self.events.extend(body if isinstance(body, list) else [body])
+
+    def named(self, name: str, seat: int | None = None) -> list[dict[str, Any]]:
+        events = [event for event in self.events if event["type"] == f"seatwarden.{name}.v1"]
+        return [event for event in events if seat is None or event["subject"] == f"t1/{seat}"]
+
+    def is_connected(self, seat: int) -> bool:
+        """Return whether the seat's latest session is open."""
+        opened = [event["data"]["session_id"] for event in self.named("player.connected", seat)]
+        ended = [event["data"]["session_id"] for event in self.named("player.disconnected", seat)]
+        return bool(opened) and opened[-1] not in ended
+
+    async def sit(self, seat: int) -> Player:
+        tcp = await self._connect()
+        if self.server in WITH_LINES:
+            player = await self._sit_with_lines(tcp, seat)
+        else:
+            player = await self._sit_with_websocket(tcp, seat)
+        self.stack.push_async_callback(asyncio.wait, [player.reading])
+        self.stack.callback(player.transport.abort)
+        await until(lambda: self.is_connected(seat) and player.pings)
+        return player
+
+    async def _connect(self) -> socket.socket:
+        while True:
+            assert self.process.returncode is None
+            tcp = socket.socket()
+            # Small segments keep the kernel's buffers small at both ends, as on a real network.
+            tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 1000)
+            tcp.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 32_768)
+            if tcp.connect_ex(("127.0.0.1", self.port)) == 0:
+                return tcp
+            tcp.close()
+            await asyncio.sleep(0.1)
+
+    async def _sit_with_lines(self, tcp: socket.socket, seat: int) -> Player:
+        def write(line: str) -> None:
+            if not writer.is_closing():
+                writer.write(f"{line}\n".encode())
+
+        reader, writer = await asyncio.open_connection(sock=tcp)
+        self.stack.callback(writer.close)
+        write(f"t1 {seat}")
+        assert isinstance(writer.transport, asyncio.Transport)
+        return Player(writer.transport, reader, write, "pong")
+
+    async def _sit_with_websocket(self, tcp: socket.socket, seat: int) -> Player:
+        def write(text: str) -> None:
+            if not websocket.transport.is_closing():
+                payload = text.encode()
+                head = bytes([0x81, 0x80 | len(payload), 0, 0, 0, 0])
+                websocket.transport.write(head + payload)
+
+        is_socket_io = self.server == "socket.io"
+        path = "socket.io/?EIO=4&transport=websocket" if is_socket_io else f"t1/{seat}"
+        websocket = await client.connect(
+            f"ws://127.0.0.1/{path}",
+            sock=tcp,
+            additional_headers={"Cookie": "a=" + "x" * 4096},  # The flood limit must allow it.
+            compression=None,
+            max_queue=None,
+            ping_interval=None,
+            open_timeout=None,
+        )
+        if is_socket_io:
+            write("40" + json.dumps({"table": "t1", "seat": seat}))
+        return Player(websocket.transport, aiter(websocket), write, "3" if is_socket_io else "pong")
+
+    async def send_updates(self, count: int, healthy: Player, stuck: Player) -> None:
+        """Send updates to both. The stuck player sends pongs, so that no timeout drops them."""
+        assert self.process.stdin
+        for _ in range(count // BATCH):
+            numbers = [str(self.updates + number + 1) for number in range(BATCH)]
+            self.updates += BATCH
+            self.process.stdin.write(f"{' '.join(numbers)}\n".encode())
+            await until(lambda: healthy.update == self.updates)
+            stuck.write(stuck.pong)
+
+    async def call(self, player: Player) -> None:
+        turn_id = self.named("turn.started")[0]["data"]["turn_id"]
+        if self.server == "socket.io":
+            player.write("42" + json.dumps(["act", turn_id, "call"]))
+        else:
+            player.write(f"{turn_id} call")
+        await until(lambda: self.named("turn.acted"))
+
+
+@pytest.fixture(scope="module")
+def package(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Provide the Node.js client with its development dependencies, and the Node.js servers."""
+    folder = copy_package(tmp_path_factory.mktemp("node"))
+    run("npm", "ci", *NPM_OPTIONS, cwd=folder)
+
+    _, server, _ = guide_section("node/README.md", "Quick start")
+    server = server.replace("turn_seconds: 6", "turn_seconds: 600")
+    server += NODE_UPDATES.replace("BROADCAST", "io.to('t1').emit('update', update)")
+    (folder / "socket.io.js").write_text(server)
+
+    gateway = (ROOT / "tests" / "reference" / "gateway.js").read_text()
+    gateway = gateway.replace("port: 0", "port: Number(process.argv[3])")
+    gateway = gateway.replace("process.send(", "console.log(")
+    gateway += NODE_UPDATES.replace("BROADCAST", "broadcast({ table_id: 't1', update })")
+    (folder / "reference.js").write_text(gateway)
+    return folder
+
+
+@pytest.fixture
+async def site(
+    server: str, package: Path, seatwarden: Seatwarden, tmp_path: Path
+) -> AsyncIterator[Site]:
+    url = seatwarden.amqp_url
+    server, _, variant = server.partition("+")
+    command = ["node", str(package / f"{server}.js")]
+    if server in EXAMPLES:
+        patch = PATCH if variant == "gevent" else ""
+        command = [sys.executable, "-c", f"{patch}\n{RUN_EXAMPLE}", server]
+    config = json.dumps({"url": url, "name": "gateway", "engineAddresses": []})
+    environment = {**os.environ, "TURN_SECONDS": "600", "CONFIG": config}
+
+    async with await aio_pika.connect(url) as connection, AsyncExitStack() as stack:
+        site = Site(server, stack)
+        channel = await connection.channel()
+        queue = await channel.declare_queue(exclusive=True)
+        for exchange in EVENT_EXCHANGES:
+            await queue.bind(exchange, "#")
+        await queue.consume(site.collect, no_ack=True)
+
+        errors = stack.enter_context((tmp_path / "errors").open("w+"))
+        site.process = await asyncio.create_subprocess_exec(
+            *command, url, str(site.port), cwd=ROOT, env=environment, stdin=PIPE, stderr=errors
+        )
+        yield site
+        if site.process.returncode is None:
+            site.process.kill()
+        await site.process.communicate()
+        errors.seek(0)
+        text = errors.read()
+    sys.stderr.write(text)
+    assert "Traceback" not in text
+
+
+@pytest.mark.parametrize("server", [*SERVERS, "backend+gevent", "threaded-callbacks+gevent"])
+async def test_player_who_stops_reading_harms_nobody(site: Site) -> None:
+    healthy = await site.sit(0)
+    stuck = await site.sit(1)
+    stuck.transport.pause_reading()
+    await site.send_updates(1500, healthy, stuck)
+
+    await until(lambda: not site.is_connected(1))
+    pings = healthy.pings
+    await until(lambda: healthy.pings > pings and site.is_connected(0))
+    if site.server != "reference":  # Its engines are separate processes.
+        await site.call(healthy)
+        assert site.named("turn.acted")[0]["data"]["action"] == "call"
+
+    # The server has not kept every update. It closes the socket, so that the app reconnects.
+    stuck.transport.resume_reading()
+    await until(lambda: stuck.reading.done() or stuck.update == site.updates)
+    assert stuck.update < site.updates
+    await site.sit(1)
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT], ids=["SIGTERM", "SIGINT"])
+@pytest.mark.parametrize("server", SERVERS)
+async def test_shutdown_is_the_operators_failure(site: Site, number: int) -> None:
+    healthy = await site.sit(0)
+    stuck = await site.sit(1)
+    stuck.transport.pause_reading()
+    await site.send_updates(100, healthy, stuck)  # More than the kernel takes, but under the limit.
+    resets = len(site.named("gateway.reset"))
+
+    site.process.send_signal(number)
+    async with asyncio.timeout(60):
+        await site.process.wait()
+    await until(lambda: len(site.named("gateway.reset")) > resets)
+    reasons = {event["data"].get("reason") for event in site.named("player.disconnected", 0)}
+    assert reasons <= {"ping-timeout"}  # A busy machine may have delayed a pong.
+    if site.server != "reference":
+        await until(lambda: site.named("turn.cancelled"))
+        # A player who was offline when their seat changed has no session at the new one.
+        assert site.named("turn.started")[0]["data"].get("connected") is False
