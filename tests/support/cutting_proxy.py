@@ -1,6 +1,6 @@
 """A TCP proxy that ends connections after an exact number of bytes, as a load balancer may."""
 
-import select
+import selectors
 import socket
 import struct
 import threading
@@ -137,5 +137,7 @@ class CuttingProxy:
 
     @staticmethod
     def _wait_for_data(*sockets: socket.socket) -> list[socket.socket]:
-        readable, _, _ = select.select(sockets, [], [], _POLL_SECONDS)
-        return readable
+        with selectors.DefaultSelector() as selector:
+            for each in sockets:
+                selector.register(each, selectors.EVENT_READ, each)
+            return [key.data for key, _ in selector.select(_POLL_SECONDS)]

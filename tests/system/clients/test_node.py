@@ -98,8 +98,11 @@ async def test_client(package: Path, deployed: DeployedBroker) -> None:
     )
 
 
-async def test_failed_connections(package: Path, deployed: DeployedBroker) -> None:
-    await run_node("test/connection.test.mjs", cwd=package, ENGINE_URL=deployed.url("engine"))
+async def test_failed_connections(package: Path, broker: Broker) -> None:
+    """Each of its many clients leaves a queue, so it has a virtual host of its own."""
+    async with Service(broker.url, SETTINGS) as service:
+        await service.wait_for("ready")
+        await run_node("test/connection.test.mjs", cwd=package, ENGINE_URL=broker.url)
 
 
 async def test_guide_needs_only_a_url_and_leaves_no_queue(

@@ -1,4 +1,4 @@
-// tests/system/clients/test_node.py runs this against a worker and the bundled broker users.
+// tests/system/clients/test_node.py runs this against a worker.
 import assert from 'node:assert/strict';
 import dns from 'node:dns';
 import { once } from 'node:events';
