@@ -32,7 +32,8 @@ from tests.support.cli import invoke
 from tests.support.timelines import FOLDED, play
 from tests.support.tools import require_linux, require_program, run_tool
 
-GUIDE = (Path(__file__).parents[2] / "deploy/upgrades.md").read_text()
+ROOT = Path(__file__).parents[2]
+GUIDE = (ROOT / "deploy/upgrades.md").read_text()
 SINCE = f"--since {to_rfc3339(0)}"
 WAIT_SECONDS = 60
 INTERRUPTED_COMMAND = """
@@ -281,7 +282,7 @@ def test_the_guides_backup_finishes_under_writes(archive: Archive, tmp_path: Pat
     require_linux("flock")
     require_program("sqlite3", "sqlite")
     (command,) = re.findall(r"```\n([^`]*VACUUM INTO[^`]*)```", GUIDE)
-    (restore,) = re.findall(r"`sqlite3 FILE '(\.restore \S+)'`", GUIDE)
+    ((restore, backup),) = re.findall(r"`(\S+restore\.sh) (\S+) FILE`", GUIDE)
     argv = "sh", "-c", command.replace("FILE", "archive.db")
     (tmp_path / "backup").mkdir()
     (tmp_path / "backup/archive.new").write_text("left by an interrupted backup")
@@ -310,7 +311,7 @@ def test_the_guides_backup_finishes_under_writes(archive: Archive, tmp_path: Pat
     assert copied.seq > saved.seq
     append(archive, turn(99))
     archive.engine.dispose()
-    run_tool("sqlite3", "archive.db", restore, cwd=tmp_path)
+    run_tool(ROOT / restore, backup, "archive.db", cwd=tmp_path)
     assert head_of(archive) == copied
     append(archive, turn(99))
     with closing(sqlite3.connect(tmp_path / "archive.db")) as db:
