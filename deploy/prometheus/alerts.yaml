@@ -136,14 +136,14 @@ groups:
           runbook: deploy/runbooks.md#sharddatalost
 
       # The threshold is 60 more than twice the average for 3 minutes of the previous half hour.
-      # That average is too low when traffic returns after downtime or a tournament starts, so the
-      # alert is inactive while turns start at more than 1.5 times their average rate.
+      # That average is too low when traffic returns after a pause or a tournament starts, so it is
+      # scaled up by as much as the rate of turns has grown.
       - alert: DisconnectRateHigh
         expr: >-
           sum(increase(seatwarden_disconnects_total[3m]))
           > 60 + 2 * sum(increase(seatwarden_disconnects_total[30m] offset 3m)) / 10
-          and sum(rate(seatwarden_events_total{type="turn.started"}[3m]))
-          <= 1.5 * sum(rate(seatwarden_events_total{type="turn.started"}[30m] offset 3m))
+          * clamp_min(sum(rate(seatwarden_events_total{type="turn.started"}[3m]))
+          / sum(rate(seatwarden_events_total{type="turn.started"}[30m] offset 3m)), 1)
         labels: {severity: page}
         annotations:
           summary: Far more players than usual have disconnected in the last 3 minutes.
@@ -156,8 +156,11 @@ groups:
           summary: Workers lost shard ownership {{ $value }} times in 15 minutes.
           runbook: deploy/runbooks.md#leaseslost
 
+      # A worker that starts after an outage counts it before its first scrape.
       - alert: OutageDetected
-        expr: sum(increase(seatwarden_outages_total[10m])) > 0
+        expr: >-
+          sum(increase(seatwarden_outages_total[10m]) > 0
+          or (seatwarden_outages_total > 0 and time() - process_start_time_seconds < 600)) > 0
         labels: {severity: ticket}
         annotations:
           summary: The service had an outage, and moved the deadlines of open turns.

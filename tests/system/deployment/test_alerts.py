@@ -139,6 +139,15 @@ def grow_suddenly(time: int) -> float:
     return time + 2 * max(0, time - HOUR)
 
 
+def pause(time: int) -> float:
+    paused = min(max(0, time - 40 * MINUTE), 15 * MINUTE)
+    return time - paused
+
+
+def double(time: int) -> float:
+    return time + max(0, time - 52 * MINUTE)
+
+
 ROOMS = {
     "outage in a small room": (room(20, lost=100), True),
     "outage of a twentieth of a large room": (room(1000, lost=300), True),
@@ -147,6 +156,8 @@ ROOMS = {
         True,
     ),
     "outage in a new room": (room(1000, lost=300, load=open_late), True),
+    "outage soon after a long pause": (room(1000, lost=1000, load=pause), True),
+    "outage soon after a tournament's start": (room(1000, lost=1000, load=double), True),
     "a few tables of a small room": (room(10, lost=30), False),
     "large room": (room(10_000), False),
     "new room": (room(10_000, load=open_late), False),
@@ -160,6 +171,22 @@ ROOMS = {
 def test_disconnect_rate_pages_only_for_an_outage(name: str, prometheus: Prometheus) -> None:
     series, is_outage = ROOMS[name]
     prometheus.check("DisconnectRateHigh", series, fires=is_outage)
+
+
+@pytest.mark.parametrize("outages", [0, 2])
+def test_outage_is_reported_by_a_new_worker_that_finds_it(
+    outages: int, prometheus: Prometheus
+) -> None:
+    """It counts the outage before its first scrape, so the counter never increases."""
+
+    def once_started(value: int) -> Series:
+        return lambda time: value if time > HOUR else None
+
+    series = {
+        'seatwarden_outages_total{instance="new"}': once_started(outages),
+        'process_start_time_seconds{instance="new"}': once_started(HOUR),
+    }
+    prometheus.check("OutageDetected", series, fires=outages > 0)
 
 
 def shards(worker: str, live: Series) -> dict[str, Series]:
