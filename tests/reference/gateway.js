@@ -12,7 +12,8 @@ const logError = (error) => console.error(`${name}: ${error.message}`);
 function send(socket, message) {
   if (socket?.readyState !== WebSocket.OPEN) return;
   socket.send(JSON.stringify(message));
-  if (socket.bufferedAmount > MAX_UNSENT_BYTES) socket.terminate(); // It has stopped reading.
+  // Drop a viewer who has stopped reading. Dropping an engine's link would lose the actions that wait in it.
+  if (viewers.has(socket) && socket.bufferedAmount > MAX_UNSENT_BYTES) socket.terminate();
 }
 
 function broadcast(message) {

@@ -11,7 +11,7 @@ import socket
 import sys
 import time
 from collections.abc import Iterable, Iterator
-from contextlib import closing, suppress
+from contextlib import suppress
 from itertools import count
 from queue import Full, Queue
 from threading import Lock, RLock, Thread
@@ -73,7 +73,8 @@ class Table:
     def __init__(self, table_id: str, engine: sync.Engine) -> None:
         self.id = table_id
         self.engine = engine
-        self.seats: dict[int, Outbox] = {}
+        self.seats: set[int] = set()
+        self.outboxes: set[Outbox] = set()  # A player may have several sockets.
         self.turn: sync.Turn | None = None
         self.dealing = Lock()
         self.showing = RLock()  # Keeps a returning player's lines in order with everyone's.
@@ -81,12 +82,19 @@ class Table:
     def sit(self, seat: int, outbox: Outbox) -> None:
         """Give a seat to a connection. The first player starts the game."""
         with self.showing:
-            self.seats[seat] = outbox
+            self.seats.add(seat)
+            self.outboxes.add(outbox)
             if turn := self.turn:  # A player who returns may have missed both lines.
                 outbox.send(f"turn {turn.event.turn_id} {turn.event.seat}")
                 outbox.send(f"deadline {turn.deadline}")
         if self.dealing.acquire(blocking=False):
             Thread(target=self.run, daemon=True).start()
+
+    def remove(self, outbox: Outbox) -> None:
+        """Forget a connection. Its player keeps the seat."""
+        with self.showing:
+            self.outboxes.discard(outbox)
+        outbox.close()
 
     def run(self) -> None:
         """Play hands until the server stops."""
@@ -135,7 +143,7 @@ class Table:
         """Send a line to the table's players."""
         line = " ".join(str(word) for word in words)
         with self.showing:
-            for outbox in self.seats.values():
+            for outbox in self.outboxes:
                 outbox.send(line)
 
     def act(self, seat: int, line: str) -> None:
@@ -153,13 +161,17 @@ def serve(url: str, listener: socket.socket) -> None:
     tables: dict[str, Table] = {}
 
     def handle(connection: socket.socket) -> None:
-        with connection, connection.makefile(errors="replace") as file, suppress(OSError):
+        file = connection.makefile(errors="replace")
+        with connection, file, suppress(OSError, ClientClosedError):
             lines = read_lines(file)
             table_id, _, seat = next(lines, "").partition(" ")
             if table_id.isalnum() and seat in ("0", "1"):
                 table = tables.setdefault(table_id, Table(table_id, engine))
-                with closing(Outbox(connection)) as outbox, suppress(ClientClosedError):
+                outbox = Outbox(connection)
+                try:
                     play(table, int(seat), outbox, lines)
+                finally:
+                    table.remove(outbox)
             else:
                 connection.sendall(b"error: send TABLE SEAT, such as: t1 0\n")
 

@@ -144,7 +144,7 @@ def serve_readme(url: str, port: int) -> None:
     # The excerpt has one player, and ends with their turn.
     example = example.replace('"p9"', 'f"t1-{websocket.request.path[-1]}"')
     example = example.replace('"t1", 4', '"t1", int(websocket.request.path[-1])')
-    example += "    await asyncio.Event().wait()\n"
+    example += "        await asyncio.Event().wait()\n"
     names = vars(websockets.asyncio.server) | {"asyncio": asyncio, "signal": signal}
     names |= {"Engine": Engine, "Gateway": Gateway, "suppress": suppress}
     names |= {"ClientClosedError": ClientClosedError, "ConnectionClosed": ConnectionClosed}
@@ -169,5 +169,5 @@ EXAMPLES: dict[str, Callable[[str, int], None]] = {
 if __name__ == "__main__":
     serve = EXAMPLES[sys.argv.pop(1)]
     send_updates_on_request()
-    with suppress(KeyboardInterrupt, asyncio.CancelledError):
+    with suppress(KeyboardInterrupt):
         serve(sys.argv[1], int(sys.argv[2]))

@@ -16,6 +16,7 @@ from typing import Any
 import aio_pika
 import pytest
 from websockets.asyncio import client
+from websockets.asyncio.server import ServerConnection, unix_serve
 from websockets.exceptions import ConnectionClosed
 
 from actors.broker.node import free_ports
@@ -200,7 +201,8 @@ async def site(
     if server in EXAMPLES:
         patch = PATCH if variant == "gevent" else ""
         command = [sys.executable, "-c", f"{patch}\n{RUN_EXAMPLE}", server]
-    config = json.dumps({"url": url, "name": "gateway", "engineAddresses": []})
+    engines = [str(tmp_path / "engine")]
+    config = json.dumps({"url": url, "name": "gateway", "engineAddresses": engines})
     environment = {**os.environ, "TURN_SECONDS": "600", "CONFIG": config}
 
     async with await aio_pika.connect(url) as connection, AsyncExitStack() as stack:
@@ -265,3 +267,35 @@ async def test_shutdown_is_the_operators_failure(site: Site, number: int) -> Non
         await until(lambda: site.named("turn.cancelled"))
         # A player who was offline when their seat changed has no session at the new one.
         assert site.named("turn.started")[0]["data"].get("connected") is False
+
+
+@pytest.mark.parametrize("server", ["backend"])
+async def test_second_socket_takes_no_updates_from_the_first(site: Site) -> None:
+    first = await site.sit(0)
+    second = await site.sit(0)
+    await site.send_updates(BATCH, first, second)
+
+
+@pytest.mark.parametrize("server", ["reference"])
+async def test_backlog_for_an_engine_loses_no_action(site: Site, tmp_path: Path) -> None:
+    """Other players can cause it, because JSON expands their control characters sixfold."""
+    engines = asyncio.Queue[ServerConnection]()
+
+    async def accept(connection: ServerConnection) -> None:
+        engines.put_nowait(connection)
+        await connection.wait_closed()
+
+    healthy = await site.sit(0)
+    async with unix_serve(accept, str(tmp_path / "engine"), compression=None, ping_interval=None):
+        engine = await engines.get()
+        await engine.send(json.dumps({"type": "turn", "table_id": "t1", "update": "update-1-"}))
+        await until(lambda: healthy.update == 1)
+        engine.transport.pause_reading()
+        for _ in range(30):
+            async with client.connect(f"ws://127.0.0.1:{site.port}/t1/1") as cheat:
+                for _ in range(3):
+                    await cheat.send("\x01" * 4000)
+        healthy.write("u1 call")
+        engine.transport.resume_reading()
+        while json.loads(await engine.recv())["turn_id"] != "u1":
+            pass

@@ -148,6 +148,23 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
     assert.deepEqual([other.status, other.localPort], [200, responses[0].localPort]);
   });
 
+  test('a flood of pipelined requests ends its connection', async (t) => {
+    const tcp = net.connect((await serve(t)).port, '127.0.0.1').on('error', () => {}).resume();
+    const request = 'GET /socket.io/?EIO=4&transport=polling HTTP/1.1\r\nHost: a\r\n\r\n';
+    const flood = setInterval(() => tcp.write(request.repeat(10)), 100);
+    t.after(() => clearInterval(flood));
+    await new Promise((resolve) => tcp.on('close', resolve));
+  });
+
+  test('a connection that opens a second session is closed', async (t) => {
+    const url = `ws://127.0.0.1:${(await serve(t)).port}/socket.io/?EIO=4&transport=websocket`;
+    const socket = new WebSocket(url).on('error', () => {});
+    socket.on('message', (data) => String(data) === '2' && socket.send('3'));
+    await once(socket, 'open');
+    for (const seat of [0, 1]) socket.send(`40${JSON.stringify({ table: 'twice', seat })}`);
+    await new Promise((resolve) => socket.on('close', resolve));
+  });
+
   test('a table moves to a new process during a deployment, with a full clock', async (t) => {
     const [old, replacement] = await Promise.all([serve(t), serve(t)]);
     await sit(t, old.port, 'moving', 0).next('countdown');
