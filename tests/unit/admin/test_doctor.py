@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Mapping
+from itertools import chain, repeat
 from pathlib import Path
 from unittest.mock import AsyncMock
 
@@ -209,6 +210,17 @@ async def test_node_that_alone_refuses_the_login_is_blamed(error: type[ConnectEr
     assert finding.check == "broker"
     assert "full" in finding.message
     assert "disk" in finding.remedy
+
+
+@pytest.mark.parametrize("error", [ConnectError, AuthenticationError])
+async def test_only_a_refused_login_after_the_first_suggests_a_restart(
+    error: type[ConnectError], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    transport = MemoryTransport(FaultyBroker())
+    attempts = chain([await transport.connect()], repeat(error("cannot connect")))
+    monkeypatch.setattr(transport, "connect", AsyncMock(side_effect=attempts))
+    findings = await find_problems({"node": transport})
+    assert {"restart" in finding.remedy for finding in findings} == {error is AuthenticationError}
 
 
 async def test_only_a_cluster_can_have_lost_a_node() -> None:
