@@ -35,7 +35,9 @@ from tests.simulation.loop import LoopClock, SimLoop, process_context
 from tests.simulation.network import SimBroker, SimTransport
 
 POLICIES = load_bundled()
-URL, TABLE, ENGINE = "amqp://broker/", "t1", "engine"
+URL = "amqp://127.0.0.1/"  # A client would look a name up on the real network.
+TABLE = "t1"
+ENGINE = "engine"
 LATENCY_SECONDS = 0.002
 SETUP_SECONDS = 6
 TURN_SECONDS = 20
