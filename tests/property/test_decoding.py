@@ -19,7 +19,7 @@ from statecharts.messages.events import (
     Event,
     decode,
 )
-from statecharts.messages.outputs import EventRefused, Output
+from statecharts.messages.outputs import EventRefused, Output, TurnOutput
 from tests.property.harness import (
     END_OF_TIME,
     POLICIES,
@@ -70,7 +70,7 @@ def apply(shard: Shard, event: Event, arrival: int) -> None:
     assert result.refusal is None or result.refusal.code is not RefusalCode.FAILED
 
 
-def run_unrelated_turn(shard: Shard) -> list[bytes]:
+def run_unrelated_turn(shard: Shard) -> list[Output]:
     """Run a turn with a disconnect and a reconnect at an unused table, and return its outputs."""
     turn = {"hand_id": "h1", "turn_id": "t", "player_id": "p", "turn_seconds": 20, "format": "cash",
             "to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100}  # fmt: skip
@@ -87,10 +87,21 @@ def run_unrelated_turn(shard: Shard) -> list[bytes]:
         outputs += shard.fire(event.timestamp).outputs
         outputs += apply_event(shard, event, event.timestamp).outputs
     outputs += shard.fire(END_OF_TIME).outputs
-    return [output.encode() for output in outputs if output.table_id == "next"]
+    return [output for output in outputs if output.table_id == "next"]
 
 
-EXPECTED_OUTPUTS = run_unrelated_turn(Shard(POLICIES))
+def encode_from_seq_1(outputs: list[Output]) -> list[bytes]:
+    """Encode a seat's outputs as if its numbers started at 1, keeping any gaps between them.
+
+    A new seat continues from the highest `seq` of any evicted seat, because it may be that seat.
+    """
+    numbered = [output for output in outputs if isinstance(output, TurnOutput)]
+    assert numbered == outputs
+    offset = numbered[0].seq - 1
+    return [output.model_copy(update={"seq": output.seq - offset}).encode() for output in numbered]
+
+
+EXPECTED_OUTPUTS = [output.encode() for output in run_unrelated_turn(Shard(POLICIES))]
 
 
 @given(bodies=st.lists(BODIES, min_size=1, max_size=6))
@@ -100,7 +111,18 @@ def test_arbitrary_messages_do_not_affect_other_tables(bodies: list[bytes]) -> N
         event = decode_or_refuse(body)
         if isinstance(event, Event):
             apply(shard, event, START + number * SECOND)
-    assert run_unrelated_turn(shard) == EXPECTED_OUTPUTS
+    assert encode_from_seq_1(run_unrelated_turn(shard)) == EXPECTED_OUTPUTS
+
+
+def test_closed_table_changes_only_the_first_seq_of_other_tables() -> None:
+    shard = Shard(POLICIES)
+    apply_event(shard, START_OF_TURN, START)
+    close = ModelEvent("table.closed", START + SECOND, {}, id="2")
+    last = apply_event(shard, close, close.timestamp).outputs[-1]
+
+    outputs = run_unrelated_turn(shard)
+    assert outputs[0].model_dump()["seq"] == last.model_dump()["seq"] + 1
+    assert encode_from_seq_1(outputs) == EXPECTED_OUTPUTS
 
 
 @given(lines=st.lists(BODIES.filter(lambda body: b"\n" not in body), max_size=8))
