@@ -8,7 +8,7 @@ import signal
 import socket
 import sys
 from asyncio.subprocess import PIPE, Process
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Any
@@ -170,6 +170,14 @@ class Site:
         else:
             player.write(f"{turn_id} call")
         await until(lambda: self.named("turn.acted"))
+
+
+@pytest.fixture(autouse=True)
+def _handle_sigint() -> Iterator[None]:
+    """Keep the servers from inheriting an ignored SIGINT, as in a shell's background job."""
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield
+    signal.signal(signal.SIGINT, previous)
 
 
 @pytest.fixture(scope="module")
