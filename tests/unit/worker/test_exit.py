@@ -61,22 +61,26 @@ def test_worker_outlasts_an_outage(begin: Fault, end: Fault) -> None:
     run_in_virtual_time(scenario)
 
 
+def cut_after_each_login(broker: FaultyBroker, seconds: int, patch: pytest.MonkeyPatch) -> None:
+    connect = broker.connect
+
+    def connect_briefly(user: str) -> FaultyConnection:
+        connection = connect(user)
+        connection.sent.is_held = True
+        asyncio.get_running_loop().call_later(seconds, broker.cut, connection, CUT_OFF)
+        return connection
+
+    patch.setattr(broker, "connect", connect_briefly)
+
+
 @pytest.mark.parametrize("seconds", [0, 2])
 def test_worker_outlasts_a_proxy_that_cuts_each_connection_after_the_login(
     seconds: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def scenario(harness: WorkerHarness) -> None:
         broker = harness.broker
-        connect = broker.connect
-
-        def connect_briefly(user: str) -> FaultyConnection:
-            connection = connect(user)
-            connection.sent.is_held = True
-            asyncio.get_running_loop().call_later(seconds, broker.cut, connection, CUT_OFF)
-            return connection
-
         with monkeypatch.context() as patch:
-            patch.setattr(broker, "connect", connect_briefly)
+            cut_after_each_login(broker, seconds, patch)
             for connection in broker.connections:
                 broker.cut(connection, CUT_OFF)
             await asyncio.sleep(20 * TIMEOUT_SECONDS)
@@ -131,6 +135,19 @@ def test_worker_that_has_never_worked_exits() -> None:
     async def scenario(harness: WorkerHarness) -> None:
         await harness.stop()
         harness.broker.stop()
+        harness.restart()
+        await expect_exit(harness)
+
+    run_in_virtual_time(scenario)
+
+
+@pytest.mark.parametrize("seconds", [0, 2])
+def test_worker_that_has_never_worked_exits_if_each_connection_is_cut_after_the_login(
+    seconds: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def scenario(harness: WorkerHarness) -> None:
+        await harness.stop()
+        cut_after_each_login(harness.broker, seconds, monkeypatch)
         harness.restart()
         await expect_exit(harness)
 
