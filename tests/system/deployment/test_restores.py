@@ -144,7 +144,12 @@ def test_postgresql_is_replaced_only_by_a_whole_dump_of_an_archive(
     def dump(options: str) -> Callable[[Path], int]:
         return lambda file: checkout.run(f"pg_dump -U {ADMINISTRATOR} -Fc {options} > {file}")
 
-    others = {"no data": dump("--schema-only seatwarden"), "other database": dump("postgres")}
+    others = {
+        "no data": dump("--schema-only seatwarden"),
+        "only data": dump("--data-only seatwarden"),
+        "one table": dump("--table records seatwarden"),
+        "other database": dump("postgres"),
+    }
     good = database.backup.read_bytes()
     for name, damage in (DAMAGE | others).items():
         damage(database.backup)
@@ -155,6 +160,27 @@ def test_postgresql_is_replaced_only_by_a_whole_dump_of_an_archive(
     assert checkout.paste(POSTGRESQL_RESTORES[platform]) == 0
     database.add_player("later")
     assert database.list_players() == ["later", "old"]
+
+
+def test_every_partial_dump_is_refused(checkout: Checkout, database: Database) -> None:
+    def is_accepted(options: str) -> bool:
+        dump = f"pg_dump -U {ADMINISTRATOR} -Fc {options} seatwarden > archive.dump"
+        assert checkout.run(dump) == 0
+        return checkout.run("deploy/postgresql/check-dump.sh archive.dump") == 0
+
+    with psycopg.connect(database.url("archive_reader")) as db:
+        rows = db.execute("SELECT tablename FROM pg_tables WHERE schemaname = 'public'")
+        tables = [table for (table,) in rows]
+    partial = [
+        "--table 'public.*'",
+        "--schema public",
+        "--section pre-data --section data",
+        "--section data --section post-data",
+        *(f"--exclude-table {table}" for table in tables),
+        *(f"--exclude-table-data {table}" for table in tables),
+    ]
+    assert is_accepted("")
+    assert [options for options in partial if is_accepted(options)] == []
 
 
 def test_dump_by_a_newer_client_fails_and_keeps_the_backup(
