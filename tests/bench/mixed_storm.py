@@ -59,6 +59,7 @@ class MixedStorm:
                 turn_seconds=SHORT_TURN_SECONDS,
                 to_call=100,
                 time_bank_seconds=LONG_TURN_SECONDS,
+                connected=True,
             )
             turn = self._backend.start(event, decision=None)
             await asyncio.sleep(SHORT_TURN_SECONDS + self._rng.uniform(0.5, 1))

@@ -142,7 +142,7 @@ class Site:
             table_id=TABLE, seat=1, hand_id="h1", turn_id="u1", player_id="p1", policy=policy,
             format=min(POLICIES.by_name[policy].covers_formats), turn_seconds=TURN_SECONDS,
             to_call=100, contributed=50, pots=[450], big_blind=100,
-            time_bank_seconds=self._player.bank_seconds,
+            time_bank_seconds=self._player.bank_seconds, connected=True,
         )  # fmt: skip
         shown: list[tuple[float, float | None]] = []
 

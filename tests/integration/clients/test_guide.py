@@ -131,7 +131,7 @@ async def test_player_who_was_offline_when_their_seat_changed_gets_a_grace_perio
 ) -> None:
     site.connect().on_close()
     await site.server.gateway.flush()
-    site.table.start_turn(betting_turn(seat=2, turn_seconds=0.1))
+    site.table.start_turn(betting_turn(seat=2, turn_seconds=0.1, connected=None))
     outcome = await site.outcome()
     assert outcome.decision
     assert outcome.decision.rule == "grace-expired"

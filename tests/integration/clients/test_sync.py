@@ -94,11 +94,15 @@ def test_shadow_mode_and_a_handler_that_calls_the_client(seatwarden: Seatwarden)
         assert engine.query("t1").seats[0].state == "idle"
 
 
-def test_readme_example(seatwarden: Seatwarden) -> None:
+def test_readme_example_gives_a_player_without_a_session_the_grace_period(
+    seatwarden: Seatwarden,
+) -> None:
     readme = (CLIENTS.parents[1] / "README.md").read_text()
     (example,) = re.findall(r"```python\n(.*?)```", readme, re.DOTALL)
     script = f"url = {seatwarden.amqp_url!r}\n" + example.replace("seconds=20", "seconds=0.1")
-    assert run(sys.executable, "-c", script, cwd=CLIENTS / "python") == "fold decision\n"
+    script += "print(outcome.decision.rule)"
+    output = run(sys.executable, "-c", script, cwd=CLIENTS / "python")
+    assert output.splitlines() == ["fold decision", "grace-expired"]
 
 
 def test_mistakes_are_named(seatwarden: Seatwarden) -> None:

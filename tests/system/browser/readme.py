@@ -30,7 +30,9 @@ from tests.system.clients.disputes import (
     wait_until_sent,
 )
 
-TURN = betting_turn(seat=4, hand_id="h77", turn_id="h77-12", player_id="p9", pots=[450, 120])
+TURN = betting_turn(
+    seat=4, hand_id="h77", turn_id="h77-12", player_id="p9", pots=[450, 120], connected=None
+)
 MARGIN = 8
 
 

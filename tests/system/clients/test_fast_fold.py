@@ -35,9 +35,10 @@ async def play_in_python(engine_url: str, gateway_url: str) -> None:
         for number in range(HANDS):
             table_id = f"race-{number}"
             session.join(table_id, 1)
-            turn = engine.start_turn(betting_turn(table_id=table_id, turn_seconds=600))
+            event = betting_turn(table_id=table_id, turn_seconds=600, connected=None)
+            turn = engine.start_turn(event)
             session.leave(table_id)
-            await wait_for_seat(table_id, lambda seat: seat.connected is False)
+            await gateway.query(table_id, timeout_seconds=60)  # It follows the leave.
             turn.act("fold")
 
         session.join("gain", 1)

@@ -29,6 +29,7 @@ TURN: dict[str, Any] = {
     "turn_id": "h1-1",
     "player_id": "p1",
     "turn_seconds": 1,
+    "connected": True,  # So that only the gateway can report a disconnect.
     "format": "cash",
     "to_call": 100,
     "contributed": 0,

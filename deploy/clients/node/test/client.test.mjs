@@ -69,8 +69,9 @@ function watch(gateway, playerId) {
   return session;
 }
 
+/** Return a turn whose player counts as connected until a gateway reports otherwise. */
 const turn = (fields) => ({
-  table_id, seat: 0, hand_id: 'h1', turn_id: 't1', player_id: 'p1', format: 'cash',
+  table_id, seat: 0, hand_id: 'h1', turn_id: 't1', player_id: 'p1', format: 'cash', connected: true,
   turn_seconds: 1, to_call: '0.10', contributed: '0', pots: ['0.15'], big_blind: '0.10', ...fields,
 });
 
@@ -137,6 +138,15 @@ test('a turn ends once, with the action, the decision or a fallback', async () =
   await until(() => sent('turn.acted').length === 3 && states.includes('auto_action'));
   assert.deepEqual(sent('turn.acted').map(({ data }) => data.by), ['player', 'decision', 'fallback']);
   assert.ok(sent('turn.started').every(({ data }) => data.batch_decision));
+});
+
+test('a player without a session counts as connected only on request', async () => {
+  const engine = await startEngine();
+  [undefined, null, false, true].forEach((connected, seat) =>
+    engine.startTurn(turn({ seat, turn_id: `t${seat}`, turn_seconds: 600, connected })),
+  );
+  const { seats } = await engine.query(table_id);
+  assert.deepEqual(seats.map(({ connected }) => connected), [false, false, false, true]);
 });
 
 test('processes with one name get their own sources and decisions', async () => {

@@ -8,8 +8,8 @@ const gateway = await new Gateway(gatewayUrl).start();
 const session = gateway.watch('p1', () => session.pong());
 const BETTING = { format: 'cash', to_call: 100, contributed: 50, pots: [150], big_blind: 100 };
 
-function startTurn(table_id, turn_seconds) {
-  return engine.startTurn({ table_id, seat: 1, hand_id: 'h1', turn_id: 'u1', player_id: 'p1', turn_seconds, ...BETTING });
+function startTurn(fields) {
+  return engine.startTurn({ seat: 1, hand_id: 'h1', turn_id: 'u1', player_id: 'p1', ...BETTING, ...fields });
 }
 
 async function waitForSeat(tableId, isReady) {
@@ -22,15 +22,15 @@ async function waitForSeat(tableId, isReady) {
 for (let number = 0; number < hands; number++) {
   const tableId = `race-${number}`;
   session.join(tableId, 1);
-  const turn = startTurn(tableId, 600);
+  const turn = startTurn({ table_id: tableId, turn_seconds: 600 });
   session.leave(tableId);
-  await waitForSeat(tableId, ({ connected }) => connected === false);
+  await gateway.query(tableId, { timeoutMs: 60_000 }); // It follows the leave.
   turn.act('fold');
 }
 
 session.join('gain', 1);
 session.leave('gain');
-const turn = startTurn('gain', 3);
+const turn = startTurn({ table_id: 'gain', turn_seconds: 3, connected: true });
 await waitForSeat('gain', ({ state }) => state === 'disconnection_grace');
 await new Promise((resolve) => setTimeout(resolve, 500));
 turn.act('fold');
