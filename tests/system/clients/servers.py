@@ -13,18 +13,14 @@ import sys
 from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial
-from textwrap import indent
 from threading import Thread
 from typing import Any
 
-import websockets.asyncio.server
-from websockets.exceptions import ConnectionClosed
-
-from seatwarden_client import BettingTurn, ClientClosedError, Engine, Gateway, Outcome, Turn
+from seatwarden_client import BettingTurn, Engine, Outcome, Turn
 from tests.support.clients import CLIENTS, betting_turn, guide_section
 
 PADDING = "x" * 8000
-EVENT = betting_turn(seat=0, player_id="t1-0", turn_seconds=600)
+EVENT = betting_turn(seat=0, player_id="t1-0", turn_seconds=600, connected=None)
 
 
 def send_updates_on_request() -> None:
@@ -74,17 +70,26 @@ def load_callbacks(*titles: str) -> dict[str, Any]:
     return names
 
 
+def open_connection(names: dict[str, Any], seat: int, **variables: object) -> Any:
+    """Run the guide's lines for a new socket, and return their `connection`."""
+    (code,) = guide_section("callbacks.md", "For each socket")
+    scope = names | variables | {"seat": seat, "player_id": f"t1-{seat}"}
+    exec(code, scope)  # noqa: S102 - the project's own guide
+    return scope["connection"]
+
+
 def serve_threaded_callbacks(url: str, port: int) -> None:
     def handle(tcp: socket.socket) -> None:
         def write(message: str) -> None:
             tcp.sendall(f"{message}\n".encode())
 
-        connection = names["Connection"]()
         with tcp, tcp.makefile() as lines:
             seat = int(lines.readline().split()[1])
-            outbox = names["Outbox"](write, partial(tcp.shutdown, socket.SHUT_RDWR))
-            game.outboxes.append(outbox)
-            connection.on_open(server.gateway, table, seat, f"t1-{seat}", outbox)
+            close = partial(tcp.shutdown, socket.SHUT_RDWR)
+            connection = open_connection(
+                names, seat, server=server, table=table, write=write, close=close
+            )
+            game.outboxes.append(connection.outbox)
             with suppress(OSError):
                 for line in lines:
                     connection.on_message(line.strip())
@@ -114,11 +119,11 @@ async def serve_asyncio_callbacks(url: str, port: int) -> None:
         async def close() -> None:
             writer.close()
 
-        connection = names["Connection"]()
         seat = int((await reader.readline()).split()[1])
-        outbox = names["Outbox"](write, close)
-        game.outboxes.append(outbox)
-        connection.on_open(server.gateway, table, seat, f"t1-{seat}", outbox)
+        connection = open_connection(
+            names, seat, server=server, table=table, write=write, close=close
+        )
+        game.outboxes.append(connection.outbox)
         with closing(writer), suppress(ConnectionError, asyncio.CancelledError):
             async for line in reader:
                 connection.on_message(line.decode().strip())
@@ -140,18 +145,14 @@ async def serve_asyncio_callbacks(url: str, port: int) -> None:
 
 
 def serve_readme(url: str, port: int) -> None:
-    example, limits = guide_section("python/README.md", "With asyncio")
-    # The excerpt has one player, and ends with their turn.
+    limits, example = guide_section("python/README.md", "With asyncio")
+    # The example has one player, and ends with their turn.
     example = example.replace('"p9"', 'f"t1-{websocket.request.path[-1]}"')
     example = example.replace('"t1", 4', '"t1", int(websocket.request.path[-1])')
-    example += "        await asyncio.Event().wait()\n"
-    names = vars(websockets.asyncio.server) | {"asyncio": asyncio, "signal": signal}
-    names |= {"Engine": Engine, "Gateway": Gateway, "suppress": suppress}
-    names |= {"ClientClosedError": ClientClosedError, "ConnectionClosed": ConnectionClosed}
-    names |= {"url": url, "host": "127.0.0.1", "port": port}
-    main = f"async def main(event, bank_ms):\n{indent(example, '    ')}"
-    exec(limits + main, names)  # noqa: S102 - the project's own guide
-    asyncio.run(names["main"](EVENT, 0))
+    example += "            await asyncio.Event().wait()\n"
+    names: dict[str, Any] = {}
+    exec(limits + example, names)  # noqa: S102 - the project's own guide
+    asyncio.run(names["main"](url, "127.0.0.1", port, EVENT))
 
 
 def run_script(name: str, *_: object) -> None:
