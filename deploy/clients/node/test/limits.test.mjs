@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import http from 'node:http';
 import http2 from 'node:http2';
+import net from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { Server } from 'socket.io';
@@ -15,7 +16,10 @@ const MISSED = 1100;
 // Only the limits may close a connection, even on a busy machine.
 const OPTIONS = { connectionStateRecovery: {}, pingInterval: 600_000, pingTimeout: 600_000 };
 
+/** Start a server whose limits see no time pass, unless the test adds it to `clock.now`. */
 async function serve(t, web = http.createServer()) {
+  const clock = { now: performance.now() };
+  t.mock.method(performance, 'now', () => clock.now);
   const server = new Server(web, OPTIONS);
   limitFloods(web, server);
   await once(web.listen(0, '127.0.0.1'), 'listening');
@@ -23,7 +27,7 @@ async function serve(t, web = http.createServer()) {
     server.close();
     web.closeAllConnections?.();
   });
-  return { server, url: `http://127.0.0.1:${web.address().port}` };
+  return { server, clock, url: `http://127.0.0.1:${web.address().port}` };
 }
 
 /** Connect a player, and cut them off once they have what a recovery needs. */
@@ -85,6 +89,17 @@ test('concurrent requests over HTTP/2 are not pipelining', async (t) => {
   assert.deepEqual(bodies, Array(10).fill('file'));
 });
 
+test('a pipelined request cannot pass for HTTP/2', async (t) => {
+  const web = http.createServer(() => {});
+  await serve(t, web);
+  const tcp = net.connect(web.address().port, '127.0.0.1').on('error', () => {});
+  for (const isCut of [false, false, true]) {
+    tcp.write('GET / HTTP/2.0\r\nHost: a\r\nConnection: keep-alive\r\n\r\n');
+    const [request] = await once(web, 'request');
+    assert.equal(request.socket.destroyed, isCut);
+  }
+});
+
 for (const transports of [['polling'], ['websocket'], ['polling', 'websocket']]) {
   test(`a player recovers ${MISSED} missed messages over ${transports.join(' and ')}`, async (t) => {
     const { server, url } = await serve(t);
@@ -99,26 +114,31 @@ for (const transports of [['polling'], ['websocket'], ['polling', 'websocket']])
   });
 }
 
-test('a player can join another namespace while their missed messages wait', async (t) => {
-  const { server, url } = await serve(t);
+test('a player can send while a burst waits for them', async (t) => {
+  const { server, clock, url } = await serve(t);
   server.of('/chat');
-  const { auth } = await connectAndDrop(t, server, url, ['websocket']);
-  sendMany(server);
-  const request = await openPolling(url);
-  await Promise.all([once(server, 'connection'), request(`40${JSON.stringify(auth)}`)]);
-  await request('40/chat,');
-  const { status, packets } = await request();
-  assert.equal(status, 200);
-  assert.ok(packets.length > MISSED);
-});
-
-test('a player who sends pongs without reading is dropped', async (t) => {
-  const { server, url } = await serve(t);
   const request = await openPolling(url);
   await Promise.all([once(server, 'connection'), request('40')]);
+  for (const packet of ['3', '40/chat,']) {
+    clock.now += 60_000;
+    sendMany(server);
+    clock.now += 4000;
+    await request(packet);
+    const { status, packets } = await request();
+    assert.equal(status, 200);
+    assert.ok(packets.length >= MISSED);
+  }
+});
+
+// A player can cancel the ping timeout by upgrading just after a ping, so the limit cannot rely on pongs.
+test('a player who neither reads nor sends is dropped', async (t) => {
+  const { server, clock, url } = await serve(t);
+  const request = await openPolling(url);
+  const [[socket]] = await Promise.all([once(server, 'connection'), request('40')]);
   sendMany(server);
-  await request('3');
-  assert.equal((await request()).status, 400);
+  clock.now += 6000;
+  server.emit('update', 'last');
+  assert.equal(socket.connected, false);
 });
 
 test('a recovered session counts as a second one', async (t) => {
@@ -132,5 +152,5 @@ test('a recovered session counts as a second one', async (t) => {
   await once(first, 'disconnect');
   cheat.send(`40${JSON.stringify(auth)}`);
   const [second] = await once(server, 'connection');
-  assert.deepEqual([second.recovered, second.conn.readyState], [true, 'closed']);
+  assert.deepEqual([second.recovered, second.connected], [true, false]);
 });
