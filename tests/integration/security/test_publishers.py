@@ -334,6 +334,7 @@ async def test_engine_ignores_a_decision_from_a_gateway(
                     "turn_id": "u1",
                     "turn_seconds": 3,
                     "to_call": 0,
+                    "connected": True,
                 }
             )
         )
