@@ -323,3 +323,9 @@ async def settle() -> None:
         await asyncio.sleep(0)
         if not loop._ready:  # noqa: SLF001 - asyncio has no public test for an idle loop
             return
+
+
+async def yield_to_loop(iterations: int) -> None:
+    """Let the event loop run for exactly this many iterations."""
+    for _ in range(iterations):
+        await asyncio.sleep(0)

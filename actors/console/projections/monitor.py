@@ -23,7 +23,7 @@ from actors.console.archive import Statistics, query, read_statistics
 from actors.console.errors import CHECK_ACCESS, ApiError
 from actors.console.projections.journal import JournalFollower, ShardState
 from actors.worker.layout import LayoutError, require
-from actors.worker.tasks import unwrap_group
+from actors.worker.tasks import propagate_cancellation, unwrap_group
 from statecharts.base.states import State
 from statecharts.base.time import to_rfc3339
 from statecharts.model.seat import Seat
@@ -137,8 +137,7 @@ class Monitor:
                 self._reset()
                 await self._requested.wait()
             try:
-                connection = await self.transport.connect()
-                await self._follow(connection)
+                await propagate_cancellation(self._follow(self.transport))
             except (TransportError, LayoutError) as error:
                 delay = min(2 * delay, MAX_RETRY_SECONDS) if self._error else MIN_RETRY_SECONDS
                 self._record_error(error)
@@ -179,8 +178,9 @@ class Monitor:
             self._disconnected_at = self.clock.now()
         self._error = reason
 
-    async def _follow(self, connection: Connection) -> None:
+    async def _follow(self, transport: Transport) -> None:
         """Run the followers on one connection until there are no viewers."""
+        connection = await transport.connect()
         self.log.info("console_readers_started")
         try:
             async with asyncio.TaskGroup() as group:

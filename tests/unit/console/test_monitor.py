@@ -28,7 +28,7 @@ from actors.worker.journal import records
 from actors.worker.journal.records import RECORD
 from statecharts.base.time import SECOND
 from tests.support.console.client import Client, in_state, is_loaded, running_console
-from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, settle
+from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, settle, yield_to_loop
 
 
 async def test_connects_only_while_viewed_and_never_writes(
@@ -263,3 +263,22 @@ async def test_read_lag_is_not_attributed_to_the_worker(
     console.monitor.shard_states[0].last_tick = harness.clock.now() - 9 * SECOND
     overview = views.overview(console.monitor)
     assert (overview["read_lag_seconds"], overview["shards"][0]["lag_seconds"]) == (7, 2)
+
+
+@pytest.mark.parametrize("iterations", range(16))
+async def test_monitor_that_is_cancelled_as_its_connection_fails_stops(
+    harness: WorkerHarness, iterations: int
+) -> None:
+    others = set(harness.broker.connections)
+    transport = MemoryTransport(harness.broker)
+    service = monitor.Monitor(transport, None, harness.policies, harness.clock, harness.log)
+    running = asyncio.create_task(service.run())
+    service.keep_alive()
+    await settle()
+
+    (connection,) = set(harness.broker.connections) - others
+    harness.broker.cut(connection, "lost")
+    await yield_to_loop(iterations)
+    running.cancel()
+    await settle()
+    assert running.cancelled()

@@ -5,16 +5,18 @@ import random
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import NoReturn
+from unittest.mock import Mock
 
 import pytest
 
 from actors.broker.topology import HEARTBEATS, ROSTER
 from actors.broker.transport import CUT_OFF, AuthenticationError, ConnectError, VhostAccessError
+from actors.worker.journal import LeaseLossReason
 from actors.worker.options import Options
 from actors.worker.worker import WorkerAbortedError
 from tests.simulation.loop import SimLoop
 from tests.support.broker import FaultyBroker, FaultyConnection
-from tests.support.workers import JOURNAL, WorkerHarness, running_worker
+from tests.support.workers import JOURNAL, WorkerHarness, running_worker, yield_to_loop
 
 TIMEOUT_SECONDS = 30
 Fault = Callable[[FaultyBroker], None]
@@ -168,5 +170,58 @@ def test_worker_exits_if_its_login_is_refused_after_an_outage(
         assert not harness.running.done()
         monkeypatch.setattr(harness.broker, "connect", refuse)
         await expect_exit(harness)
+
+    run_in_virtual_time(scenario)
+
+
+def lose_connection(harness: WorkerHarness) -> None:
+    harness.drop_worker_connection("lost")
+
+
+def lose_lease(harness: WorkerHarness) -> None:
+    (lease,) = harness.worker.leases
+    lease._journal.lost.set_result((LeaseLossReason.FENCED, "lost"))  # noqa: SLF001
+
+
+@pytest.mark.parametrize("iterations", range(16))
+@pytest.mark.parametrize("fail", [lose_connection, lose_lease])
+def test_worker_that_is_cancelled_during_a_failure_exits(
+    fail: Callable[[WorkerHarness], None], iterations: int
+) -> None:
+    async def scenario(harness: WorkerHarness) -> None:
+        assert harness.running is not None
+        fail(harness)
+        await yield_to_loop(iterations)
+        harness.running.cancel()
+        await pass_time(harness, 5)
+        assert harness.running.cancelled()
+        assert not harness.worker.ready.is_set()
+        harness.mark_stopped()
+
+    run_in_virtual_time(scenario)
+
+
+@pytest.mark.parametrize("loses_output_connection", [False, True])
+def test_standby_publishes_decisions_after_its_password_has_changed(
+    loses_output_connection: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def scenario(harness: WorkerHarness) -> None:
+        broker = harness.broker
+        others = set(broker.connections)
+        stop_standby = harness.start_standby()
+        await pass_time(harness, 2)
+        if loses_output_connection:
+            (output,) = [
+                each for each in set(broker.connections) - others if not broker.channels[each]
+            ]
+            broker.cut(output, "its node has failed")
+            await pass_time(harness, 2)
+
+        monkeypatch.setattr(broker, "connect", Mock(side_effect=AuthenticationError("refused")))
+        await harness.stop()
+        await harness.start_turn(turn_seconds=1)
+        await pass_time(harness, 10)
+        assert [action for _, action, _, _ in harness.decisions()] == ["fold"]
+        await stop_standby()
 
     run_in_virtual_time(scenario)
