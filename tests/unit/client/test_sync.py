@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import sys
 import threading
 import weakref
 from typing import Any
@@ -9,9 +10,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from seatwarden_client import ClientClosedError
+from seatwarden_client import ClientClosedError, sync
 from seatwarden_client.sync import _Loop, _Threads
-from tests.support.clients import until
+from tests.support.clients import CLIENTS, run, until
+
+PATCHES = {"threads": "", "gevent": "from gevent import monkey; monkey.patch_all()"}
 
 
 async def test_call_that_fails_after_its_caller_left_logs_nothing(
@@ -46,3 +49,49 @@ async def test_callback_fails_whatever_it_raises(error: type[BaseException]) -> 
     with pytest.raises(RuntimeError, match=error.__name__):
         await asyncio.wait_for(threads.call(Mock(side_effect=error)), 30)
     threads.stop()
+
+
+def run_closing_backend(concurrency: str, how: str) -> list[str]:
+    module = f"{__package__}.closing_backend"
+    script = f"{PATCHES[concurrency]}\nimport runpy; runpy.run_module({module!r}, None, '__main__')"
+    return run(sys.executable, "-c", script, how, cwd=CLIENTS.parents[1]).split()
+
+
+@pytest.mark.parametrize("concurrency", PATCHES)
+@pytest.mark.parametrize(
+    "how",
+    [
+        "from_main_thread",
+        "from_callback",
+        "from_another_thread",
+        "from_signal_handler",
+        "after_its_starter_has_ended",
+        "after_forked_child",
+        "after_failed_start",
+        "while_it_is_closing",
+    ],
+)
+def test_close_waits_for_the_thread(concurrency: str, how: str) -> None:
+    assert run_closing_backend(concurrency, how) == ["stopping", "stopped", "closed"]
+
+
+@pytest.mark.parametrize("concurrency", PATCHES)
+@pytest.mark.parametrize("how", ["never", "in_background"])
+def test_exit_waits_for_the_thread(concurrency: str, how: str) -> None:
+    assert run_closing_backend(concurrency, how) == ["stopping", "stopped"]
+
+
+async def test_close_gives_up_on_a_stuck_thread(monkeypatch: pytest.MonkeyPatch) -> None:
+    may_stop = threading.Event()
+    stop = _Threads.stop
+
+    def stop_late(threads: _Threads) -> None:
+        may_stop.wait()
+        stop(threads)
+
+    monkeypatch.setattr(_Threads, "stop", stop_late)
+    engine = sync.Engine("amqp://127.0.0.1:1", drain_seconds=0).start()
+    try:
+        await asyncio.wait_for(asyncio.to_thread(engine.close), 60)
+    finally:
+        may_stop.set()
