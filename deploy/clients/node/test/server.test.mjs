@@ -137,6 +137,14 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
     assert.equal(new Set(responses.map(({ localPort }) => localPort)).size, 1);
   });
 
+  test("an idle connection is kept for longer than Caddy's two minutes", async (t) => {
+    const url = `http://127.0.0.1:${(await serve(t)).port}/socket.io/?EIO=4&transport=polling`;
+    const [response] = await once(http.get(url, { headers: { connection: 'keep-alive' } }), 'response');
+    await text(response);
+    const [, seconds] = /timeout=(\d+)/.exec(response.headers['keep-alive']);
+    assert.ok(Number(seconds) > 120);
+  });
+
   test('a flood of pongs by long polling disconnects only that player', async (t) => {
     const request = shareConnection(t, (await serve(t)).port);
     const open = async () => `&sid=${JSON.parse((await request()).body.slice(1)).sid}`;
