@@ -180,8 +180,9 @@ def test_containers_are_hardened() -> None:
         assert service["security_opt"] == ["no-new-privileges:true"], name
         commands = {"operator": "no", "example": "no", "archive-owner": "on-failure"}
         assert service["restart"] == commands.get(name, "unless-stopped"), name
-        is_pinned = re.search(r"(:v?\d+\.|^postgres:)\d+\.\d+$", service["image"])
-        assert is_pinned or service.get("pull_policy") == "never", name
+        is_pinned = re.search(r":v?\d+\.\d+\.\d+$", service["image"])
+        follows_fixes = re.fullmatch(r"postgres:\d+|rabbitmq:\d+\.\d+", service["image"])
+        assert is_pinned or follows_fixes or service.get("pull_policy") == "never", name
         assert "mem_limit" in service, name
     for name in ("broker", "database", "prometheus", "grafana"):
         assert "healthcheck" in compose()["services"][name]
