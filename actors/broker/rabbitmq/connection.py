@@ -82,6 +82,7 @@ class RabbitTransport:
             raise ConnectError(f"cannot connect: invalid broker URL: {problem}")
         url = with_options(self.url, heartbeat=self.heartbeat)
         context = None
+        cancellations = _count_cancellations()
         try:
             addresses = await self._resolver.look_up(urlsplit(url).hostname or "")
             async with asyncio.timeout(self.timeout):
@@ -91,7 +92,16 @@ class RabbitTransport:
                 session = await Session.open(url, self.name, factory)
                 return RabbitConnection(session, self)
         except (*errors.CONNECTION_ERRORS, ConnectionLostError, tls.TlsError) as error:
+            # If the handshake fails while it is being cancelled, aiormq raises only the failure.
+            # The caller would retry, and a worker that is stopping would never exit.
+            if _count_cancellations() > cancellations:
+                raise asyncio.CancelledError from error
             raise errors.translate_connect_error(error, redact_url(self.url)) from error
+
+
+def _count_cancellations() -> int:
+    task = asyncio.current_task()
+    return task.cancelling() if task else 0
 
 
 def node_transports(urls: str, name: str, heartbeat: int = 5) -> dict[str, RabbitTransport]:

@@ -17,6 +17,7 @@ from actors.broker.transport import (
 )
 from tests.support.rabbitmq.sockets import fake_name_server, wait_for_close
 from tests.support.rabbitmq.stalled import stalled_broker
+from tests.support.workers import yield_to_loop
 
 
 async def _connect_error(url: str, seconds: float = 60) -> str:
@@ -143,3 +144,22 @@ def test_password_is_redacted(url: str, expected: str) -> None:
 def test_delivery_limit_depends_on_the_version(version: str, limit: dict[str, int]) -> None:
     assert queue_arguments(Queue("shard"), version) == {"x-queue-type": "quorum", **limit}
     assert queue_arguments(Queue("exclusive", kind="private"), version) == {}
+
+
+async def test_connect_that_is_cancelled_while_it_fails_raises_the_cancellation() -> None:
+    async def hang_up(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.read(8)
+        writer.close()
+        has_hung_up.set()
+
+    has_hung_up = asyncio.Event()
+    async with await asyncio.start_server(hang_up, "127.0.0.1", 0) as server:
+        transport = RabbitTransport(f"amqp://127.0.0.1:{server.sockets[0].getsockname()[1]}")
+        for iterations in range(20):
+            has_hung_up.clear()
+            connecting = asyncio.create_task(transport.connect())
+            await has_hung_up.wait()
+            await yield_to_loop(iterations)
+            was_cancelled = connecting.cancel()
+            with pytest.raises(asyncio.CancelledError if was_cancelled else ConnectError):
+                await connecting
