@@ -7,6 +7,7 @@ while the network is partitioned or its process is frozen.
 from __future__ import annotations
 
 import asyncio
+import math
 from collections import defaultdict
 from collections.abc import Callable
 from contextvars import Context
@@ -74,6 +75,8 @@ class SimBroker(FaultyBroker):
         self.readers_by_stream: dict[str, list[SimPipe]] = defaultdict(list)
         self.history: dict[str, list[Enqueued]] = defaultdict(list)
         self.acknowledged: dict[str, list[Message]] = defaultdict(list)
+        self.confirms_released_at = -math.inf
+        """The event loop's time when held confirms were last sent."""
 
     def release_held_confirms(self) -> None:
         """Send the delayed confirms, but keep discarding new ones if another fault does.
@@ -84,6 +87,7 @@ class SimBroker(FaultyBroker):
         loses_confirms = self._loses_confirms
         self.release_confirms()
         self._loses_confirms = loses_confirms
+        self.confirms_released_at = asyncio.get_running_loop().time()
 
     def route(self, message: Message) -> list[Store]:
         stores = super().route(message)

@@ -69,7 +69,7 @@ class Log:
         problem = f"{self._process}: {event} {values}"
         # A first owner that fails before its first commit leaves what a power cut would leave.
         is_empty_journal = event == "shard_data_lost" and values["since"] is None
-        is_stalled = event == "outputs_stalled" and self._world.faults["leaderless-backend"]
+        is_stalled = event == "outputs_stalled" and self._world.can_stall_outputs()
         is_expected = is_empty_journal or is_stalled or event == "gateway_without_heartbeats"
         if self._world.is_over or is_expected:
             return
@@ -131,6 +131,14 @@ class World:
         """Print a timestamped line in verbose mode."""
         if self._verbose:
             print(f"{self.loop.time():10.6f} {line}")  # noqa: T201
+
+    def can_stall_outputs(self) -> bool:
+        """Return whether a fault lets a tick be confirmed while an output is overdue."""
+        if self.faults["leaderless-backend"]:
+            return True
+        # Held confirms leave together, but on two connections, so a tick's can arrive first.
+        _, max_latency = self.plan.latency
+        return self.loop.time() - self.broker.confirms_released_at < max_latency
 
     # -- Finishing a run
 
