@@ -1,4 +1,4 @@
-"""The tests ignore the environment of whoever runs them."""
+"""The tests ignore the caller's environment variables."""
 
 import json
 import sys
