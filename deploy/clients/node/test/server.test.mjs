@@ -10,6 +10,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { io } from 'socket.io-client';
 import { WebSocket } from 'ws';
+import { openApp } from './app.mjs';
 
 const { BACKEND_URL, PROJECT, PORTS } = process.env;
 const ports = PORTS.split(',');
@@ -116,6 +117,29 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
     silence();
     await once(proxy, 'connection');
     assert.equal(await nextTurnId(), interrupted);
+  });
+
+  test('a click on a silently dead socket counts in its own turn only', async (t) => {
+    const { port } = await serve(t);
+    const { proxy, silence } = await startProxy(t, port);
+    const { socket, act } = await openApp(t, proxy.address().port, 'clicking');
+    const [[first]] = await Promise.all([once(socket, 'countdown'), once(proxy, 'upgraded')]);
+    const opponent = sit(t, port, 'clicking', 1);
+    opponent.socket.on('countdown', ({ turn_id }) => opponent.socket.emit('act', turn_id, 'call'));
+    const nextAction = async () => {
+      const { seat, action, by } = await opponent.next('action');
+      return [seat, action, by];
+    };
+    silence();
+    act(first.turn_id, 'call');
+    assert.deepEqual(await nextAction(), [0, 'call', 'player']);
+    assert.deepEqual(await nextAction(), [1, 'call', 'player']);
+
+    socket.io.engine.close();
+    await once(socket.io, 'reconnect');
+    const [later] = await once(socket, 'countdown');
+    act(later.turn_id, 'fold'); // After the repeated call.
+    assert.deepEqual(await nextAction(), [0, 'fold', 'player']);
   });
 
   test('a player who floods the server with pongs is disconnected', async (t) => {

@@ -1,0 +1,120 @@
+// Checks which clicks the guide's player sends. tests/system/clients/test_node.py runs this.
+import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { describe, test } from 'node:test';
+import { Server } from 'socket.io';
+import { openApp } from './app.mjs';
+
+/** Connect the app to a server that sends nothing by itself. */
+async function start(t) {
+  const http = createServer().listen(0, '127.0.0.1');
+  await once(http, 'listening');
+  const io = new Server(http);
+  const clicks = [];
+  io.on('connection', (socket) => {
+    socket.on('act', (...words) => clicks.push(words.join(' ')));
+    socket.on('marker', (acknowledge) => acknowledge());
+  });
+  const app = await openApp(t, http.address().port, randomUUID());
+  t.after(() => {
+    io.close();
+    http.closeAllConnections();
+  });
+  await once(app.socket, 'connect');
+
+  /** Return the clicks that the app has sent since the last call. */
+  async function takeClicks() {
+    await app.socket.emitWithAck('marker');
+    return clicks.splice(0);
+  }
+
+  async function showTurn() {
+    io.emit('countdown');
+    await once(app.socket, 'countdown');
+  }
+
+  async function drop() {
+    const closed = once(app.socket, 'disconnect');
+    app.socket.io.engine.close();
+    await closed;
+  }
+
+  /** Click while a ping is overdue. socket.io queues that click, although the socket counts as connected. */
+  async function actOnWaking(...click) {
+    const later = Date.now() + 600_000;
+    const clock = t.mock.method(Date, 'now', () => later);
+    app.act(...click);
+    clock.mock.restore();
+    await once(app.socket, 'disconnect');
+  }
+
+  await showTurn();
+  return { ...app, io, takeClicks, showTurn, drop, actOnWaking };
+}
+
+describe("the guide's player", { timeout: 110_000 }, () => {
+  test("sends each table's last click once after each login", async (t) => {
+    const { io, socket, act, takeClicks, showTurn, drop } = await start(t);
+    act('u1', 'call', 't1');
+    assert.deepEqual(await takeClicks(), ['u1 call']);
+    await drop();
+    act('u2', 'fold', 't2');
+    act('u2', 'call', 't2');
+    for (let login = 0; login < 2; login++) {
+      await once(socket, 'connect');
+      io.emit('ping');
+      await once(socket, 'ping');
+      assert.deepEqual(await takeClicks(), []);
+      await showTurn();
+      assert.deepEqual(await takeClicks(), ['u1 call', 'u2 call']);
+      await showTurn(); // As after an illegal action, which must not cause a loop.
+      assert.deepEqual(await takeClicks(), []);
+      await drop();
+    }
+  });
+
+  test('can replace a click made on a phone that has just woken', async (t) => {
+    const { socket, act, actOnWaking, takeClicks, showTurn } = await start(t);
+    await actOnWaking('u1', 'fold', 't1');
+    act('u1', 'call', 't1');
+    await once(socket, 'connect');
+    await showTurn();
+    assert.deepEqual(await takeClicks(), ['u1 call']);
+  });
+
+  const endings = {
+    async 'a logout without a connection'({ drop, act, disconnect }) {
+      await drop();
+      act('u2', 'call', 't2');
+      disconnect();
+    },
+    async 'a logout on a phone that has just woken'({ actOnWaking, disconnect }) {
+      await actOnWaking('u2', 'call', 't2');
+      disconnect();
+    },
+    async 'a refused one'({ io, socket, drop }) {
+      const refusals = [new Error('expired')];
+      io.use((_, next) => next(refusals.pop()));
+      await drop();
+      while (socket.active) await once(socket, 'connect_error');
+    },
+    async 'a kick'({ io, socket }) {
+      io.disconnectSockets();
+      await once(socket, 'disconnect');
+    },
+  };
+  for (const [name, end] of Object.entries(endings)) {
+    test(`leaves no click for the login after ${name}`, async (t) => {
+      const app = await start(t);
+      app.act('u1', 'call', 't1');
+      assert.deepEqual(await app.takeClicks(), ['u1 call']);
+      await end(app);
+      app.act('u3', 'call', 't3');
+      await once(app.socket.connect(), 'connect');
+      await app.showTurn();
+      assert.deepEqual(await app.takeClicks(), []);
+    });
+  }
+});
