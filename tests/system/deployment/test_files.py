@@ -181,7 +181,8 @@ def test_containers_are_hardened() -> None:
         commands = {"operator": "no", "example": "no", "archive-owner": "on-failure"}
         assert service["restart"] == commands.get(name, "unless-stopped"), name
         is_pinned = re.search(r":v?\d+\.\d+\.\d+$", service["image"])
-        follows_fixes = re.fullmatch(r"postgres:\d+|rabbitmq:\d+\.\d+", service["image"])
+        # Another Debian release would change the collation under PostgreSQL's text indexes.
+        follows_fixes = re.fullmatch(r"postgres:\d+-trixie|rabbitmq:\d+\.\d+", service["image"])
         assert is_pinned or follows_fixes or service.get("pull_policy") == "never", name
         assert "mem_limit" in service, name
     for name in ("broker", "database", "prometheus", "grafana"):
