@@ -309,6 +309,8 @@ async def published_events(url: str) -> dict[str, list[Record]]:
     bodies: set[bytes] = set()
     async with await aio_pika.connect(url) as connection:
         queue = await declare_tap(connection)
+        # The clients are still playing, and on a slow machine would fill it as fast as it is read.
+        await queue.unbind(ENGINE_EVENTS, "*")
         while message := await queue.get(no_ack=True, fail=False):
             body = message.body
             bodies.update(batches.split(body) if batches.is_batch(body) else [body])
