@@ -5,7 +5,7 @@ import { on, once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import http from 'node:http';
 import net from 'node:net';
-import { describe, test } from 'node:test';
+import { after, describe, test } from 'node:test';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { io } from 'socket.io-client';
@@ -13,16 +13,23 @@ import { WebSocket } from 'ws';
 import { openApp } from './app.mjs';
 
 const { BACKEND_URL, PROJECT, PORTS } = process.env;
-const ports = PORTS.split(',');
 const [TURN, BUFFER, GRACE] = [6, 3, 15];
 const WEBSOCKET_PING = Buffer.from([0x81, 1, 0x32]); // Engine.IO's, as a text frame.
 
-async function serve(t) {
-  const port = ports.pop();
+async function startServer(port) {
   const stdio = ['ignore', 'pipe', 'inherit'];
   const server = spawn('node', ['server.mjs', BACKEND_URL, port], { cwd: PROJECT, stdio });
-  t.after(() => server.kill());
   await once(server.stdout, 'data');
+  return { port, server };
+}
+
+// All start before any turn. On a slow machine, their start-up stalls a server that is already
+// playing, which counts as the operator's failure and moves its deadlines.
+const unused = await Promise.all(PORTS.split(',').map(startServer));
+
+function serve(t) {
+  const { port, server } = unused.pop();
+  t.after(() => server.kill());
   return { port, server };
 }
 
@@ -70,7 +77,7 @@ function shareConnection(t, port) {
 
 describe('processes that share one URL', { concurrency: true, timeout: 110_000 }, () => {
   test('a connected player sees one countdown for each turn', async (t) => {
-    const player = sit(t, (await serve(t)).port, 'connected', 0);
+    const player = sit(t, serve(t).port, 'connected', 0);
     const { turn_id, at } = await player.next('countdown');
     const outcome = await player.next('action');
     assert.deepEqual([outcome.action, outcome.by], ['fold', 'decision']);
@@ -79,7 +86,7 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
   });
 
   test('a player who comes back in the grace period sees its countdown and can act', async (t) => {
-    const { port } = await serve(t);
+    const { port } = serve(t);
     const first = sit(t, port, 'returning', 0);
     await first.next('countdown');
     first.socket.io.engine.close();
@@ -93,7 +100,7 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
   });
 
   test("a frozen copy of the guide's player gets the whole grace period", async (t) => {
-    const { port } = await serve(t);
+    const { port } = serve(t);
     const player = spawn('node', ['player.mjs', port], { cwd: PROJECT });
     t.after(() => player.kill('SIGKILL'));
     await once(player.stdout, 'data');
@@ -105,7 +112,7 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
   });
 
   test("the guide's player replaces a silently dead socket before the turn ends", async (t) => {
-    const { proxy, silence } = await startProxy(t, (await serve(t)).port);
+    const { proxy, silence } = await startProxy(t, serve(t).port);
     // Another test plays at the guide's table, and this server would cancel its turn.
     const script = readFileSync(`${PROJECT}/player.mjs`, 'utf8').replace("'t1'", "'silent'");
     writeFileSync(`${PROJECT}/silent-player.mjs`, script);
@@ -120,7 +127,7 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
   });
 
   test('a click on a silently dead socket counts in its own turn only', async (t) => {
-    const { port } = await serve(t);
+    const { port } = serve(t);
     const { proxy, silence } = await startProxy(t, port);
     const { socket, act } = await openApp(t, proxy.address().port, 'clicking');
     const [[first]] = await Promise.all([once(socket, 'countdown'), once(proxy, 'upgraded')]);
@@ -142,8 +149,27 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
     assert.deepEqual(await nextAction(), [0, 'fold', 'player']);
   });
 
+  test('a table moves to a new process during a deployment, with a full clock', async (t) => {
+    const old = serve(t);
+    const replacement = serve(t);
+    await sit(t, old.port, 'moving', 0).next('countdown');
+    await sleep(TURN * 500);
+    old.server.kill();
+    assert.deepEqual(await once(old.server, 'exit'), [0, null]); // It has closed its clients.
+    const player = sit(t, replacement.port, 'moving', 0);
+    const { seconds, at } = await player.next('countdown');
+    const outcome = await player.next('action');
+    assert.deepEqual([Math.round(seconds), outcome.by], [TURN, 'decision']);
+    assert.ok(outcome.at - at >= TURN);
+  });
+});
+
+// These run after the turns, which a flood would stall too.
+describe('floods and proxies', { concurrency: true, timeout: 110_000 }, () => {
+  after(() => unused.forEach(({ server }) => server.kill()));
+
   test('a player who floods the server with pongs is disconnected', async (t) => {
-    const url = `ws://127.0.0.1:${(await serve(t)).port}/socket.io/?EIO=4&transport=websocket`;
+    const url = `ws://127.0.0.1:${serve(t).port}/socket.io/?EIO=4&transport=websocket`;
     const socket = new WebSocket(url).on('error', () => {});
     await once(socket, 'open');
     // Connect and answer pings, so that socket.io's own timeouts do not end the connection.
@@ -155,14 +181,14 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
   });
 
   test("players with large cookies can share a proxy's connection", async (t) => {
-    const request = shareConnection(t, (await serve(t)).port);
+    const request = shareConnection(t, serve(t).port);
     const responses = await Promise.all(Array.from({ length: 100 }, () => request()));
     assert.ok(responses.every(({ status }) => status === 200));
     assert.equal(new Set(responses.map(({ localPort }) => localPort)).size, 1);
   });
 
   test("an idle connection is kept for longer than Caddy's two minutes", async (t) => {
-    const url = `http://127.0.0.1:${(await serve(t)).port}/socket.io/?EIO=4&transport=polling`;
+    const url = `http://127.0.0.1:${serve(t).port}/socket.io/?EIO=4&transport=polling`;
     const [response] = await once(http.get(url, { headers: { connection: 'keep-alive' } }), 'response');
     await text(response);
     const [, seconds] = /timeout=(\d+)/.exec(response.headers['keep-alive']);
@@ -170,7 +196,7 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
   });
 
   test('a flood of pongs by long polling disconnects only that player', async (t) => {
-    const request = shareConnection(t, (await serve(t)).port);
+    const request = shareConnection(t, serve(t).port);
     const open = async () => `&sid=${JSON.parse((await request()).body.slice(1)).sid}`;
     const flooder = await open();
     const pongs = Array(2000).fill('3').join('\x1e');
@@ -181,7 +207,7 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
   });
 
   test('a flood of pipelined requests ends its connection', async (t) => {
-    const tcp = net.connect((await serve(t)).port, '127.0.0.1').on('error', () => {}).resume();
+    const tcp = net.connect(serve(t).port, '127.0.0.1').on('error', () => {}).resume();
     const request = 'GET /socket.io/?EIO=4&transport=polling HTTP/1.1\r\nHost: a\r\n\r\n';
     const flood = setInterval(() => tcp.write(request.repeat(10)), 100);
     t.after(() => clearInterval(flood));
@@ -189,24 +215,11 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
   });
 
   test('a connection that opens a second session is closed', async (t) => {
-    const url = `ws://127.0.0.1:${(await serve(t)).port}/socket.io/?EIO=4&transport=websocket`;
+    const url = `ws://127.0.0.1:${serve(t).port}/socket.io/?EIO=4&transport=websocket`;
     const socket = new WebSocket(url).on('error', () => {});
     socket.on('message', (data) => String(data) === '2' && socket.send('3'));
     await once(socket, 'open');
     for (const seat of [0, 1]) socket.send(`40${JSON.stringify({ table: 'twice', seat })}`);
     await new Promise((resolve) => socket.on('close', resolve));
-  });
-
-  test('a table moves to a new process during a deployment, with a full clock', async (t) => {
-    const [old, replacement] = await Promise.all([serve(t), serve(t)]);
-    await sit(t, old.port, 'moving', 0).next('countdown');
-    await sleep(TURN * 500);
-    old.server.kill();
-    assert.deepEqual(await once(old.server, 'exit'), [0, null]); // It has closed its clients.
-    const player = sit(t, replacement.port, 'moving', 0);
-    const { seconds, at } = await player.next('countdown');
-    const outcome = await player.next('action');
-    assert.deepEqual([Math.round(seconds), outcome.by], [TURN, 'decision']);
-    assert.ok(outcome.at - at >= TURN);
   });
 });
