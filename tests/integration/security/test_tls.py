@@ -19,7 +19,7 @@ from tests.support.rabbitmq.proxy import Proxy
 
 pytestmark = pytest.mark.slow
 
-CLOSED_EARLY = "may require a client certificate (SEATWARDEN_AMQP_CERT_FILE)"
+CLOSED_EARLY = "require a client certificate (SEATWARDEN_AMQP_CERT_FILE)"
 """The fallback error, if the broker closes the connection before its TLS alert is read."""
 QUEUE = Topology(queues=(Queue("over-tls", kind="private"),))
 
