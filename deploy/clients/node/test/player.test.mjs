@@ -84,6 +84,21 @@ describe("the guide's player", { timeout: 110_000 }, () => {
     assert.deepEqual(await takeClicks(), ['u1 call']);
   });
 
+  test('repeats only the latest clicks after hours of fast-fold', async (t) => {
+    const { socket, act, takeClicks, showTurn, drop } = await start(t);
+    await drop();
+    for (let hand = 0; hand < 960; hand++) {
+      if (hand % 40 === 0) act(`regular-${hand}`, 'call', 'regular');
+      act(`u${hand}`, 'fold', `t${hand}`);
+    }
+    await once(socket, 'connect');
+    await showTurn();
+    const clicks = await takeClicks();
+    assert.equal(clicks.length, 50);
+    assert.ok(clicks.includes('regular-920 call'));
+    assert.ok(clicks.includes('u959 fold'));
+  });
+
   const endings = {
     async 'a logout without a connection'({ drop, act, disconnect }) {
       await drop();
