@@ -75,6 +75,17 @@ describe("the guide's player", { timeout: 110_000 }, () => {
     }
   });
 
+  test("answers a Python server's pings", async (t) => {
+    const { io, socket } = await start(t);
+    const [peer] = await io.fetchSockets();
+    const onPong = t.mock.fn();
+    peer.on('pong', onPong);
+    io.emit('ping');
+    await once(socket, 'ping');
+    await socket.emitWithAck('marker');
+    assert.equal(onPong.mock.callCount(), 1);
+  });
+
   test('can replace a click made on a phone that has just woken', async (t) => {
     const { socket, act, actOnWaking, takeClicks, showTurn } = await start(t);
     await actOnWaking('u1', 'fold', 't1');
