@@ -15,7 +15,6 @@ from actors.broker.node import Installation
 from seatwarden_client.testing import Seatwarden
 from statecharts.base.time import SECOND
 from statecharts.policies.policy import CUT_OFF_STOP
-from tests.support.cli import invoke
 from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, run
 from tests.support.fastapi_backend import fastapi_backend
 from tests.support.rabbitmq.proxy import Proxy
@@ -50,16 +49,13 @@ def url(seatwarden: Seatwarden) -> str:
 @pytest.fixture(scope="module")
 def deployed_node(installation: Installation) -> Iterator[DeployedBroker]:
     with deploy(installation) as deployed:
-        for command in (("apply",),):
-            arguments = ("topology", *command, "--amqp", deployed.url("seatwarden"))
-            result = invoke(*arguments, SEATWARDEN_SHARDS=SETTINGS["SEATWARDEN_SHARDS"])
-            assert result.exit_code == 0, result.output
         yield deployed
 
 
 @pytest.fixture
 async def deployed(deployed_node: DeployedBroker) -> AsyncIterator[DeployedBroker]:
     """Provide a broker with the bundled users, and a worker."""
+    deployed_node.reset()
     async with Service(deployed_node.url("seatwarden"), SETTINGS) as service:
         await service.wait_for("ready")
         yield deployed_node
@@ -120,6 +116,7 @@ def test_go_example_cites_every_duty() -> None:
 async def worker(deployed_node: DeployedBroker, tmp_path: Path) -> AsyncIterator[Service]:
     (policy := tmp_path / "short.yaml").write_text(SHORT_POLICY)
     settings = SETTINGS | {"SEATWARDEN_POLICY": str(policy)}
+    deployed_node.reset()
     async with Service(deployed_node.url("seatwarden"), settings) as service:
         await service.wait_for("ready")
         yield service

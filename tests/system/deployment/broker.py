@@ -48,6 +48,16 @@ class DeployedBroker:
         read = f'element(2, file:read_file("{file}"))'
         return self.node.eval(f"rabbit_definitions:import_raw({read})")
 
+    def reset(self) -> None:
+        """Recreate the virtual host from the definitions, without any journal.
+
+        A worker that finds an earlier test's journal treats the time between the tests as an
+        outage. If that exceeds the outage threshold, it stops every turn's clock for the recovery
+        time, which some tests set to a minute.
+        """
+        self.node.eval(f'ok = rabbit_vhost:delete(<<"{VHOST}">>, <<"tests">>)')
+        assert self.import_definitions(DEFINITIONS) == "ok"
+
 
 def generate_passwords(folder: Path, *options: str) -> str:
     """Run passwords.py and return its output."""

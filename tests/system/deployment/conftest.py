@@ -6,7 +6,7 @@ import pytest
 
 from actors.broker.node import Installation
 from tests.support.cli import invoke
-from tests.system.deployment.broker import DEFINITIONS, VHOST, DeployedBroker, deploy
+from tests.system.deployment.broker import DeployedBroker, deploy
 
 
 @pytest.fixture(scope="package")
@@ -23,5 +23,4 @@ def deployed(deployed_node: DeployedBroker) -> Iterator[DeployedBroker]:
     assert result.exit_code == 0, result.output
     yield deployed_node
     print(deployed_node.node.log[-10_000:])  # noqa: T201 - shown if the test failed
-    deployed_node.node.eval(f'ok = rabbit_vhost:delete(<<"{VHOST}">>, <<"tests">>)')
-    assert deployed_node.import_definitions(DEFINITIONS) == "ok"
+    deployed_node.reset()

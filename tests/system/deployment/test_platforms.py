@@ -24,7 +24,7 @@ from tests.support.postgres import Postgres
 from tests.support.service import Service
 from tests.support.tools import run_tool
 from tests.system.deployment import platforms
-from tests.system.deployment.broker import DEFINITIONS, VHOST, DeployedBroker
+from tests.system.deployment.broker import DeployedBroker
 from tests.system.deployment.files import DEPLOY, SETTINGS
 from tests.system.deployment.platforms import Platform, Program, Site
 
@@ -71,8 +71,7 @@ def site(deployed_node: DeployedBroker, postgres: Postgres, tmp_path: Path) -> I
         mounts = platforms.compose_mounts(site, platforms.compose_service("postgres"))
         run_tool(*psql, "--file", mounts["/docker-entrypoint-initdb.d/archive.sql"])
         yield site
-    deployed_node.node.eval(f'ok = rabbit_vhost:delete(<<"{VHOST}">>, <<"tests">>)')
-    assert deployed_node.import_definitions(DEFINITIONS) == "ok"
+    deployed_node.reset()
 
 
 def get(url: str, token: str = "") -> tuple[int, Any]:
