@@ -9,6 +9,9 @@ export async function openApp(t, port, table) {
   const file = `${process.env.PROJECT}/player-${table}.mjs`;
   writeFileSync(file, `${script}export { socket, act, disconnect };\n`);
   const app = await import(file);
-  t.after(() => app.socket.close());
+  t.after(() => {
+    app.socket.close();
+    app.socket.io.engine.constructor.priorWebsocketSuccess = false; // The next app is on a new page.
+  });
   return app;
 }

@@ -1,4 +1,4 @@
-// Checks which clicks the guide's player sends. tests/system/clients/test_node.py runs this.
+// Checks the guide's player's clicks and reconnects. tests/system/clients/test_node.py runs this.
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -7,11 +7,29 @@ import { describe, test } from 'node:test';
 import { Server } from 'socket.io';
 import { openApp } from './app.mjs';
 
+/** Record each request's transport, and make WebSockets `work`, `fail` or `hang`, as `network.webSockets` says. */
+function interceptRequests(t, http, webSockets) {
+  const network = { webSockets, transports: [] };
+  const record = ({ url }) => network.transports.push(/transport=(\w+)/.exec(url)[1]);
+  const [accept] = http.listeners('upgrade');
+  http.off('upgrade', accept);
+  http.on('request', record);
+  http.on('upgrade', (request, tcp, head) => {
+    record(request);
+    if (network.webSockets === 'work') return accept(request, tcp, head);
+    t.after(() => tcp.destroy());
+    tcp.on('error', () => {}).resume();
+    if (network.webSockets === 'fail') tcp.end('HTTP/1.1 403 Forbidden\r\n\r\n');
+  });
+  return network;
+}
+
 /** Connect the app to a server that sends nothing by itself. */
-async function start(t) {
+async function start(t, webSockets = 'work') {
   const http = createServer().listen(0, '127.0.0.1');
   await once(http, 'listening');
   const io = new Server(http);
+  const network = interceptRequests(t, http, webSockets);
   const clicks = [];
   io.on('connection', (socket) => {
     socket.on('act', (...words) => clicks.push(words.join(' ')));
@@ -50,8 +68,14 @@ async function start(t) {
     await once(app.socket, 'disconnect');
   }
 
+  /** Wait until the server, which is the last to switch, has left polling. */
+  async function awaitUpgrade() {
+    const { conn } = io.sockets.sockets.get(app.socket.id);
+    if (conn.transport.name !== 'websocket') await once(conn, 'upgrade');
+  }
+
   await showTurn();
-  return { ...app, io, takeClicks, showTurn, drop, actOnWaking };
+  return { ...app, http, io, network, takeClicks, showTurn, drop, actOnWaking, awaitUpgrade };
 }
 
 describe("the guide's player", { timeout: 110_000 }, () => {
@@ -141,6 +165,79 @@ describe("the guide's player", { timeout: 110_000 }, () => {
       await once(app.socket.connect(), 'connect');
       await app.showTurn();
       assert.deepEqual(await app.takeClicks(), []);
+    });
+  }
+});
+
+describe("the guide's player reconnects", { timeout: 300_000 }, () => {
+  async function assertClickSurvives({ socket, act, drop, showTurn, takeClicks }) {
+    await drop();
+    act('u1', 'call', 't1');
+    await once(socket, 'connect');
+    await showTurn();
+    assert.deepEqual(await takeClicks(), ['u1 call']);
+  }
+
+  test('without polling, once a WebSocket has worked', async (t) => {
+    const app = await start(t);
+    await app.awaitUpgrade();
+    const earlier = app.network.transports.splice(0);
+    assert.equal(earlier[0], 'polling');
+    await assertClickSurvives(app);
+    assert.deepEqual(new Set(app.network.transports), new Set(['websocket']));
+  });
+
+  const attempts = {
+    'a lost connection': ({ drop }) => drop(),
+    'a logout'({ socket, disconnect }) {
+      disconnect();
+      socket.connect();
+    },
+  };
+  for (const [name, attempt] of Object.entries(attempts)) {
+    test(`after ${name}, and closes an attempt that has timed out`, async (t) => {
+      const app = await start(t);
+      await app.awaitUpgrade();
+      app.network.webSockets = 'hang';
+      app.network.transports.length = 0;
+      const [[, hanging]] = await Promise.all([once(app.http, 'upgrade'), attempt(app)]);
+      assert.deepEqual(app.network.transports, ['websocket']);
+
+      app.network.webSockets = 'work';
+      await once(app.socket, 'connect');
+      assert.ok(hanging.readableEnded || hanging.destroyed);
+      assert.deepEqual(new Set(app.network.transports), new Set(['websocket']));
+    });
+  }
+
+  for (const webSockets of ['fail', 'hang']) {
+    test(`by polling on a network where WebSockets ${webSockets}`, async (t) => {
+      const app = await start(t, webSockets);
+      await assertClickSurvives(app);
+      assert.equal(app.socket.io.engine.transport.name, 'polling');
+    });
+  }
+
+  test('by polling after a move to a network where WebSockets fail', async (t) => {
+    const app = await start(t);
+    await app.awaitUpgrade();
+    app.network.webSockets = 'fail';
+    await assertClickSurvives(app);
+    assert.equal(app.socket.io.engine.transport.name, 'polling');
+  });
+
+  for (const webSockets of ['work', 'fail']) {
+    test(`with its click after logins that the server just closes, where WebSockets ${webSockets}`, async (t) => {
+      const app = await start(t, webSockets);
+      if (webSockets === 'work') await app.awaitUpgrade();
+      let logins = 0;
+      app.io.use((socket, next) => {
+        logins++;
+        if (logins <= 2) socket.conn.close();
+        else next();
+      });
+      await assertClickSurvives(app);
+      assert.ok(logins > 2);
     });
   }
 });
