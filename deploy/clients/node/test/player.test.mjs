@@ -210,6 +210,20 @@ describe("the guide's player reconnects", { timeout: 300_000 }, () => {
     });
   }
 
+  test('and keeps the attempt with which another handler retries a refused login', async (t) => {
+    const { io, socket, drop, awaitUpgrade } = await start(t);
+    await awaitUpgrade();
+    const refusals = [new Error('expired')];
+    io.use((_, next) => next(refusals.pop()));
+    let retry;
+    socket.listeners('connect_error').unshift(({ message }) => {
+      if (message === 'expired') retry = socket.connect().io.engine;
+    });
+    await drop();
+    while (!retry) await once(socket, 'connect_error');
+    assert.equal(retry.readyState, 'opening');
+  });
+
   for (const webSockets of ['fail', 'hang']) {
     test(`by polling on a network where WebSockets ${webSockets}`, async (t) => {
       const app = await start(t, webSockets);
