@@ -13,12 +13,13 @@ from typing import NamedTuple
 
 from actors.audit.ending import Ending, find_ending
 from actors.audit.entries import find_decision, find_opening, select_events
-from actors.audit.facts import find_start, get_facts
+from actors.audit.facts import elapsed, find_earlier_disconnect, find_start, get_facts
 from actors.contract.audit import Entry, EventEntry, LateDisconnectEntry, TurnData
+from actors.timeline.seating import CLOCK_TOLERANCE
 from actors.timeline.timeline import PROTECTED_ENTRIES, session_digest
 from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
-from statecharts.model.presence import Presence
+from statecharts.model.presence import LEFT, SERVER_RESTART, Presence
 
 UNOBSERVED = "unobserved"
 """In place of a `Presence`: the service was down, or had no report, or did not keep it."""
@@ -39,6 +40,23 @@ class LateChange(NamedTuple):
     time: str
     arrival: str
     is_return: bool
+
+
+class Interruption(NamedTuple):
+    """An absence that began before a turn's end, and was over when that end was reported."""
+
+    since: str
+    """The last contact, but no earlier than the turn's start."""
+    until: str
+    by_operator: bool
+
+
+class _Change(NamedTuple):
+    """The player's presence from a time on, and the entry that shows it, if any."""
+
+    time: str
+    presence: str
+    entry: Entry | None = None
 
 
 def find_late_change(data: TurnData) -> LateChange | None:
@@ -91,11 +109,55 @@ def find_late_disconnect(data: TurnData, ending: Ending) -> LateDisconnectEntry 
     return None
 
 
+def is_leave(entry: Entry | None) -> bool:
+    """Return whether an entry reports that a player has left the table."""
+    if entry is None or entry["kind"] != "event":
+        return False
+    return entry["type"] == Trigger.PLAYER_DISCONNECTED and entry["payload"].get("reason") == LEFT
+
+
+def find_leave(data: TurnData, ending: Ending) -> str | None:
+    """Return when the player left, if that explains their absence from an uncovered turn's end."""
+    if not ending.uncovered:
+        return None
+    time = find_earlier_disconnect(data, ending)
+    for event in select_events(data["entries"]):
+        if is_leave(event) and _concerns_player(event, data) and event["effective_time"] == time:
+            return time
+    return None
+
+
+def find_interruptions(data: TurnData, ending: Ending) -> Iterator[Interruption]:
+    """Yield the interruptions of a turn that was left to the engine, whose facts count none."""
+    if not ending.uncovered or data["omitted_entries"]:  # Any return may have been omitted.
+        return
+    start = find_start(data)
+    loss = None
+    for change in sorted(_find_changes(data), key=lambda change: change.time):
+        if change.presence in (Presence.DISCONNECTED, Presence.UNKNOWN):
+            loss = loss or change
+        elif loss:
+            is_late_report = change.entry is not None and change.entry["kind"] == "late_reconnect"
+            is_join = is_leave(loss.entry) or elapsed(start, change.time) <= CLOCK_TOLERANCE
+            is_in_turn = loss.time < change.time and not ending.precedes(loss.time)
+            if is_in_turn and not is_join and not is_late_report:
+                yield Interruption(max(start, loss.time), change.time, _is_by_operator(loss))
+            loss = None
+
+
+def _is_by_operator(loss: _Change) -> bool:
+    entry = loss.entry
+    if entry is None or entry["kind"] != "event":
+        return loss.presence == Presence.UNKNOWN
+    is_whole_gateway = "session_id" not in entry["payload"]
+    return is_whole_gateway or entry["payload"].get("reason") == SERVER_RESTART
+
+
 def find_periods(data: TurnData) -> list[Period]:
     """Return the player's presence from a turn's start for as long as its record covers."""
     entries = data["entries"]
-    changes = sorted(_find_changes(data), key=lambda change: change[0])
-    change_times = [time for time, _ in changes]
+    changes = sorted(_find_changes(data), key=lambda change: change.time)
+    change_times = [change.time for change in changes]
     start = find_start(data)
     end = max(change_times[-1], _find_end(entries))
     outages = [(entry["start"], entry["end"]) for entry in entries if entry["kind"] == "outage"]
@@ -108,7 +170,7 @@ def find_periods(data: TurnData) -> list[Period]:
 
     periods: list[Period] = []
     for since, until in pairwise(edges_in_turn):
-        presence = next((new for time, new in reversed(changes) if time <= since), UNOBSERVED)
+        presence = next((new for time, new, _ in reversed(changes) if time <= since), UNOBSERVED)
         # A disconnect stands in an outage. But nothing shows that a gateway was still running.
         is_unconfirmed = presence == Presence.CONNECTED and _is_within(since, outages)
         if is_unconfirmed or _is_within(since, omitted):
@@ -135,27 +197,27 @@ def _find_end(entries: list[Entry]) -> str:
     return max(times)
 
 
-def _find_changes(data: TurnData) -> Iterator[tuple[str, str]]:
+def _find_changes(data: TurnData) -> Iterator[_Change]:
     """Yield each time at which the player's presence is known, with that presence."""
     latest, presence = _find_initial(data)
-    yield latest, presence
+    yield _Change(latest, presence)
     for entry in data["entries"]:
         if entry["kind"] == "late_reconnect":
-            yield entry["reconnected_at"], Presence.CONNECTED
+            yield _Change(entry["reconnected_at"], Presence.CONNECTED, entry)
         elif entry["kind"] == "late_disconnect":
             if entry["trigger"] == Trigger.GATEWAY_EXPIRED:
-                yield entry["disconnected_at"], Presence.UNKNOWN
+                yield _Change(entry["disconnected_at"], Presence.UNKNOWN, entry)
             else:
-                yield entry["disconnected_at"], Presence.DISCONNECTED
+                yield _Change(entry["disconnected_at"], Presence.DISCONNECTED, entry)
         elif entry["kind"] == "event" and "presence" in entry and _concerns_player(entry, data):
             is_connect = entry["type"] == Trigger.PLAYER_CONNECTED
             if entry["presence"] != presence or is_connect:
                 # The presence after an event includes all that arrived before it.
                 latest = max(latest, entry["effective_time"])
                 presence = entry["presence"]
-                yield latest, presence
+                yield _Change(latest, presence, entry)
             elif presence == Presence.CONNECTED and _ends_last_session(entry, data):
-                yield entry["effective_time"], Presence.DISCONNECTED
+                yield _Change(entry["effective_time"], Presence.DISCONNECTED, entry)
 
 
 def _concerns_player(event: EventEntry, data: TurnData) -> bool:

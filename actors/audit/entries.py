@@ -53,6 +53,11 @@ def find_uncovered(entries: Sequence[Entry]) -> UncoveredEntry | None:
     return next((entry for entry in entries if entry["kind"] == "uncovered"), None)
 
 
+def is_start_lost(entries: Sequence[Entry]) -> bool:
+    """Return whether the service knows only a turn's end, which then stands in for its start."""
+    return bool(entries) and entries[0]["kind"] == "uncovered"
+
+
 def entry_time(entry: Entry) -> str:
     """Return the time that gives an entry its place in the timeline."""
     if entry["kind"] == "event":

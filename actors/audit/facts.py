@@ -7,7 +7,8 @@ from typing import Any, NamedTuple, cast
 
 from actors.audit.ending import REPLACED, Ending, How, find_ending
 from actors.audit.entries import find_opening, publisher_time, select_events, select_transitions
-from actors.contract.audit import Entry, Facts, LateDisconnectEntry, TurnData
+from actors.contract.audit import Entry, EventEntry, Facts, LateDisconnectEntry, TurnData
+from actors.timeline.timeline import ALREADY_PAUSED, LEFT_TO_ENGINE
 from statecharts.admission import Admission
 from statecharts.base.formatting import process_name
 from statecharts.base.states import GRACE_STATES, OPEN_STATES, Trigger
@@ -20,6 +21,14 @@ Event = Mapping[str, Any]
 HIDDEN_CARD = "[hidden until the hand ends]"
 HIDDEN_OTHER_CARD = "[another card, hidden until the hand ends]"
 """Stands for a discarded card that is not the decision's."""
+_ADJUSTMENTS = (
+    LEFT_TO_ENGINE,
+    ALREADY_PAUSED,
+    # These are from before the service gave up a turn.
+    Admission.PAUSE_RECORDED.id,
+    Admission.EXTENDED.id,
+    Admission.CARD_CHOSEN.id,
+)
 
 
 class Decision(NamedTuple):
@@ -135,6 +144,27 @@ def was_paused(entries: list[Entry]) -> bool:
     """Return whether a turn's record shows that a pause of the table stopped its clock."""
     transitions = select_transitions(entries)
     return any(entry["to"] in OPEN_STATES and entry["until"] is None for entry in transitions)
+
+
+def select_adjustments(data: TurnData, ending: Ending) -> list[EventEntry]:
+    """Return the pauses, resumes, extensions and choices in a turn that was left to the engine."""
+    if not ending.uncovered:
+        return []
+    adjustments = [
+        event
+        for event in select_events(data["entries"])
+        if event["transition_id"] in _ADJUSTMENTS and not ending.precedes(event["effective_time"])
+    ]
+    return sorted(adjustments, key=lambda event: event["effective_time"])
+
+
+def is_foreign(event: EventEntry, data: TurnData) -> bool:
+    """Return whether an event is from another process than the engine that started the turn.
+
+    An engine learns of such an event only through the service's deadlines and decision.
+    """
+    opening = find_opening(data["entries"])
+    return opening is not None and event["source"] != opening["source"]
 
 
 def has_no_session(data: TurnData) -> bool:

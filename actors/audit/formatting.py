@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
 from actors.audit.answer import (
+    NOT_COVERED,
     UNCOVERED_REASONS,
     describe_late_disconnect,
     describe_late_reconnect,
@@ -21,9 +22,10 @@ from actors.audit.answer import (
     format_interval,
     session_name,
 )
+from actors.audit.connection import is_leave
 from actors.audit.ending import Ending, How, find_ending
 from actors.audit.entries import entry_time, list_deadlines, select_events
-from actors.audit.facts import Decision, Event, elapsed, find_start, find_time
+from actors.audit.facts import Decision, Event, elapsed, find_start, find_time, is_foreign
 from actors.audit.reply import write_reply
 from actors.contract.audit import (
     AdviceEntry,
@@ -37,6 +39,8 @@ from actors.contract.audit import (
     TransitionEntry,
     TurnData,
 )
+from actors.timeline.timeline import ALREADY_PAUSED, LEFT_TO_ENGINE
+from statecharts.admission import Admission
 from statecharts.base.formatting import (
     escape_unprintable,
     format_duration,
@@ -46,6 +50,7 @@ from statecharts.base.formatting import (
 )
 from statecharts.base.states import State
 from statecharts.base.time import MILLISECOND, SECOND
+from statecharts.machine import ABANDONED
 from statecharts.policies.rules import Basis
 
 _ROW = "{:<12}  {:>7}  {:<19}  {}"
@@ -162,10 +167,10 @@ def _format_rule(decision: DecisionEntry) -> str:
     rule = decision["rule"]
     clause = decision["clause"]
     if decision["basis"] != Basis.PUBLISHED:
-        return f"{rule} (an assumption: the published policy does not cover this case)"
+        return f"{rule} (an assumption: not stated by the room)"
     if clause:
         return f"{rule} (clause {clause} of the published policy)"
-    return f"{rule} (stated in the published policy)"
+    return f"{rule} (stated in the policy)"
 
 
 def _format_timeline(data: TurnData, *, verbose: bool) -> Iterator[Line]:
@@ -205,7 +210,7 @@ def _is_routine(entry: Entry) -> bool:
     if entry["kind"] != "transition":
         return False
     if entry["to"] == State.IDLE:
-        return entry["trigger"] == "turn.acted"
+        return entry["trigger"] == "turn.acted" or entry["transition_id"] == ABANDONED
     return entry["to"] == State.AUTO_ACTION
 
 
@@ -263,8 +268,12 @@ def _event_row(entry: EventEntry, data: TurnData) -> _Row:
     if name in _GATEWAY_LABELS:
         return _Row(_GATEWAY_LABELS[name], entry["source"])
 
+    if is_leave(entry):
+        label = "Player left"
     phrases = list(_describe_other_ids(entry["payload"], data))
-    phrases += _describe_payload(name, entry["payload"])
+    phrases += _describe_payload(entry, data)
+    if entry["transition_id"] in (LEFT_TO_ENGINE, ALREADY_PAUSED) and is_foreign(entry, data):
+        phrases.append(f"from another process ({entry['source']})")
     return _Row(label, ", ".join(phrases))
 
 
@@ -275,20 +284,23 @@ def _describe_other_ids(payload: EventPayload, data: TurnData) -> Iterator[str]:
             yield f"{key.removesuffix('_id')} {payload[key]}"
 
 
-def _describe_payload(event_type: str, payload: EventPayload) -> Iterator[str]:
+def _describe_payload(event: EventEntry, data: TurnData) -> Iterator[str]:
+    payload = event["payload"]
     fields = {name: value for name, value in payload.items() if name not in _ID_FIELDS}
-    match event_type:
+    match event["type"]:
         case "turn.started" if fields:
             yield from _describe_start(payload)
         case "turn.acted":
             yield payload.get("action", "unspecified action")
             if card := payload.get("card"):
                 yield card
-            yield _ACTION_ORIGINS[payload["by"]]
+            yield _format_origin(payload["by"], data)
+        case "table.paused" if event["transition_id"] == ALREADY_PAUSED:
+            yield f"since {format_time_of_day(event['effective_time'])}"
         case "turn.extended":
             yield f"by {payload['seconds']:g} s"
         case "card.chosen":
-            yield payload.get("card", "not a card of this discard") or "choice withdrawn"
+            yield _format_choice(event)
         case "player.connected" | "player.disconnected":
             yield f"session {payload['session_id']}"
             if payload.get("sole"):
@@ -297,6 +309,18 @@ def _describe_payload(event_type: str, payload: EventPayload) -> Iterator[str]:
                 yield payload["reason"]
         case _:
             yield from (f"{name} {value}" for name, value in fields.items())
+
+
+def _format_choice(event: EventEntry) -> str:
+    if event["transition_id"] == Admission.CARD_CHOSEN_IN_ADVANCE.id:
+        return "in advance"  # Its card is not recorded, whether or not the player holds it.
+    return event["payload"].get("card", "not a card of this discard") or "choice withdrawn"
+
+
+def _format_origin(by: str, data: TurnData) -> str:
+    if by == "fallback" and find_ending(data["entries"]).uncovered in NOT_COVERED:
+        return "the engine's own timeout"
+    return _ACTION_ORIGINS[by]
 
 
 def _describe_start(payload: EventPayload) -> Iterator[str]:

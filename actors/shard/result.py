@@ -14,6 +14,7 @@ from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import Output, TurnUncovered
 from statecharts.model.seat import Seat
+from statecharts.model.table import Table
 
 
 class Disposition(StrEnum):
@@ -43,6 +44,8 @@ class Refusal(Struct, frozen=True):
     """None if the message never reached the shard."""
     failed_seat: SeatKey | None = None
     """The seat whose step failed with an internal error, if that was the cause."""
+    table: Table = Table()
+    """The state of the event's table, if the shard refused it."""
 
     @property
     def key(self) -> SeatKey | None:

@@ -137,7 +137,8 @@ class Shard:
         try:
             admission = self._apply(event, arrival, result)
         except EventRefusedError as refusal:
-            result.steps.append(Refusal(refusal, arrival, user_of(event), event))
+            table = self._store.table_state(event.table_id)
+            result.steps.append(Refusal(refusal, arrival, user_of(event), event, table=table))
             result.outputs.append(build_refusal_notice(refusal, arrival))
             result.disposition = Disposition.REFUSED
             result.reason = refusal.detail

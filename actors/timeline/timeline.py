@@ -39,9 +39,14 @@ REFUSED = "refused"
 LOST = "lost"
 NO_POLICY = ("", "")
 """The policy of a turn whose start was refused or never seen."""
+# The ids, in place of an `Admission`'s, of the events that are up to a turn's engine to apply.
+LEFT_TO_ENGINE = "left-to-engine"
+ALREADY_PAUSED = "already-paused"
 
 _REASONS = {
     ABANDONED: "the service gave up the turn",
+    LEFT_TO_ENGINE: "only recorded, because the turn is left to the engine",
+    ALREADY_PAUSED: "the table was already paused when the turn's start arrived",
     **{admission.id: admission.description for admission in Admission},
     **{transition.id: transition.branches[-1].description for transition in TRANSITIONS},
 }
@@ -56,6 +61,7 @@ class EventEntry(_Entry, frozen=True):
     """An incoming event and how the seat handled it.
 
     `name` and `timestamp` are None for a message that was refused before it reached the shard.
+    A pause from before the turn has no `timestamp` either, and the `arrival` of the turn's start.
     """
 
     name: str | None
@@ -212,6 +218,8 @@ class Timeline(Stored, frozen=True):
     """When the turn was decided, abandoned or closed, once it is."""
     grace_period: dict[str, Any] | None = None
     """An `audit.GracePeriod`, once the player has got one."""
+    cards: tuple[str, ...] = ()
+    """The cards of a discard, against which choices are checked. They are never in the record."""
 
     @property
     def id(self) -> str:

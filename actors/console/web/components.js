@@ -49,10 +49,11 @@ const ENDINGS = {
 /** Render how a turn ended. Only a decision that stands has a rule. */
 export function renderEnding({ how, action, card, rule, shadow, uncovered }) {
   const chip = (text) => [" ", el("span", { class: "chip" }, text)];
+  const origin = uncovered && how === "fallback" ? "by the engine's timer" : ENDINGS[how];
   return [
     rule
       ? [renderDecision({ action, card, rule }), how === "unconfirmed" && chip(ENDINGS[how])]
-      : [action && [el("strong", {}, renderId(action), card && ` ${printable(card)}`), " "], ENDINGS[how]],
+      : [action && [el("strong", {}, renderId(action), card && ` ${printable(card)}`), " "], origin],
     uncovered && how !== "uncovered" && chip(ENDINGS.uncovered),
     shadow && chip("Shadow"),
   ];
