@@ -1,6 +1,7 @@
 """Describe, create, inspect and recreate the broker topology."""
 
 import asyncio
+from collections import deque
 from collections.abc import AsyncIterator, Collection, Iterable, Iterator
 from typing import Any
 
@@ -19,6 +20,7 @@ from actors.broker.topology import (
 )
 from actors.broker.transport import (
     Connection,
+    Delivery,
     Message,
     PublishResult,
     Queue,
@@ -200,9 +202,11 @@ def _required_topology(active: Layout, audit: Retention) -> Topology:
 
 
 async def read_audit(
-    connection: Connection, since: int, types: Collection[str], limit: int
+    connection: Connection, since: int, types: Collection[str], max_messages: int, max_bytes: int
 ) -> AsyncIterator[Event]:
-    """Yield the audit records of these types, from at most the latest `limit` messages.
+    """Yield the audit records of these types, oldest first.
+
+    Only the latest `max_messages` are read, and of their content only the latest `max_bytes`.
 
     Raises:
         StreamMissingError: If the audit stream does not exist.
@@ -213,14 +217,33 @@ async def read_audit(
     if first is None:
         return
 
-    start = max(first.offset or 0, end - limit)
+    start = max(first.offset or 0, end - max_messages)
     async with read_range(connection, AUDIT, start, end) as deliveries:
-        async for delivery in deliveries:
-            try:
-                records = audit_messages.decode(delivery.body)
-            except ValueError:
-                records = []  # A marker, or a damaged message, which the archiver reports.
-            for record in records:
-                match record:
-                    case {"type": str(type_), "data": dict()} if type_ in types:
-                        yield record
+        bodies = await _keep_latest(deliveries, max_bytes)
+    for body in bodies:
+        await asyncio.sleep(0)  # Other checks are timing the broker's answers meanwhile.
+        try:
+            records = audit_messages.decode(body)
+        except ValueError:
+            records = []  # A damaged message, which the archiver reports.
+        for record in records:
+            match record:
+                case {"type": str(type_), "data": dict()} if type_ in types:
+                    yield record
+
+
+async def _keep_latest(deliveries: AsyncIterator[Delivery], max_bytes: int) -> list[bytes]:
+    """Return the bodies of the latest audit messages that together expand to `max_bytes`."""
+    kept = deque[tuple[bytes, int]]()
+    total = 0
+    async for delivery in deliveries:
+        try:
+            size = len(audit_messages.decompress(delivery.body))
+        except ValueError:
+            continue  # A marker, or a damaged message.
+        kept.append((delivery.body, size))
+        total += size
+        while total > max_bytes:
+            _, dropped = kept.popleft()
+            total -= dropped
+    return [body for body, _ in kept]
