@@ -37,7 +37,8 @@ from actors.cli.console import (
     temporary_console,
 )
 from actors.cli.errors import FAILURES, INVALID_INPUT
-from actors.cli.settings import Settings, load_settings
+from actors.cli.settings import Settings, SettingsError, load_settings
+from actors.policy import PolicyError, load_for_service
 from actors.policy.scaling import scale_policies
 from actors.worker import layout
 from actors.worker.supervisor import REBALANCE_SECONDS
@@ -46,6 +47,7 @@ from actors.worker.telemetry.endpoint import can_serve_http
 from actors.worker.telemetry.logs import create_logger
 from actors.worker.worker import Worker
 from statecharts.messages.errors import format_errors
+from statecharts.policies.policy import Policies
 
 MAX_TIME_SCALE = 1000
 SCALED_WORKER = "seatwarden-dev-scaled"
@@ -157,33 +159,47 @@ class DevServer:
         if stdin:
             await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
         request = first
+        policies = self._load_policies(request)
+        invalid: Exception | None = None
         try:
             async with asyncio.TaskGroup() as tasks:
                 while True:
                     stop = asyncio.Event()
-                    tasks.create_task(self._serve_vhost(request, stop))
+                    tasks.create_task(self._serve_vhost(request, policies, stop))
                     line = await lines.readline()
                     stop.set()  # The next worker does not wait for this one's clean-up.
                     if not line:
                         break
-                    request = _parse_request(line, first)
+                    try:
+                        request = _parse_request(line, first)
+                        policies = self._load_policies(request)
+                    except (PolicyError, SettingsError) as error:
+                        # Raising here would cancel that clean-up, which then prints tracebacks.
+                        invalid = error
+                        break
         except ExceptionGroup as errors:
             raise unwrap_group(errors, (*FAILURES, *INVALID_INPUT, typer.Exit)) from None
+        if invalid:
+            raise invalid
 
-    async def _serve_vhost(self, request: Request, stop: asyncio.Event) -> None:
+    def _load_policies(self, request: Request) -> Policies:
+        policies = load_for_service(request.policy or self.settings.policy, self.settings.policies)
+        return scale_policies(policies, request.time_scale)
+
+    async def _serve_vhost(self, request: Request, policies: Policies, stop: asyncio.Event) -> None:
         if request.amqp_url:
-            await self._serve(request.amqp_url, request, stop)
+            await self._serve(request.amqp_url, request, policies, stop)
         elif self.node:
             name = await asyncio.to_thread(self.node.add_vhost)
-            await self._serve(self.node.url + name, request, stop)
+            await self._serve(self.node.url + name, request, policies, stop)
             await asyncio.to_thread(self.node.delete_vhost, name)
         else:
             exit_with_error("--stdin: with --amqp, each line needs an amqp_url")
 
-    async def _serve(self, url: str, request: Request, stop: asyncio.Event) -> None:
-        overrides = {"amqp_url": url, "policy": request.policy or self.settings.policy}
-        settings = self.settings.model_copy(update=overrides)
-        policies = scale_policies(require_policies(settings), request.time_scale)
+    async def _serve(
+        self, url: str, request: Request, policies: Policies, stop: asyncio.Event
+    ) -> None:
+        settings = self.settings.model_copy(update={"amqp_url": url})
         transport = create_transport(settings, "dev")
         is_scaled = request.time_scale != 1
         name = SCALED_WORKER if is_scaled else f"dev-{os.getpid()}"
@@ -238,7 +254,7 @@ def _parse_request(line: bytes, first: Request) -> Request:
     try:
         options = Request.model_validate_json(line).model_dump(exclude_unset=True)
     except ValidationError as error:
-        exit_with_error("; ".join(format_errors(error, "--stdin")))
+        raise SettingsError("; ".join(format_errors(error, "--stdin"))) from None
     return first.model_copy(update={"amqp_url": None, **options})
 
 

@@ -86,6 +86,23 @@ def test_existing_broker_without_the_http_extra(broker: Broker) -> None:
     assert ready["amqp_url"] == broker.url.replace(":guest", ":***")
 
 
+@pytest.mark.parametrize("options", [{"policy": "absent"}, {"time_scale": 0}])
+def test_invalid_line_lets_the_previous_worker_stop(
+    broker: Broker, options: dict[str, object]
+) -> None:
+    argv = command("--amqp", broker.url, "--json", patch="")
+    pipe = subprocess.PIPE
+    with subprocess.Popen(argv, stdin=pipe, stdout=pipe, stderr=pipe, text=True) as process:
+        assert process.stdout
+        assert process.stdout.readline()
+        line = json.dumps({"amqp_url": broker.url, **options})
+        _, stderr = process.communicate(line + "\n", timeout=120)
+    *log, error = stderr.splitlines()
+    assert process.returncode == 2
+    assert error.startswith("seatwarden: "), stderr
+    assert "stopped" in [json.loads(entry)["event"] for entry in log]
+
+
 @pytest.mark.slow
 async def test_time_scale_never_shares_a_virtual_host(broker: Broker) -> None:
     async def is_refused() -> bool:

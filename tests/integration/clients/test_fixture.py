@@ -1,5 +1,6 @@
 """The pytest plugin, installed from a wheel in a project that has its own `actors` module."""
 
+import re
 import signal
 import subprocess
 import sys
@@ -26,6 +27,17 @@ test_same_ids_again = test_folds_after_the_grace_period
 def test_marker(seatwarden):
     import actors
     assert (actors.OWNER, seatwarden.policy, seatwarden.time_scale) == ("backend", "house", 5)
+"""
+INVALID_MARKERS = """
+import pytest
+
+@pytest.mark.seatwarden(policy="absent")
+def test_policy(seatwarden): pass
+
+def test_between(seatwarden): pass
+
+@pytest.mark.seatwarden(time_scale=0)
+def test_time_scale(seatwarden): pass
 """
 
 
@@ -69,6 +81,16 @@ def test_failure_names_the_cause(run_pytest: Pytest, option: str, hint: str) -> 
     result = run_pytest(EXAMPLE, "-o", f"seatwarden_{option}")
     assert result.returncode == 1
     assert hint in result.stdout
+
+
+def test_invalid_marker_after_a_passing_test_shows_only_its_error(run_pytest: Pytest) -> None:
+    result = run_pytest(EXAMPLE + INVALID_MARKERS, "-rN")
+    assert "2 passed, 2 errors in" in result.stdout, result.stdout
+    _, *reports = re.split(r"_+ ERROR at setup of \w+ _+\n", result.stdout)
+    for report, hint in zip(reports, ("no such policy", "time_scale"), strict=True):
+        _, error, *others = report.splitlines()
+        assert hint in error, report
+        assert all(line.startswith("=") for line in others), report
 
 
 @pytest.mark.slow

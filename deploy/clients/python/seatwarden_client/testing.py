@@ -24,6 +24,7 @@ from uuid import uuid4
 import pytest
 
 _TIMEOUT_SECONDS = 150
+_EXIT_INVALID_INPUT = 2
 # A stall on a busy machine must not count as an outage, which would move deadlines.
 _SETTINGS = {"SEATWARDEN_OUTAGE_THRESHOLD_SECONDS": "60", "SEATWARDEN_LOG_FORMAT": "console"}
 _OPTIONS = {
@@ -209,7 +210,10 @@ class _DevProcess:
             if not reply:  # Also after an interruption, or the next test would get this reply.
                 self.close()
         if not reply:
-            pytest.fail(f"`seatwarden dev` did not become ready:\n{self.read_log()}", pytrace=False)
+            cause = self.read_log()
+            if process and process.returncode == _EXIT_INVALID_INPUT:
+                _, _, cause = cause.rpartition("\nseatwarden: ")  # Omit the previous test's log.
+            pytest.fail(f"`seatwarden dev` did not become ready:\n{cause.strip()}", pytrace=False)
         return reply
 
     def _new_vhost(self) -> str | None:
