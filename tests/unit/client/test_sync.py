@@ -51,10 +51,10 @@ async def test_callback_fails_whatever_it_raises(error: type[BaseException]) -> 
     threads.stop()
 
 
-def run_closing_backend(concurrency: str, how: str) -> list[str]:
-    module = f"{__package__}.closing_backend"
+def run_backend(name: str, concurrency: str, *arguments: str) -> list[str]:
+    module = f"{__package__}.{name}"
     script = f"{PATCHES[concurrency]}\nimport runpy; runpy.run_module({module!r}, None, '__main__')"
-    return run(sys.executable, "-c", script, how, cwd=CLIENTS.parents[1]).split()
+    return run(sys.executable, "-c", script, *arguments, cwd=CLIENTS.parents[1]).split()
 
 
 @pytest.mark.parametrize("concurrency", PATCHES)
@@ -72,13 +72,13 @@ def run_closing_backend(concurrency: str, how: str) -> list[str]:
     ],
 )
 def test_close_waits_for_the_thread(concurrency: str, how: str) -> None:
-    assert run_closing_backend(concurrency, how) == ["stopping", "stopped", "closed"]
+    assert run_backend("closing_backend", concurrency, how) == ["stopping", "stopped", "closed"]
 
 
 @pytest.mark.parametrize("concurrency", PATCHES)
 @pytest.mark.parametrize("how", ["never", "in_background"])
 def test_exit_waits_for_the_thread(concurrency: str, how: str) -> None:
-    assert run_closing_backend(concurrency, how) == ["stopping", "stopped"]
+    assert run_backend("closing_backend", concurrency, how) == ["stopping", "stopped"]
 
 
 async def test_close_gives_up_on_a_stuck_thread(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -95,3 +95,39 @@ async def test_close_gives_up_on_a_stuck_thread(monkeypatch: pytest.MonkeyPatch)
         await asyncio.wait_for(asyncio.to_thread(engine.close), 60)
     finally:
         may_stop.set()
+
+
+@pytest.mark.parametrize(
+    ("concurrency", "where"),
+    [("threads", "in_own_thread"), ("gevent", "in_own_thread"), ("gevent", "in_hub")],
+)
+@pytest.mark.parametrize(
+    ("garbage", "result"),
+    [
+        ("closing_object", "kicked"),
+        ("leaving_object", "left"),
+        ("generator", "disconnected"),
+        ("flushing_object", "refused"),
+        ("gateway_owner", "refused"),
+    ],
+)
+def test_finalizer_works_or_is_refused(
+    concurrency: str, where: str, garbage: str, result: str
+) -> None:
+    assert run_backend("finalizing_backend", concurrency, garbage, where) == [result]
+
+
+@pytest.mark.parametrize("concurrency", PATCHES)
+def test_finalizer_closes_a_session_while_the_client_waits_for_its_thread(concurrency: str) -> None:
+    results = run_backend("finalizing_backend", concurrency, "generator", "holding_a_lock")
+    assert results == ["disconnected"]
+
+
+def test_closing_a_session_is_checked_and_seen_at_once() -> None:
+    with sync.Gateway("amqp://127.0.0.1:1", drain_seconds=0) as gateway:
+        session = gateway.watch("p1", lambda: None)
+        with pytest.raises(TypeError, match="reason"):
+            session.close(1001)  # type: ignore[arg-type]
+        session.close()
+        assert not session.is_alive
+    session.close()
