@@ -121,7 +121,7 @@ class Site:
         self._active = Counter[str]()
         self._faults: list[Fault] = []
 
-    async def play(self, policy: str, faults: Sequence[Fault]) -> Played:
+    async def play(self, event: BettingTurn, faults: Sequence[Fault]) -> Played:
         """Start the processes, and then the turn."""
         self._start_worker()
         await asyncio.sleep(1.5)
@@ -132,18 +132,12 @@ class Site:
             tasks = [group.create_task(self._schedule(fault)) for fault in faults]
             tasks.append(group.create_task(self._return()))
             tasks.append(group.create_task(self._call()))
-            played = await self._run(ENGINE, self._play_turn(policy))
+            played = await self._run(ENGINE, self._play_turn(event))
             for task in tasks:
                 task.cancel()
         return played
 
-    async def _play_turn(self, policy: str) -> Played:
-        event = BettingTurn(
-            table_id=TABLE, seat=1, hand_id="h1", turn_id="u1", player_id="p1", policy=policy,
-            format=min(POLICIES.by_name[policy].covers_formats), turn_seconds=TURN_SECONDS,
-            to_call=100, contributed=50, pots=[450], big_blind=100,
-            time_bank_seconds=self._player.bank_seconds, connected=True,
-        )  # fmt: skip
+    async def _play_turn(self, event: BettingTurn) -> Played:
         shown: list[tuple[float, float | None]] = []
 
         def show(deadline: datetime | None) -> None:
@@ -268,13 +262,19 @@ class Site:
         return self._loop.time() - SETUP_SECONDS
 
 
-def play(policy: str, faults: Sequence[Fault], player: Player) -> Played:
-    """Play a turn that faces a bet."""
+def play(policy: str, faults: Sequence[Fault], player: Player, **fields: Any) -> Played:
+    """Play a turn that faces a bet. `fields` replace those of its event."""
+    event = BettingTurn(
+        table_id=TABLE, seat=1, hand_id="h1", turn_id="u1", player_id="p1", policy=policy,
+        format=min(POLICIES.by_name[policy].covers_formats), turn_seconds=TURN_SECONDS,
+        to_call=100, contributed=50, pots=[450], big_blind=100,
+        time_bank_seconds=player.bank_seconds, connected=True,
+    ).model_copy(update=fields)  # fmt: skip
     with closing(SimLoop(random.Random(0), fifo=True, max_steps=600_000)) as loop:
         site = Site(loop, player)
         with simulated_clients(loop, site.transports):
             try:
-                played = loop.run_until_complete(site.play(policy, faults))
+                played = loop.run_until_complete(site.play(event, faults))
                 assert loop.problems == []
             finally:
                 loop.cancel_all()

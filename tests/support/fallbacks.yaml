@@ -357,8 +357,9 @@
 - name: a slow worker's uncovered turn
   turn: {time_bank_seconds: 10}
   steps: [[26, receive, turn.uncovered, {}]]
-  shows: [[0, 20], [21.5, null], [26, 30]]
-  ends: [30, fallback, fold]
+  shows: [[0, 20], [21.5, null], [26, 58]]
+  ends: [58, fallback, fold]
+  charges: [58, 0]
 
 # The card of a decision
 - name: a choice during a stalled link
@@ -645,3 +646,164 @@
   steps: [[0.1, receive, turn.uncovered, {}], [18, stall, "", {seconds: 6}]]
   shows: [[0, 20], [24, 30]]
   ends: [30, fallback, fold]
+
+# The time bank of an uncovered turn
+- name: an uncovered turn uses no bank within its turn time
+  turn: {time_bank_seconds: 10}
+  steps: [[0.1, receive, turn.uncovered, {}], [19, act, call, {}]]
+  ends: [19, player, call]
+  charges: [19, 0]
+- name: an uncovered turn is charged the bank that ran
+  turn: {time_bank_seconds: 10}
+  steps: [[0.1, receive, turn.uncovered, {}], [24, act, call, {}]]
+  ends: [24, player, call]
+  charges: [24, 4000]
+- name: an uncovered timeout is charged exactly the balance
+  turn: {time_bank_seconds: 1.001}
+  steps: [[0.1, receive, turn.uncovered, {}]]
+  ends: [21, fallback, fold]
+  charges: [21, 1001]
+- name: an uncovered timeout is not rounded up
+  turn: {time_bank_seconds: 1.0009}
+  steps: [[0.1, receive, turn.uncovered, {}]]
+  ends: [21, fallback, fold]
+  charges: [21, 1000]
+- name: an uncovered turn is not charged for a pause
+  turn: {time_bank_seconds: 10}
+  steps:
+    - [0.1, receive, turn.uncovered, {}]
+    - [22, publish, table.paused, {}]
+    - [52, publish, table.resumed, {}]
+    - [53, act, call, {}]
+  ends: [53, player, call]
+  charges: [53, 3000]
+- name: an uncovered turn is charged until its backdated pause
+  turn: {time_bank_seconds: 10}
+  steps:
+    - [0.1, receive, turn.uncovered, {}]
+    - [24, publish, table.paused, {time: 22}]
+    - [40, act, call, {}]
+  ends: [40, player, call]
+  charges: [40, 2000]
+- name: an uncovered turn uses an extension before its bank
+  turn: {time_bank_seconds: 10}
+  steps:
+    - [0.1, receive, turn.uncovered, {}]
+    - [10, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 15}]
+    - [36, act, call, {}]
+  ends: [36, player, call]
+  charges: [36, 1000]
+- name: an extension does not refund an uncovered turn's bank
+  turn: {time_bank_seconds: 10}
+  steps:
+    - [0.1, receive, turn.uncovered, {}]
+    - [24, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 15}]
+    - [26, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 5}]
+    - [30, act, call, {}]
+  ends: [30, player, call]
+  charges: [30, 4000]
+- name: an uncovered turn's bank runs on after an extension
+  turn: {time_bank_seconds: 10}
+  steps:
+    - [0.1, receive, turn.uncovered, {}]
+    - [24, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 15}]
+    - [41, act, call, {}]
+  ends: [41, player, call]
+  charges: [41, 6000]
+- name: an uncovered turn is not charged for a stall
+  turn: {time_bank_seconds: 10}
+  steps: [[0.1, receive, turn.uncovered, {}], [21, stall, "", {seconds: 3}], [26, act, call, {}]]
+  ends: [26, player, call]
+  charges: [26, 3000]
+- name: an uncovered turn's stall is not given back twice
+  turn: {time_bank_seconds: 10}
+  steps: [[0.1, receive, turn.uncovered, {}], [21, stall, "", {seconds: 13}]]
+  ends: [47, fallback, fold]
+  charges: [47, 10000]
+- name: a cancelled uncovered turn is free
+  turn: {time_bank_seconds: 10}
+  steps: [[0.1, receive, turn.uncovered, {}], [24, publish, hand.ended, {hand_id: h1}]]
+  ends: [24, cancelled]
+  charges: [24, 0]
+- name: a refused turn uses no bank
+  turn: {time_bank_seconds: 10}
+  steps: [[0.1, receive, event.refused, {}], [24, act, call, {}]]
+  ends: [24, player, call]
+  charges: [24, 0]
+- name: a failed turn uses no bank
+  turn: {time_bank_seconds: 10}
+  steps: [[0.1, receive, turn.uncovered, {reason: failed}], [24, act, call, {}]]
+  ends: [24, player, call]
+  charges: [24, 0]
+- name: an expired turn uses no bank
+  turn: {time_bank_seconds: 10}
+  steps: [[0.1, receive, turn.uncovered, {reason: expired}]]
+  ends: [58, fallback, fold]
+  charges: [58, 0]
+- name: an uncovered shadow turn uses no bank
+  turn: {time_bank_seconds: 10}
+  shadow: true
+  steps: [[0.1, receive, turn.uncovered, {}], [24, act, call, {}]]
+  ends: [24, player, call]
+  charges: [24, 0]
+- name: a repeated turn.uncovered is not late
+  turn: {time_bank_seconds: 10}
+  steps: [[0.1, receive, turn.uncovered, {}], [26, receive, turn.uncovered, {}]]
+  ends: [30, fallback, fold]
+  charges: [30, 10000]
+- name: a slow turn.uncovered is in time before the bank
+  turn: {time_bank_seconds: 10}
+  steps: [[19, receive, turn.uncovered, {}]]
+  ends: [30, fallback, fold]
+  charges: [30, 10000]
+- name: a slow turn.uncovered is in time during a pause
+  turn: {time_bank_seconds: 10}
+  steps:
+    - [5, publish, table.paused, {}]
+    - [40, receive, turn.uncovered, {}]
+    - [45, publish, table.resumed, {}]
+  ends: [70, fallback, fold]
+  charges: [70, 10000]
+- name: a slow turn.uncovered adds nothing without a bank
+  turn: {time_bank_seconds: 0}
+  steps: [[26, receive, turn.uncovered, {}]]
+  ends: [26, fallback, fold]
+  charges: [26, 0]
+- name: an action after a late turn.uncovered is free
+  turn: {time_bank_seconds: 10}
+  steps: [[26, receive, turn.uncovered, {}], [28, act, call, {}]]
+  ends: [28, player, call]
+  charges: [28, 0]
+- name: a late turn.uncovered has hidden a short bank
+  turn: {time_bank_seconds: 1}
+  steps: [[21.2, receive, turn.uncovered, {}]]
+  ends: [49, fallback, fold]
+  charges: [49, 0]
+- name: an extension does not excuse a late turn.uncovered
+  turn: {time_bank_seconds: 10}
+  steps:
+    - [25, publish, turn.extended, {seat: 1, turn_id: u1, seconds: 15}]
+    - [26, receive, turn.uncovered, {}]
+    - [28, act, call, {}]
+  ends: [28, player, call]
+  charges: [28, 0]
+- name: ordinary latency does not make a chess clock's turn free
+  turn: {turn_seconds: 0.05, time_bank_seconds: 10}
+  steps: [[1, receive, turn.uncovered, {}], [4.05, act, call, {}]]
+  ends: [4.05, player, call]
+  charges: [4.05, 4000]
+- name: ordinary latency earns no allowance for the last of a bank
+  turn: {turn_seconds: 0.05, time_bank_seconds: 0.05}
+  steps: [[0.3, receive, turn.uncovered, {}]]
+  ends: [0.3, fallback, fold]
+  charges: [0.3, 50]
+- name: a slow worker makes a chess clock's turn free
+  turn: {turn_seconds: 0.05, time_bank_seconds: 10}
+  steps: [[2, receive, turn.uncovered, {}], [4, act, call, {}]]
+  ends: [4, player, call]
+  charges: [4, 0]
+- name: a player who stalls the engine cannot make turn.uncovered late
+  turn: {turn_seconds: 0.05, time_bank_seconds: 10}
+  steps: [[0, stall, "", {seconds: 3}], [3.1, receive, turn.uncovered, {}], [8.05, act, call, {}]]
+  ends: [8.05, player, call]
+  charges: [8.05, 5000]

@@ -46,3 +46,34 @@ func TestPauseDoesNotUseUpTheWaitAfterAStall(t *testing.T) {
 		t.Errorf("after the resume, the countdown shows %v", left)
 	}
 }
+
+func TestUncoveredTurnKeepsItsAllowanceOnlyIfTheServiceHidItsBank(t *testing.T) {
+	for name, c := range map[string]struct {
+		seconds, bank            float64
+		delay, stall             time.Duration
+		isRepeat, keepsAllowance bool
+	}{
+		"late":            {bank: 600, delay: time.Minute, keepsAllowance: true},
+		"prompt":          {bank: 600},
+		"before the bank": {seconds: 600, bank: 600, delay: time.Minute},
+		"without a bank":  {delay: time.Minute},
+		"after a stall":   {bank: 600, delay: time.Minute, stall: time.Minute},
+		"repeated":        {bank: 600, delay: time.Minute, isRepeat: true},
+	} {
+		e := &engine{client: newClient("engine", "test"), turns: map[string]*turn{}, tickedAt: time.Now()}
+		open := &turn{seat: "t1/0", seconds: c.seconds, bank: c.bank, data: fields{"turn_id": "u1"}, show: func(time.Time) {}}
+		notice := output{Type: "seatwarden.turn.uncovered.v1"}
+		notice.Data.TableID, notice.Data.TurnID, notice.Data.Reason = "t1", "u1", "format"
+		e.start(open)
+		if c.isRepeat {
+			e.observe(notice)
+		}
+		open.noticeDue = open.noticeDue.Add(-c.delay)
+		e.tickedAt = e.tickedAt.Add(-c.stall)
+		e.do(func() {})
+		e.observe(notice)
+		if allowance := e.allowance(open); (allowance > 0) != c.keepsAllowance {
+			t.Errorf("%s: the allowance is %v", name, allowance)
+		}
+	}
+}

@@ -13,6 +13,7 @@ import (
 const (
 	tick            = 100 * time.Millisecond
 	overdue         = 500 * time.Millisecond
+	noticeDelay     = 1500 * time.Millisecond
 	margin          = 15 * time.Second // For a decision that is late (duty 21).
 	maxCatchUp      = 15 * time.Second
 	maxDecisionWait = 15 * time.Second
@@ -72,11 +73,13 @@ type turn struct {
 	seq                      int
 	bankEnds, actBy          time.Time // As started and announced, without moved.
 	ends, shown              time.Time // The end of the countdown, and the last value passed to show.
+	noticeDue                time.Time // After this, turn.uncovered is late.
 	queryAt, lastQueryAt     time.Time
 	moved, waited, retry     time.Duration
 	decision                 *output
 	isChosen, isPausedByPeer bool
 	isGivenUp, isUncovered   bool
+	hasBankBegun             bool
 }
 
 type outcome struct{ by, action, card, rule string }
@@ -110,12 +113,18 @@ func (e *engine) do(change func()) {
 	e.tickedAt = now
 	if lag := elapsed - tick; lag > overdue { // Duty 13.
 		e.catchUp = shorter(e.catchUp+lag, maxCatchUp)
+		for _, t := range e.turns {
+			t.noticeDue = t.noticeDue.Add(elapsed)
+		}
 	} else {
 		e.catchUp -= shorter(e.catchUp, elapsed)
 	}
 	for _, t := range e.turns {
 		if e.paused[tableOf(t.seat)] {
 			t.postpone(elapsed)
+		}
+		if t.bank > 0 && now.After(t.ends) {
+			t.hasBankBegun = true
 		}
 	}
 	change()
@@ -164,6 +173,7 @@ func (e *engine) start(t *turn) {
 		t.data = normalize(t.data)
 		t.data["turn_seconds"], t.data["time_bank_seconds"] = t.seconds, t.bank
 		t.startID = e.publish(event{name: "turn.started", subject: t.seat, data: t.data})
+		t.noticeDue = time.Now().Add(noticeDelay)
 		t.ends = time.Now().Add(duration(t.seconds))
 		t.bankEnds, t.retry, t.outcome = t.ends.Add(duration(t.bank)), 2*time.Second, make(chan outcome, 1)
 		e.turns[t.seat] = t
@@ -315,7 +325,11 @@ func (e *engine) observe(o output) {
 		t.isPausedByPeer = t.isPausedByPeer || d.Trigger == "table.paused"
 		t.announce(d.To, d.seatState, o.Time)
 	case "seatwarden.turn.uncovered.v1":
-		t.isGivenUp, t.isUncovered = true, d.Reason != "failed" && d.Reason != "expired"
+		if !t.isGivenUp { // A duplicate would seem late.
+			isLate := t.hasBankBegun && time.Now().After(t.noticeDue)
+			t.isUncovered = !isLate && d.Reason != "failed" && d.Reason != "expired"
+		}
+		t.isGivenUp = true
 	case "seatwarden.event.refused.v1":
 		t.isGivenUp = t.isGivenUp || d.RefusedID == t.startID
 	}

@@ -1,4 +1,4 @@
-"""The time bank used by turns that ended with an action.
+"""The time bank used by covered turns that ended with an action.
 
 The engine cannot measure it, because only the service knows whether a failure has made a turn free.
 It only deducts its own stalls, which the service cannot see.
