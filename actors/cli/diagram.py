@@ -1,5 +1,6 @@
 """The `seatwarden diagram` command."""
 
+from dataclasses import replace
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated
@@ -80,13 +81,16 @@ def diagram(
     if check or write:
         _check_bundled_files(regenerate=write)
         return
-    selected = policies.find(policy or policies.DEFAULT, folder).default
+    name = policy or policies.DEFAULT
+    selected = policies.find(name, folder).default
     other = None
+    title = None
     if diff:
         other = policies.find(diff, folder).default
+        title = f"Changes from {name} to {diff}"  # An edited copy may keep the policy's name.
     draws_every_feature = everything and not policy and not diff
     drawn = None if draws_every_feature else selected
-    content = _render(format_ or _infer_format(output), drawn, other, recovery=everything)
+    content = _render(format_ or _infer_format(output), drawn, other, title, recovery=everything)
     if output is None:
         typer.echo(content, nl=False)
     else:
@@ -102,7 +106,12 @@ def _infer_format(output: Path | None) -> Format:
 
 
 def _render(
-    format_: Format, policy: Policy | None, other: Policy | None, *, recovery: bool
+    format_: Format,
+    policy: Policy | None,
+    other: Policy | None,
+    title: str | None,
+    *,
+    recovery: bool,
 ) -> bytes:
     if format_ in (Format.SCXML, Format.TABLE):
         if other is not None:
@@ -114,6 +123,8 @@ def _render(
         graph = build_diff(policy, other, tabulate_impacts(policy, other), recovery=recovery)
     else:
         graph = build_graph(policy, recovery=recovery)
+    if title:
+        graph = replace(graph, title=title)
     if format_ is Format.MERMAID:
         return to_mermaid(graph).encode()
     dot = to_dot(graph)

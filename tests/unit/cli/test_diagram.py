@@ -5,6 +5,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+import yaml
 from typer.testing import Result
 
 from actors.cli import diagram
@@ -37,6 +38,15 @@ def test_selects_the_policy(tmp_path: Path) -> None:
     assert "42 s" in run("--policy", file).stdout
     assert "new: 42 s" in run("--diff", file, "--format", "dot").stdout
     assert "all-in-protected" in run("--all").stdout
+
+
+def test_diff_title_names_the_file(tmp_path: Path) -> None:
+    file = tmp_path / "copy #2: R&D.yaml"
+    file.write_text("name: adda52\ngrace: [{seconds: 42}]\n")
+    title = f"Changes from adda52 to {file}"
+    front_matter = run("--diff", str(file)).stdout.split("---\n")[1]
+    assert yaml.safe_load(front_matter)["title"].startswith(title)
+    assert title.replace("&", "&amp;") in run("--diff", str(file), "--format", "dot").stdout
 
 
 def test_all_adds_recovery_paths() -> None:
