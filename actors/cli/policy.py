@@ -37,7 +37,7 @@ def list_(folder: PolicyDirectoryOption = None) -> None:
     for name in names:
         if name not in custom:
             policy = bundled[name]
-            source = policy.source
+            source = policy.source or "bundled with seatwarden"
         else:
             policy = custom[name].policy
             source = str(custom[name].path)
@@ -66,8 +66,10 @@ def explain(policy: Name, folder: PolicyDirectoryOption = None) -> None:
         typer.echo(f"Source: {loaded.source}")
     titles = _ROOM_TITLES if loaded.source else _FILE_TITLES
     for title, assumed in zip(titles, (False, True), strict=True):
-        typer.echo(f"\n{title}")
-        for heading, text in describe_policy(loaded, assumed=assumed):
+        sections = list(describe_policy(loaded, assumed=assumed))
+        if sections:
+            typer.echo(f"\n{title}")
+        for heading, text in sections:
             typer.echo(_wrap(f"  {heading}", text))
 
 

@@ -150,10 +150,10 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
 def describe_rule_source(basis: str, clause: str | None = None) -> str:
     """Return a label for a rule's origin."""
     if basis != Basis.PUBLISHED:
-        return "Assumption (not in the published policy)"
+        return "Assumption (not stated by the room)"
     if clause:
         return f"Published policy, clause {clause}"
-    return "Published policy"
+    return "Stated in the policy"
 
 
 def _describe_forecast(decision: DecisionMade) -> Json:

@@ -194,8 +194,8 @@ class DecisionMade(TurnOutput):
     """The policy rule that produced the decision."""
 
     basis: Basis
-    """`published` if the poker room whose policy applied has published this rule; `assumed` if
-    the room leaves the case open.
+    """`published` if the policy gives this rule as the poker room's own; `assumed` if no room has
+    stated it for this case.
     """
 
     policy: PolicyRef

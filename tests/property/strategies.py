@@ -83,11 +83,25 @@ def is_valid(config: Mapping[str, Any]) -> bool:
 
 def policy_configs(keys: list[str]) -> st.SearchStrategy[dict[str, Any]]:
     """Generate valid configs that set some of these keys."""
+    optional = {key: st.sampled_from(KEY_VALUES[key]) for key in keys}
     return (
-        st.fixed_dictionaries({}, optional={key: st.sampled_from(KEY_VALUES[key]) for key in keys})
+        st.fixed_dictionaries({}, optional=optional)
+        .map(_drop_keys_that_need_grace)
         .map(nest_keys)
         .filter(is_valid)
     )
+
+
+def _drop_keys_that_need_grace(config: dict[str, Any]) -> dict[str, Any]:
+    """Most keys conflict with an empty `grace`, so the filter would reject nearly all of those."""
+    if config.get("grace") != []:
+        return config
+    kept: dict[str, Any] = {"grace": []}
+    # The last keys come first, because they decide whether `grace_eligibility` has an effect.
+    for key in reversed(list(KEY_VALUES)):
+        if key in config and is_valid(nest_keys({**kept, key: config[key]})):
+            kept[key] = config[key]
+    return kept
 
 
 CUSTOM_POLICIES = policy_configs([*KEY_VALUES]).map(lambda config: build_policies(config).default)

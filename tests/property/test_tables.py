@@ -63,6 +63,7 @@ KEYS = st.fixed_dictionaries(
         "all_in_protection": st.just({"uses": 1}),
         "free_check": st.just("never"),
         "max_seconds_after_return": st.just(4),
+        "buffer_seconds": st.just(3),
         "buffer_for": st.just("disconnected"),
     },
 )
@@ -70,11 +71,10 @@ KEYS = st.fixed_dictionaries(
 
 def _make_policies(keys: dict[str, Any]) -> Policies:
     """Return two policies, to check that the order in which a shard sees them does not matter."""
-    defaults = {} if keys["grace"] else {"buffer_seconds": 0}
     omitted = () if keys["grace"] else ("budget", "max_seconds_after_return", "buffer_for")
     selected = {key: value for key, value in keys.items() if key not in omitted}
     policies = [
-        Policy.model_validate({"name": name, **defaults, **selected, **extra})
+        Policy.model_validate({"name": name, **selected, **extra})
         for name, extra in (("a", {}), ("b", {"disconnect_report_seconds": 1}))
     ]
     return Policies({policy.name: policy for policy in policies}, "a")

@@ -160,7 +160,7 @@ def seat(number: int, state: str = State.DISCONNECTION_GRACE, seconds_left: floa
             "rule": rule,
             "player_message": RATIONALES[rule].sentence,
             "basis": "published",
-            "rule_source": "Published policy",
+            "rule_source": "Stated in the policy",
         },
     }
 

@@ -100,7 +100,7 @@ async def test_rules_name_their_source(tab: Tab, server: StubServer) -> None:
     await page.get_by_text("Rule details").click()
     details = page.locator("#rules tbody tr")
     await expect(details).to_have_count(2)
-    await expect(details.nth(0)).to_contain_text("Published policy")
+    await expect(details.nth(0)).to_contain_text("Stated in the policy")
     await expect(details.nth(1)).to_contain_text("Policy night")
 
 

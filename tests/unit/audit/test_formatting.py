@@ -112,6 +112,12 @@ def test_modified_default_policy_cites_no_clause() -> None:
     assert not CITATION.search(render(play_with_policy({"name": "adda52"}, *FOLDED), verbose=True))
 
 
+def test_rules_without_a_source_are_not_called_published() -> None:
+    timer_only = play(TimedEvent("turn.started", 0, {**TURN, "policy": "timer-only"}))
+    assert "published" not in render(timer_only, verbose=True)
+    assert "published" not in render(play_with_policy({}, *FOLDED))
+
+
 def test_assumption_is_marked() -> None:
     assert "expired (an assumption" in render(play_with_policy({"assumed": ["grace"]}, *FOLDED))
     assert "turn-timeout (an assumption" in render(play(TimedEvent("turn.started", 0, TURN)))

@@ -26,7 +26,7 @@ async def test_forecast_matches_the_later_decision(harness: WorkerHarness, conso
         "pending": {
             "at": "2026-03-01T12:00:38.000000Z", "action": "fold", "rule": "grace-expired",
             "player_message": seat["pending"]["player_message"], "basis": "published",
-            "rule_source": "Published policy",
+            "rule_source": "Stated in the policy",
         },
     }  # fmt: skip
     assert data["workers"] == 1
@@ -186,6 +186,11 @@ async def test_overlapping_outages_are_merged() -> None:
         ([1], 1, ["t1"]), ([0, 1], 2, ["t1"]),
     ]  # fmt: skip
     assert [item["seconds"] for item in data] == [5, 15]
+
+
+def test_rule_without_a_clause_is_not_called_published() -> None:
+    for basis in ("published", "assumed"):
+        assert "published" not in views.describe_rule_source(basis).lower()
 
 
 def test_rule_source() -> None:

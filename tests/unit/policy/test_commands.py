@@ -106,6 +106,10 @@ EXPLANATIONS = {
         ["Tournaments", "Grace period None", "is folded", "keeps the seat"],
         ["full turn time", "Time bank", "could check"],
     ),
+    "timer-only": (
+        [],
+        ["Cash games and tournaments", "Grace period None", "Buffer 3 seconds", "used up first"],
+    ),
 }
 
 

@@ -36,6 +36,7 @@ TURNS = [
 ]
 CONFIGS: list[dict[str, Any]] = [
     {"grace": []},
+    {"grace": [], "buffer_seconds": 3},
     {"grace": [], "all_in_protection": {"uses": 50}},
     {"grace": [], "time_bank_while_disconnected": "with_money_in_pot"},
     {"grace": [], "time_bank_while_disconnected": "always", "free_check": "never"},

@@ -127,7 +127,7 @@ def test_invalid_file_is_rejected(text: str, problem: tuple[int, str, str]) -> N
 
 
 CONFLICTS = [
-    ("grace: []", "buffer_seconds: 3", "must be 0"),
+    ("grace: []\nbuffer_seconds: 3", "buffer_for: disconnected", "must be everyone"),
     ("grace: []", "free_check: after_grace", "at_turn_end or never"),
     ("grace: []", "time_bank_while_disconnected: if_grace_eligible", "with_money_in_pot"),
     ("grace: []", "grace_eligibility: nothing", "has no effect"),
@@ -184,14 +184,14 @@ def test_conflicting_keys_are_rejected(grace: str, key: str, reason: str) -> Non
 def test_all_problems_are_reported_in_line_order() -> None:
     text = (
         "name: X\ngrace: []\ncolour: red\n"
-        "grace_eligibility: nothing\nbuffer_seconds: 3\nfree_check: 1"
+        "grace_eligibility: nothing\nbuffer_for: disconnected\nfree_check: 1"
     )
     _, problems = validate_text(text)
     assert [(problem.line, problem.key) for problem in problems] == [
         (1, "name"),
         (3, "colour"),
         (4, "grace_eligibility"),
-        (5, "buffer_seconds"),
+        (5, "buffer_for"),
         (6, "free_check"),
     ]
 
@@ -214,7 +214,8 @@ def test_empty_grace_changes_defaults() -> None:
 @pytest.mark.parametrize("name", policies.load_bundled().by_name)
 def test_bundled_policy_has_source_and_scenarios(name: str) -> None:
     folder = Path(statecharts.__file__).parent / "policies"
-    assert policies.load_bundled().by_name[name].source
+    is_from_a_room = name != "timer-only"
+    assert bool(policies.load_bundled().by_name[name].source) == is_from_a_room
     file = yaml.safe_load((folder / "scenarios" / f"{name}.yaml").read_text())
     assert file["policy"] == name
 

@@ -174,7 +174,7 @@ def test_cited_digest_is_that_of_the_bundled_policy() -> None:
 
 
 def test_other_policies_cite_no_clauses() -> None:
-    policy = make_policy(assumed=["free_check"])
+    policy = make_policy(source="https://example.com", assumed=["free_check"])
     sources = {row.cells[2]: row.cells[3] for row in build_graph(policy).decision_table}
     assert (sources["check-available"], sources["grace-expired"]) == ("assumption", "published")
     for text in (
