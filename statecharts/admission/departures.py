@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from statecharts.admission.results import Admission
 from statecharts.admission.timing import sync_pauses
 from statecharts.base.digests import digest64
+from statecharts.base.time import SECOND
 from statecharts.messages import payloads
 from statecharts.model import accounts, presence
 from statecharts.model.presence import (
@@ -19,6 +20,13 @@ from statecharts.model.presence import (
 )
 from statecharts.model.step import Step
 from statecharts.model.table import PlayerEvent, add_if_newer, is_newer
+
+FORGET_PLAYER_AFTER = 900 * SECOND
+"""How long a former player's sessions are kept, to recognize duplicates and late reports.
+
+A closed table's seats are kept as long. Without a limit, every seat of a ring game would fill up
+with such sessions within hours, and double in size, in memory and in each journal record.
+"""
 
 
 def admit_departure(step: Step) -> Admission:
@@ -88,9 +96,23 @@ def forget_departed(step: Step, admission: Admission) -> None:
     if isinstance(data, payloads.SeatVacated):
         account = accounts.find(step.table.accounts, digest64(data.player_id))
         step.store(account.after_departure())
+        _drop_former_players(step)
     elif admission is Admission.TABLE_CLOSED:
         step.store(accounts.Account(seat.player))
     seat.choices_from = max(seat.choices_from, step.date)
+
+
+def _drop_former_players(step: Step) -> None:
+    """Remove the sessions of the players who have been gone for `FORGET_PLAYER_AFTER`."""
+    seat = step.seat
+    cutoff = step.date - FORGET_PLAYER_AFTER
+    recent = {departure.player for departure in seat.departures if departure.date >= cutoff}
+    recent.add(seat.player)
+    for session in seat.sessions:
+        reported = session.end.arrival if session.end else session.latest
+        if session.is_open or reported >= cutoff:
+            recent.add(session.player)
+    seat.sessions = tuple(session for session in seat.sessions if session.player in recent)
 
 
 def _ends_session(step: Step, session: Session, *, is_outdated: bool) -> bool:
