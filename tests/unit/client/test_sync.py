@@ -4,6 +4,7 @@ import asyncio
 import gc
 import sys
 import threading
+import time
 import weakref
 from typing import Any
 from unittest.mock import Mock
@@ -118,16 +119,23 @@ def test_finalizer_works_or_is_refused(
 
 
 @pytest.mark.parametrize("concurrency", PATCHES)
-def test_finalizer_closes_a_session_while_the_client_waits_for_its_thread(concurrency: str) -> None:
-    results = run_backend("finalizing_backend", concurrency, "generator", "holding_a_lock")
-    assert results == ["disconnected"]
+@pytest.mark.parametrize(
+    ("garbage", "result"), [("generator", "disconnected"), ("leaving_object", "left")]
+)
+def test_finalizer_ends_a_session_while_the_client_waits_for_its_thread(
+    concurrency: str, garbage: str, result: str
+) -> None:
+    assert run_backend("finalizing_backend", concurrency, garbage, "holding_a_lock") == [result]
 
 
-def test_closing_a_session_is_checked_and_seen_at_once() -> None:
+def test_ordinary_close_is_complete_when_it_returns(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Once the socket has closed too, `server-restart` can look like the player's own text."""
+    monkeypatch.setattr(sync, "_SESSION_WAIT_SECONDS", 600)
     with sync.Gateway("amqp://127.0.0.1:1", drain_seconds=0) as gateway:
         session = gateway.watch("p1", lambda: None)
         with pytest.raises(TypeError, match="reason"):
             session.close(1001)  # type: ignore[arg-type]
+        gateway._loop._loop.call_soon_threadsafe(time.sleep, 0.2)  # noqa: SLF001 - a busy thread
         session.close()
-        assert not session.is_alive
+        assert not session._session.is_alive  # noqa: SLF001 - that thread's state
     session.close()
