@@ -110,7 +110,7 @@ def test_pause_from_before_the_turn(start: TimedEvent) -> None:
 
 
 @pytest.mark.parametrize("seconds", [-5, 2])
-def test_pause_of_another_process_is_not_said_to_apply(start: TimedEvent, seconds: int) -> None:
+def test_pause_of_another_process_is_not_shown_as_applied(start: TimedEvent, seconds: int) -> None:
     page = explain(start, replace(PAUSED, seconds=seconds, source="/admin"), RESUMED, TIMED_OUT)
     assert "The engine paused" not in page.answer
     assert UNSEEN in page.answer

@@ -79,7 +79,7 @@ def in_hub() -> None:
 
 
 def holding_a_lock() -> None:
-    """Collect while the client's thread needs a lock of ours, as it does for logging."""
+    """Collect while the client's thread needs a lock that this one holds, as for logging."""
     lock = import_module("gevent.monkey").get_original("_thread", "allocate_lock")()
     with lock:
         gateway._loop._loop.call_soon_threadsafe(lock.acquire)
