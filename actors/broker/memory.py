@@ -193,6 +193,8 @@ class Stream:
         """Return where to start reading. Times are not stored, so they mean the beginning."""
         if isinstance(position, int):
             return position
+        if position == "last":
+            return next(reversed(self.entries), self._next)
         return self._next if position == "next" else self._first
 
     def stats(self) -> QueueStats:

@@ -22,8 +22,8 @@ ORIGINAL_PUBLISHER_HEADER = "seatwarden-publisher"
 
 A connection always sends such a message with its own user in `user_id`.
 """
-StreamPosition = int | Literal["first", "next"] | datetime
-"""The position at which to start reading a stream."""
+StreamPosition = int | Literal["first", "last", "next"] | datetime
+"""The position at which to start reading a stream. `last` is among its newest messages."""
 
 CLOSED_BY_CLIENT = "closed by this client"
 CUT_OFF = "the connection to the broker was cut off; check the broker, the network and any proxy"

@@ -1,7 +1,6 @@
 """The `run` and `config` commands, and the wiring of a worker process."""
 
 import asyncio
-import gc
 import logging
 import os
 import signal
@@ -32,14 +31,13 @@ from actors.cli.connection import AmqpOption, require_policies
 from actors.cli.settings import Settings, describe_unknown_variables, load_settings
 from actors.cli.watchdog import feed_watchdog
 from actors.policy import PolicyError
+from actors.worker.garbage_collector import garbage_collector
 from actors.worker.telemetry.endpoint import can_serve_http, listen, parse_address
 from actors.worker.telemetry.logs import StructlogHandler, create_logger
 from actors.worker.worker import Worker
 from statecharts.policies.policy import Policies
 
 _POLICIES_KEPT = "the previous policies remain active"
-_GC_THRESHOLDS = (4000, 0, 1000)
-"""Keeps both young generations small, so that pauses are short, and makes full collections rare."""
 
 
 def run(
@@ -78,7 +76,7 @@ def run(
     )
     log = create_logger(settings.log_format, settings.log_level)
     active = require_policies(settings)
-    tune_garbage_collector()
+    garbage_collector.tune()
     uvloop.run(serve(settings, active, log))
 
 
@@ -268,9 +266,3 @@ def _warn_overridden(active: Policies, log: FilteringBoundLogger) -> None:
 
 def _digests(active: Policies) -> Mapping[str, str]:
     return {name: policy.digest for name, policy in active.by_name.items()}
-
-
-def tune_garbage_collector() -> None:
-    """Keep collections short, as they delay decisions, and skip the objects created so far."""
-    gc.freeze()
-    gc.set_threshold(*_GC_THRESHOLDS)

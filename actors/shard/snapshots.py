@@ -83,12 +83,6 @@ def load_seat(data: Sequence[Any], policies: Mapping[str, Policy]) -> SnapshotEn
     return SnapshotEntry(seats.load(values, policies), last_arrival)
 
 
-def dumped_seat_key(data: Sequence[Any]) -> SeatKey:
-    """Read the seat's key from its entry's decoded JSON, without loading the seat."""
-    table_id, number, *_ = data[0]
-    return table_id, number
-
-
 def load_table(data: Sequence[Any]) -> SnapshotEntry[Table]:
     """Rebuild a table from its entry's decoded JSON."""
     values, last_arrival, *_ = data

@@ -36,7 +36,7 @@ def rules(policy: Policy) -> dict[str, object]:
 
 
 def through_journal(policy: Policy) -> Policy:
-    body = records.encode(Record(ShardSnapshot({}, {})), None, {policy.digest: policy})
+    body = records.encode(Record(ShardSnapshot({}, {})), None, {policy.digest: policy}).body
     loaded = Policies({OTHER.name: OTHER}, OTHER.name)
     return records.load_policies(records.parse(body)["policies"], loaded)[policy.digest]
 
@@ -65,5 +65,5 @@ def test_policies_have_the_same_digest_only_if_their_rules_are_equal(bundled: Po
 
 
 def test_journal_does_not_rely_on_the_readers_defaults() -> None:
-    body = records.encode(Record(ShardSnapshot({}, {})), None, {OTHER.digest: OTHER})
+    body = records.encode(Record(ShardSnapshot({}, {})), None, {OTHER.digest: OTHER}).body
     assert records.parse(body)["policies"][OTHER.digest].keys() == Policy.model_fields.keys()

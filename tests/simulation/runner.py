@@ -19,6 +19,7 @@ from tests.simulation.oracle import Oracle
 from tests.simulation.plan import Plan, generate
 from tests.simulation.recorder import record_leases
 from tests.simulation.world import BACKEND, World
+from tests.support.garbage import collecting_only_when_tuned
 
 MAX_STEPS = 600_000
 UUID_USERS = ("actors.broker.streams", "actors.worker.live_stream", "actors.worker.supervisor")
@@ -52,6 +53,7 @@ def run(plan: Plan, *, verbose: bool = False) -> Result:
             )
         for name, size in plan.sizes.items():
             stack.enter_context(mock.patch(name, size))
+        stack.enter_context(collecting_only_when_tuned())
         world = World(plan, loop, stack.enter_context(record_leases()), verbose=verbose)
         try:
             loop.run_until_complete(_simulate(world))

@@ -4,18 +4,18 @@ from collections.abc import Mapping
 from typing import Any
 
 from actors.shard.shard import Shard
-from actors.shard.snapshots import dumped_seat_key, load_metadata, load_seat, load_table
+from actors.shard.snapshots import load_metadata, load_seat, load_table
 from actors.timeline.recorder import RecorderSnapshot
 from actors.worker.journal import records
 from statecharts.policies.policy import Policy
 
 
 def dump(record: records.Record) -> dict[str, Any]:
-    return records.parse(records.encode(record, None, records.policies_in_use(record)))
+    return records.parse(records.encode(record, None, records.policies_in_use(record)).body)
 
 
 def load(data: Mapping[str, Any], policies: Mapping[str, Policy]) -> records.Record:
-    rows = {dumped_seat_key(row): row for row in data["seats"]}
+    rows = {tuple(row[0][:2]): row for row in data["seats"]}
     seats = {key: load_seat(row, policies) for key, row in rows.items()}
     tables = {key: load_table(table) for key, table in data["tables"].items()}
     recordings = {

@@ -12,7 +12,13 @@ from typing import Any
 from actors.broker.clock import Clock
 from actors.broker.streams import StreamMissingError
 from actors.broker.topology import Layout
-from actors.broker.transport import Connection, ConnectionLostError, StreamPosition, TransportError
+from actors.broker.transport import (
+    Connection,
+    ConnectionLostError,
+    Delivery,
+    StreamPosition,
+    TransportError,
+)
 from actors.console.projections.reader import StreamReader, read_stream
 from actors.shard import snapshots
 from actors.shard.snapshots import SeatKey, ShardSnapshot
@@ -22,20 +28,21 @@ from actors.worker.journal.reader import (
     FencingFilter,
     JournalError,
     RestoredState,
+    find_last_record,
     restore,
 )
 from actors.worker.journal.records import Owner
 from statecharts.base.states import State
-from statecharts.base.time import SECOND, to_datetime
+from statecharts.base.time import SECOND
 from statecharts.model.clock import Interval
 from statecharts.model.context import ShardContext
 from statecharts.model.seat import Seat, SnapshotError
 from statecharts.model.table import Table
 from statecharts.policies.policy import Policies
 
-LOOKBACK_SECONDS = (15, 600, 86_400, None)
-"""Where to look for a first record; None is the start. An owner writes at least once a second."""
 IDLE_SECONDS = 1.0
+EMPTY_SECONDS = 4.0
+"""A journal is reported as empty after waiting this long for a first record."""
 RESUBSCRIBE_SECONDS = 5.0
 """A reader whose replica has stopped gets no error, only silence, until it subscribes again."""
 CURRENT_SECONDS = 2
@@ -179,16 +186,28 @@ class JournalFollower:
 
     async def _follow(self, connection: Connection) -> None:
         """Find a recent committed record, and tail the journal from there."""
-        for seconds in LOOKBACK_SECONDS:
-            since: StreamPosition = "first"
-            if seconds is not None:
-                since = to_datetime(self._clock.now() - seconds * SECOND)
-            async with read_stream(connection, self._stream, since) as reader:
-                fence = FencingFilter()
-                while (delivery := await reader.next(IDLE_SECONDS)) is not None:
-                    if committed := fence.feed(delivery):
-                        await self._tail(connection, reader, fence, committed)
-        raise JournalError(f"the journal {self._stream} is empty: no worker has run this shard yet")
+        recent = await self._find_recent_record(connection)
+        since: StreamPosition = recent.first if recent else "first"
+        fence = FencingFilter(known_committed=recent is not None)
+        async with read_stream(connection, self._stream, since) as reader:
+            while True:
+                delivery = await self._read_first(reader)
+                if committed := fence.feed(delivery):
+                    await self._tail(connection, reader, fence, committed)
+
+    async def _find_recent_record(self, connection: Connection) -> CommittedRecord | None:
+        """Return one of the last records. Every later one has to be decoded in full."""
+        async with read_stream(connection, self._stream, "last") as reader:
+            delivery = await self._read_first(reader)
+        return await find_last_record(connection, self._stream, delivery.offset or 0)
+
+    async def _read_first(self, reader: StreamReader) -> Delivery:
+        """Return the next message, while no record has been found yet."""
+        delivery = await reader.next(EMPTY_SECONDS)
+        if delivery is None:
+            problem = f"the journal {self._stream} is empty: no worker has run this shard yet"
+            raise JournalError(problem)
+        return delivery
 
     async def _tail(
         self,
@@ -202,8 +221,8 @@ class JournalFollower:
         deadline = loop.time() + MAX_LOAD_SECONDS
         state = ShardState(self.shard, self._policies)
         first = committed.pop(0)
-        restored = await restore(connection, self._stream, first, self._policies)
-        state.load(restored)
+        # A variable would keep the first version of every seat for as long as this runs.
+        state.load(await restore(connection, self._stream, first, self._policies))
 
         is_idle = False  # The journal of a shard without an owner is idle.
         while True:

@@ -6,22 +6,33 @@ writes after its successor's marker is therefore ignored, even if the broker con
 """
 
 import asyncio
-import gc
 from collections import deque
-from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 from typing import Any, NamedTuple
+
+import pydantic_core
 
 from actors.broker import streams
 from actors.broker.transport import Connection, Delivery
 from actors.shard import snapshots
+from actors.shard.snapshots import SeatKey
 from actors.timeline.recorder import RecorderSnapshot
+from actors.worker.garbage_collector import garbage_collector
 from actors.worker.journal import records
-from actors.worker.journal.records import MARKER, Checkpoint, OutboxEntry, PartHeader, Record
+from actors.worker.journal.records import (
+    MARKER,
+    Checkpoint,
+    LazyRecord,
+    OutboxEntry,
+    PartHeader,
+    Record,
+)
 from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies, Policy
 
-FIRST_WINDOW = 64
+FIRST_WINDOW = 8
+"""The number of messages in which to look for the last record first."""
 YIELD_EVERY = 200
 """The number of seats to restore before yielding to the event loop."""
 RECOVERY_HINT = (
@@ -155,35 +166,6 @@ async def find_last_record(
         window *= 2
 
 
-class _GarbageCollector:
-    """Pauses garbage collection during restores.
-
-    Restoring 100,000 seats allocates millions of live objects. Scanning them repeatedly took two
-    thirds of the restore time.
-    """
-
-    def __init__(self) -> None:
-        self._pauses = 0
-        self._was_enabled = True
-
-    @contextmanager
-    def paused(self) -> Iterator[None]:
-        """Disable collection until all overlapping calls have exited."""
-        if not self._pauses:
-            self._was_enabled = gc.isenabled()
-            gc.disable()
-        self._pauses += 1
-        try:
-            yield
-        finally:
-            self._pauses -= 1
-            if not self._pauses and self._was_enabled:
-                gc.enable()
-
-
-garbage_collector = _GarbageCollector()
-
-
 class RestoredState(NamedTuple):
     """A shard's complete state as one record, and the position from which to continue."""
 
@@ -227,8 +209,8 @@ async def _restore(
     tail: Sequence[Delivery],
 ) -> RestoredState:
     builder = _StateBuilder()
-    newest = records.parse(last.body)
-    since = newest["restore_offset"]
+    newest = records.parse_lazily(last.body)
+    since = newest.fields["restore_offset"]
     if since is not None and since < last.first:
         fence = FencingFilter(known_committed=True)
         async with _read_range(connection, stream, since, last.first, tail) as deliveries:
@@ -237,7 +219,7 @@ async def _restore(
                 if oldest is None:
                     oldest = delivery.offset
                 for record in fence.feed(delivery):
-                    builder.merge(record.first, records.parse(record.body))
+                    builder.merge(record.first, records.parse_lazily(record.body))
         if oldest != since:
             raise JournalError(
                 f"the journal {stream} needs records from offset {since}, but starts at {oldest}:"
@@ -255,21 +237,20 @@ class _StateBuilder:
 
     def __init__(self) -> None:
         self.checkpoint = Checkpoint()
-        self._seats: dict[tuple[str, int], list[Any]] = {}
-        self._tables: dict[str, list[Any]] = {}
+        self._seats: dict[SeatKey, bytes] = {}
+        self._tables: dict[str, bytes] = {}
         self._metadata: dict[str, Any] = {}
         self.policies: dict[str, Any] = {}
         self._outbox: deque[OutboxEntry] = deque()
         self._dedup_keys: list[str] = []
         self._last: dict[str, Any] = {}
 
-    def merge(self, offset: int, data: dict[str, Any]) -> None:
+    def merge(self, offset: int, record: LazyRecord) -> None:
         """Merge the record at `offset`."""
-        seats = {snapshots.dumped_seat_key(seat): seat for seat in data["seats"]}
-        tables = dict(data["tables"])
+        data = record.fields
         removed = [(table_id, number) for table_id, number in data["removed_seats"]]
-        self._seats.update(seats)
-        self._tables.update(tables)
+        self._seats.update(record.seats)
+        self._tables.update(record.tables)
         for seat in removed:
             self._seats.pop(seat, None)
         for table in data["removed_tables"]:
@@ -290,7 +271,7 @@ class _StateBuilder:
 
         self.checkpoint.register(
             offset,
-            [*seats, *tables],
+            record.size,
             [*removed, *data["removed_tables"]],
             outbox[-1].number if outbox else 0,
             data["sent_through"],
@@ -303,13 +284,15 @@ class _StateBuilder:
         last = self._last
         seats = {}
         recordings = {}
-        for count, (key, seat) in enumerate(self._seats.items(), 1):
+        for count, key in enumerate(list(self._seats), 1):
+            seat = pydantic_core.from_json(self._seats.pop(key))  # Its memory can then be reused.
             seats[key] = snapshots.load_seat(seat, policies)
             if recording := records.load_recording(seat, policies):
                 recordings[key] = recording
             if count % YIELD_EVERY == 0:
                 await asyncio.sleep(0)
-        tables = {key: snapshots.load_table(table) for key, table in self._tables.items()}
+        parsed = {key: pydantic_core.from_json(table) for key, table in self._tables.items()}
+        tables = {key: snapshots.load_table(table) for key, table in parsed.items()}
         return Record(
             snapshots.load_metadata(self._metadata, seats, tables),
             tuple(self._outbox),
@@ -320,5 +303,5 @@ class _StateBuilder:
             last["attempts"],
             records.load_owner(last["owner"]),
             last["unfinished_tick"],
-            recordings=RecorderSnapshot(recordings, records.load_hands(self._tables)),
+            recordings=RecorderSnapshot(recordings, records.load_hands(parsed)),
         )

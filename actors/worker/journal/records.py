@@ -8,9 +8,10 @@ the body.
 
 from base64 import b64decode, b64encode
 from collections import deque
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sized
+from contextlib import contextmanager
 from dataclasses import dataclass, field
-from itertools import islice
+from itertools import chain, islice
 from typing import Any, NamedTuple
 
 import msgspec
@@ -21,7 +22,7 @@ from pydantic import ValidationError
 from actors.broker.topology import MAX_MESSAGE_BYTES
 from actors.broker.transport import Delivery, Message
 from actors.shard import snapshots
-from actors.shard.snapshots import Key, ShardSnapshot
+from actors.shard.snapshots import Key, SeatKey, ShardSnapshot, SnapshotEntry
 from actors.timeline import turns
 from actors.timeline.hands import DiscardHand
 from actors.timeline.recorder import RecorderSnapshot
@@ -45,12 +46,21 @@ MAX_EXPANDED_BYTES = 64 << 20
 """The limit on decompression. A larger record is stored uncompressed."""
 MIN_REWRITTEN_ENTRIES = 32
 """Unchanged entries are rewritten in groups, which compress better."""
+MIN_REWRITTEN_BYTES = 64 << 10
+"""Fewer entries are a group too, once they have this size."""
 CHECKPOINT_RECORDS = 512
 """All entries are rewritten over this many records, at a rate of 1 to 8 per record."""
-CHANGES_PER_REWRITE = 4
-"""Large records raise that rate, so that a restore reads at most five times the shard's state."""
+REWRITTEN_SHARE = 0.2
+"""The least share of the journal's bytes that are rewrites, which raises that rate in a busy shard.
+
+Every entry has then been rewritten by the time that the journal has grown by five times the state.
+"""
 ALL_KEYS_INTERVAL = 256
-"""The number of records between full copies of the deduplication keys, metadata and policies."""
+"""The most records between full copies of the deduplication keys, metadata and policies."""
+ALL_KEYS_STATES = 3
+"""A restore reads everything since the last copy, so one is also due after this many states."""
+ALL_KEYS_MIN_BYTES = 1_200_000
+"""A small shard waits for this much, or the copies would be a large part of its journal."""
 
 _FIELDS = (
     "version", "restore_offset", "owner", "last_tick", "metadata", "seats", "removed_seats",
@@ -59,6 +69,7 @@ _FIELDS = (
 )  # fmt: skip
 _DEFAULTS: Mapping[str, object] = {}
 """The values of the last `_FIELDS` in records that were written before those were added."""
+_ENCODER = msgspec.json.Encoder(enc_hook=dump_model)
 
 
 class OutboxEntry(NamedTuple):
@@ -111,35 +122,78 @@ class PartHeader(NamedTuple):
     """Whether another part follows."""
 
 
+class RecordSize(NamedTuple):
+    """The bytes of JSON in a whole record, and in each of its seats and tables."""
+
+    total: int
+    entries: Mapping[Key, int]
+
+
+class EncodedRecord(NamedTuple):
+    """A record as the journal stores it, and its size before compression."""
+
+    body: bytes
+    size: RecordSize
+
+
+class LazyRecord(NamedTuple):
+    """A parsed record whose seats and tables are still JSON. `fields` has the rest, by name."""
+
+    fields: dict[str, Any]
+    seats: dict[SeatKey, bytes]
+    tables: dict[str, bytes]
+    size: RecordSize
+
+
+class _WrittenEntry(NamedTuple):
+    """The offset at which a seat or table was last written, and its size there."""
+
+    offset: int
+    size: int
+
+
 class Checkpoint:
     """Tracks the oldest journal offset that a restore still needs.
 
     There are no full snapshots. Instead, records also rewrite some of the least recently
-    written entries, so that offset keeps advancing.
+    written entries, so that offset keeps advancing. It must keep pace in bytes as well as in
+    records: a busy shard's records hold a hundred times as much as those of an idle one.
     """
 
     def __init__(self) -> None:
-        self._entries: dict[Key, int] = {}
-        """The offset at which each entry was last written, oldest first."""
+        self._entries: dict[Key, _WrittenEntry] = {}
+        """Least recently written first."""
+        self._state_bytes = 0
+        """The sum of the entries' sizes."""
+        self._last_record_bytes = 0
         self._unconfirmed: deque[tuple[int, int]] = deque()
         """The last outbox number and the offset of each record with unconfirmed messages."""
         self._all_keys_offset: int | None = None
         self._records_since_all_keys = 0
+        self._bytes_since_all_keys = 0
         self._rewrites_due: float = MIN_REWRITTEN_ENTRIES  # Even a brief owner makes progress.
 
     @property
     def needs_all_keys(self) -> bool:
         """Whether the next record must include all deduplication keys, metadata and policies."""
-        return self._all_keys_offset is None or self._records_since_all_keys >= ALL_KEYS_INTERVAL
+        if self._all_keys_offset is None or self._records_since_all_keys >= ALL_KEYS_INTERVAL:
+            return True
+        max_bytes = max(ALL_KEYS_MIN_BYTES, ALL_KEYS_STATES * self._state_bytes)
+        return self._bytes_since_all_keys >= max_bytes
 
     def entries_to_rewrite(self, changed: Collection[Key]) -> list[Key]:
         """Return the unchanged entries to rewrite along with `changed`."""
-        rate = min(len(self._entries) / CHECKPOINT_RECORDS, 8)
-        self._rewrites_due += max(1, rate, len(changed) / CHANGES_PER_REWRITE)
-        if self._rewrites_due < MIN_REWRITTEN_ENTRIES:
+        if not self._entries:
+            return []
+        mean_size = self._state_bytes / len(self._entries)
+        idle_rate = min(len(self._entries) / CHECKPOINT_RECORDS, 8)
+        busy_rate = REWRITTEN_SHARE * self._last_record_bytes / mean_size
+        self._rewrites_due += max(1, idle_rate, busy_rate)
+        group = min(MIN_REWRITTEN_ENTRIES, MIN_REWRITTEN_BYTES / mean_size)
+        if self._rewrites_due < group:
             return []
         count = int(self._rewrites_due)
-        self._rewrites_due = 0
+        self._rewrites_due -= count
         first = islice(self._entries, count + len(changed))
         return [entry for entry in first if entry not in changed][:count]
 
@@ -148,9 +202,9 @@ class Checkpoint:
     ) -> int | None:
         """Return the oldest offset needed after the next record, or None if none is needed."""
         needed = []
-        for entry, offset in self._entries.items():
+        for entry, written in self._entries.items():
             if entry not in writing:
-                needed.append(offset)
+                needed.append(written.offset)
                 break
         for last_message, offset in self._unconfirmed:
             if last_message > sent_through:
@@ -163,7 +217,7 @@ class Checkpoint:
     def register(
         self,
         offset: int,
-        entries: Iterable[Key],
+        size: RecordSize,
         removed: Iterable[Key],
         outbox: int,
         sent_through: int,
@@ -171,19 +225,23 @@ class Checkpoint:
         all_keys: bool,
     ) -> None:
         """Register the record at `offset`. `outbox` is its last outbox number, or 0."""
-        for entry in entries:
-            self._entries.pop(entry, None)
-            self._entries[entry] = offset
-        for entry in removed:
-            self._entries.pop(entry, None)
+        for entry in (*size.entries, *removed):
+            if previous := self._entries.pop(entry, None):
+                self._state_bytes -= previous.size
+        for entry, entry_size in size.entries.items():
+            self._entries[entry] = _WrittenEntry(offset, entry_size)
+            self._state_bytes += entry_size
+        self._last_record_bytes = size.total
         if outbox:
             self._unconfirmed.append((outbox, offset))
         while self._unconfirmed and self._unconfirmed[0][0] <= sent_through:
             self._unconfirmed.popleft()
         self._records_since_all_keys += 1
+        self._bytes_since_all_keys += size.total
         if all_keys:
             self._all_keys_offset = offset
             self._records_since_all_keys = 0
+            self._bytes_since_all_keys = 0
 
 
 def policies_in_use(record: Record) -> dict[str, Policy]:
@@ -199,7 +257,7 @@ def encode(
     restore_offset: int | None,
     policies: Mapping[str, Policy],
     previous: ShardSnapshot | None = None,
-) -> bytes:
+) -> EncodedRecord:
     """Encode and compress a record.
 
     Args:
@@ -211,23 +269,25 @@ def encode(
     """
     snapshot = record.changes
     recordings = record.recordings
+    seats = {
+        key: _dump_entry(entry, recordings.seats.get(key))
+        for key, entry in snapshot.seats.items()
+        if entry
+    }
+    tables = {
+        table_id: _dump_entry(entry, recordings.hands.get(table_id))
+        for table_id, entry in snapshot.tables.items()
+        if entry
+    }
     data = {  # In the order of `_FIELDS`.
         "version": VERSION,
         "restore_offset": restore_offset,
         "owner": record.owner,
         "last_tick": record.last_tick,
         "metadata": snapshots.dump_metadata(snapshot, previous),
-        "seats": [
-            (entry.value, entry.last_arrival, recordings.seats.get(key))
-            for key, entry in snapshot.seats.items()
-            if entry
-        ],
+        "seats": list(seats.values()),
         "removed_seats": [key for key, entry in snapshot.seats.items() if entry is None],
-        "tables": {
-            table_id: (entry.value, entry.last_arrival, recordings.hands.get(table_id))
-            for table_id, entry in snapshot.tables.items()
-            if entry
-        },
+        "tables": tables,
         "removed_tables": [
             table_id for table_id, entry in snapshot.tables.items() if entry is None
         ],
@@ -241,10 +301,22 @@ def encode(
         "attempts": record.attempts,
         "unfinished_tick": record.unfinished_tick,
     }
-    body = msgspec.json.encode(list(data.values()), enc_hook=dump_model)
-    if len(body) > MAX_EXPANDED_BYTES:
-        return body
-    return zstandard.compress(body, level=1)
+    body = _ENCODER.encode(list(data.values()))
+    size = _measure(body, seats, tables)
+    if size.total <= MAX_EXPANDED_BYTES:
+        body = zstandard.compress(body, level=1)
+    return EncodedRecord(body, size)
+
+
+def _dump_entry(entry: SnapshotEntry[Any], recording: object) -> msgspec.Raw:
+    return msgspec.Raw(_ENCODER.encode((entry.value, entry.last_arrival, recording)))
+
+
+def _measure(
+    json: bytes, seats: Mapping[SeatKey, Sized], tables: Mapping[str, Sized]
+) -> RecordSize:
+    entries = chain(seats.items(), tables.items())
+    return RecordSize(len(json), {key: len(entry) for key, entry in entries})
 
 
 def to_messages(stream: str, body: bytes, epoch: int, number: int) -> Iterator[Message]:
@@ -273,14 +345,72 @@ def parse(body: bytes) -> dict[str, Any]:
     Raises:
         SnapshotError: If the body is malformed or has a different version.
     """
+    with _reporting_corruption():
+        values = pydantic_core.from_json(_decompress(body))
+    return _name_fields(values)
+
+
+def parse_lazily(body: bytes) -> LazyRecord:
+    """Parse a record, except for its seats and tables. A restore needs only their last versions.
+
+    Raises:
+        SnapshotError: As for `parse`.
+    """
+    with _reporting_corruption():
+        json = _decompress(body)
+        values = _split_record(json)
+        if isinstance(values, list):
+            values = [
+                value if name in {"seats", "tables"} else pydantic_core.from_json(bytes(value))
+                for name, value in zip(_FIELDS, values, strict=False)
+            ]
+        fields = _name_fields(values)
+        # A `Raw` would keep its whole record in memory, so each entry is copied.
+        seats = {_read_seat_key(seat): bytes(seat) for seat in _split_seats(fields.pop("seats"))}
+        tables = {key: bytes(table) for key, table in _split_tables(fields.pop("tables")).items()}
+    return LazyRecord(fields, seats, tables, _measure(json, seats, tables))
+
+
+class _SeatHead(msgspec.Struct, array_like=True):
+    """The first fields of a `Seat`."""
+
+    table_id: str
+    number: int
+
+
+class _SeatEntryHead(msgspec.Struct, array_like=True):
+    seat: _SeatHead
+
+
+_split_record = msgspec.json.Decoder(list[msgspec.Raw] | dict[str, Any]).decode
+_split_seats = msgspec.json.Decoder(list[msgspec.Raw]).decode
+_split_tables = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+_decode_seat_head = msgspec.json.Decoder(_SeatEntryHead).decode
+
+
+def _read_seat_key(entry: msgspec.Raw) -> SeatKey:
+    seat = _decode_seat_head(entry).seat
+    return seat.table_id, seat.number
+
+
+@contextmanager
+def _reporting_corruption() -> Iterator[None]:
     try:
-        if body.startswith(zstandard.FRAME_HEADER):
-            if not 0 <= zstandard.frame_content_size(body) <= MAX_EXPANDED_BYTES:
-                raise SnapshotError(f"a record may expand to more than {MAX_EXPANDED_BYTES} bytes")
-            body = zstandard.decompress(body)
-        values = pydantic_core.from_json(body)
-    except (ValueError, zstandard.ZstdError) as error:
+        yield
+    except (ValueError, RecursionError, msgspec.DecodeError, zstandard.ZstdError) as error:
         raise SnapshotError(f"a record is corrupt: {error}") from None
+
+
+def _decompress(body: bytes) -> bytes:
+    if not body.startswith(zstandard.FRAME_HEADER):
+        return body
+    if not 0 <= zstandard.frame_content_size(body) <= MAX_EXPANDED_BYTES:
+        raise SnapshotError(f"a record may expand to more than {MAX_EXPANDED_BYTES} bytes")
+    return zstandard.decompress(body)
+
+
+def _name_fields(values: object) -> dict[str, Any]:
+    """Check a record's version, and return its known fields by name."""
     if not isinstance(values, list) or not values:
         raise SnapshotError("a record is not a JSON array that starts with a version")
     version = values[0]

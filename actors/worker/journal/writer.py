@@ -246,11 +246,11 @@ class Journal:
         if all_keys:
             record = replace(record, dedup_keys=tuple(self._dedup_keys))
             retained = self._retain_policies(since)
-            body = records.encode(record, since, retained | in_use)
+            encoded = records.encode(record, since, retained | in_use)
         else:
             new = {digest: in_use[digest] for digest in in_use if digest not in self._policies}
-            body = records.encode(record, since, new, self._previous)
-        await self._write_record(body)
+            encoded = records.encode(record, since, new, self._previous)
+        await self._write_record(encoded.body)
 
         self._previous = record.changes
         self.restore_offset = self._record_offset if since is None else since
@@ -260,14 +260,14 @@ class Journal:
         last_message = record.outbox[-1].number if record.outbox else 0
         checkpoint.register(
             self._record_offset,
-            entries,
+            encoded.size,
             removed,
             last_message,
             record.sent_through,
             all_keys=all_keys,
         )
         await self._acknowledge_reads()
-        return len(body)
+        return len(encoded.body)
 
     async def _write_record(self, body: bytes) -> None:
         """Send an encoded record in parts, and wait until the last has been read back."""

@@ -47,6 +47,13 @@ async def test_read_from_first(
     assert [(delivery.offset, delivery.tag) for delivery in await inbox.receive()] == [(3, 4)]
 
 
+async def test_read_from_last(harness: Harness) -> None:
+    connection = await _set_up_stream(harness, b"a", b"b", b"c")
+    inbox = Inbox(harness)
+    await connection.consume("journal", inbox, since="last", prefetch=10)
+    assert [(delivery.offset, delivery.body) for delivery in await inbox.receive()] == [(2, b"c")]
+
+
 async def test_stream_keeps_the_route_and_the_publisher(harness: Harness) -> None:
     connection = await _set_up_stream(harness, b"direct")
     await connection.declare(Topology((Exchange("events"),), (), (Binding("journal", "events"),)))

@@ -16,7 +16,8 @@ from tests.support.workers import WorkerHarness, running_worker
 def _short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
     """Detect an idle stream by event loop iterations, so that machine load has no effect."""
     monkeypatch.setattr("actors.console.projections.reader.WAIT_SLICES", 60)
-    monkeypatch.setattr("actors.console.projections.journal.IDLE_SECONDS", 0)
+    for name in ("IDLE_SECONDS", "EMPTY_SECONDS"):
+        monkeypatch.setattr(f"actors.console.projections.journal.{name}", 0)
     for name in ("MIN_RETRY_SECONDS", "POLL_SECONDS"):
         monkeypatch.setattr(f"actors.console.projections.monitor.{name}", 0.02)
     monkeypatch.setattr("actors.admin.dead_letters.TIMEOUT_SECONDS", 0.2)

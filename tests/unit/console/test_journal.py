@@ -4,33 +4,33 @@ from __future__ import annotations
 
 import asyncio
 import time
+from functools import partialmethod
 
 import pytest
 
-from actors.broker.memory import MemoryBroker, MemoryTransport
+from actors.broker.memory import MemoryBroker, MemoryTransport, Stream
 from actors.broker.topology import AUDIT, Layout, shared_topology
-from actors.broker.transport import Message, Queue, Topology
+from actors.broker.transport import Message, Queue, StreamPosition, Topology
 from actors.console.projections import journal
-from actors.console.projections.journal import JournalFollower
+from actors.console.projections.journal import JournalFollower, ShardState
 from actors.console.projections.reader import read_stream
 from actors.worker.journal import records
 from tests.support.broker import FaultyBroker
 from tests.support.clients import until
 from tests.support.workers import JOURNAL, WorkerHarness, settle
 
+OFFSET_OF = Stream.offset_of
 
-async def load(harness: WorkerHarness, offset: int) -> JournalFollower:
-    """Read the journal from an offset. The in-memory broker cannot seek by time."""
+
+async def load(harness: WorkerHarness) -> JournalFollower:
     connection = await MemoryTransport(harness.broker).connect()
     follower = JournalFollower(Layout(1), 0, harness.policies, harness.clock)
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(journal, "to_datetime", lambda _: offset)
-        async with asyncio.timeout(30), asyncio.TaskGroup() as tasks:
-            task = tasks.create_task(follower.run(connection))
-            while not follower.is_loaded:
-                await settle()
+    async with asyncio.timeout(30), asyncio.TaskGroup() as tasks:
+        task = tasks.create_task(follower.run(connection))
+        while not follower.is_loaded:
             await settle()
-            task.cancel()
+        await settle()
+        task.cancel()
     await connection.close()
     return follower
 
@@ -46,18 +46,39 @@ async def play_turns(harness: WorkerHarness) -> None:
             await harness.publish("turn.acted", acted, subject=f"t{number}/1")
 
 
-async def test_state_is_independent_of_the_starting_offset(harness: WorkerHarness) -> None:
+def seek(stream: Stream, position: StreamPosition, last: int) -> int:
+    return OFFSET_OF(stream, last if position == "last" else position)
+
+
+async def test_state_is_independent_of_the_starting_offset(
+    harness: WorkerHarness, monkeypatch: pytest.MonkeyPatch
+) -> None:
     await play_turns(harness)
-    expected = (await load(harness, 0)).state
+    expected = (await load(harness)).state
     assert expected is not None
     counts = {state: len(seats) for state, seats in expected.by_state.items()}
     assert counts == dict(harness.worker.leases[0].seats)
     assert len(expected.tables) == 12
     end = len(harness.broker.messages(JOURNAL))
-    for offset in (1, end // 2, end - 2, end - 1, end, end + 10):
-        actual = (await load(harness, offset)).state
+    for offset in (0, 1, end // 2, end - 2, end - 1):
+        # RabbitMQ's `last` is the start of a chunk, which can hold any number of messages.
+        monkeypatch.setattr(Stream, "offset_of", partialmethod(seek, last=offset))
+        actual = (await load(harness)).state
         assert actual is not None
         assert (actual.by_state, actual.tables) == (expected.by_state, expected.tables)
+
+
+async def test_only_what_a_restore_needs_is_read(
+    harness: WorkerHarness, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await play_turns(harness)
+    await harness.stop()
+    applied: list[object] = []
+    monkeypatch.setattr(ShardState, "apply", lambda _, record: applied.append(record))
+    state = (await load(harness)).state
+    assert state is not None
+    assert len(state.tables) == 12
+    assert len(applied) <= 1
 
 
 async def test_truncated_journal_is_reported(harness: WorkerHarness) -> None:
@@ -72,14 +93,14 @@ async def test_truncated_journal_is_reported(harness: WorkerHarness) -> None:
     for message in harness.broker.messages(JOURNAL):
         await connection.publish(message)
     other.broker = small
-    follower = await load(other, 0)
+    follower = await load(other)
     assert follower.state is None
     assert "retention" in (follower.error or "")
 
 
 async def test_removed_seats_and_tables_are_dropped(harness: WorkerHarness) -> None:
     await play_turns(harness)
-    state = (await load(harness, 0)).state
+    state = (await load(harness)).state
     assert state is not None
     record = records.parse(harness.broker.messages(JOURNAL)[-1].body)
     state.apply({**record, "removed_seats": [["t1", 1], ["x", 9]], "removed_tables": ["t1", "x"]})

@@ -23,6 +23,7 @@ from actors.broker.memory import MemoryTransport
 from actors.broker.transport import Connection, Delivery, Message, Queue, Topology
 from actors.shard.gateways import Gateway
 from actors.shard.snapshots import Key, SeatKey, ShardSnapshot, SnapshotEntry
+from actors.worker.garbage_collector import garbage_collector
 from actors.worker.journal import (
     Journal,
     JournalError,
@@ -32,7 +33,7 @@ from actors.worker.journal import (
     reader,
     records,
 )
-from actors.worker.journal.reader import FencingFilter, garbage_collector
+from actors.worker.journal.reader import FencingFilter
 from actors.worker.journal.records import MARKER, RECORD
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
@@ -133,7 +134,7 @@ async def test_newer_marker_fences_previous_owner() -> None:
         await first.commit(Record(snapshot([("t", 1, 2)])))
     # The broker confirms a fenced owner's late write, but a restore must ignore it.
     assert first.epoch is not None
-    body = records.encode(Record(snapshot([("t", 1, 3)])), None, {})
+    body = records.encode(Record(snapshot([("t", 1, 3)])), None, {}).body
     for message in records.to_messages(STREAM, body, first.epoch, 2):
         await connection.publish(message)
     assert len(broker.messages(STREAM)) > written
@@ -184,7 +185,7 @@ async def test_missing_or_empty_journal_gives_an_empty_shard() -> None:
         (b"\xff", "corrupt"),
         (b"[]", "cannot be read"),
         (b"[%d]" % records.VERSION, "1 fields"),
-        (records.encode(EMPTY, None, {})[:-1], "corrupt"),
+        (records.encode(EMPTY, None, {}).body[:-1], "corrupt"),
         (zstandard.FRAME_HEADER + b"\xa0\xff\xff\xff\x7f", "may expand"),
         (zstandard.ZstdCompressor(write_content_size=False).compress(b"[]"), "may expand"),
     ],
