@@ -37,6 +37,8 @@ QUICK = Size(
     room_turn_interval=0.2,
     room_growth=(1, 2),
     room_seconds=1,
+    takeover_tables=2,
+    takeover_age_seconds=1,
     sockets=20,
 )
 

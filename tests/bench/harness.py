@@ -45,6 +45,13 @@ def cpu_seconds(pid: int) -> float:
     return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
+def peak_memory(pid: int) -> int:
+    """Return the most resident memory that a Linux process has had, in bytes."""
+    status = Path(f"/proc/{pid}/status").read_text()
+    kib, *_ = status.partition("VmHWM:")[2].split()
+    return int(kib) << 10
+
+
 @dataclass
 class Worker:
     """A running `seatwarden run`."""
@@ -115,6 +122,18 @@ class Service:
     def metrics(self) -> Counters:
         """Return the worker's metrics. The relay has none."""
         return self.worker.metrics() if self.worker else Counters(float)
+
+    def close_worker_connections(self) -> None:
+        """Have the broker close every connection that is not a client's."""
+        # Closing one makes the worker close others, so a connection may have gone by its turn.
+        self.node.eval(
+            '[catch rabbit_networking:close_connection(C, "benchmark")'
+            " || C <- [C || C <- rabbit_networking:connections(),"
+            " [{client_properties, P}] <- [catch rabbit_networking:connection_info("
+            "C, [client_properties])],"
+            ' {<<"connection_name">>, _, Name} <- P,'
+            ' string:prefix(Name, "seatwarden client") =:= nomatch]], ok'
+        )
 
     def audit_bytes(self) -> int:
         """Return the size of the audit stream on the broker's disk, which its retention limits."""

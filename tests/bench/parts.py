@@ -46,6 +46,8 @@ class Size:
     """The multiples of `room_tables` to try in turn, until the worker falls behind."""
     room_seconds: float = 20
     room_turn_interval: float = room.TURN_INTERVAL
+    takeover_tables: int = 240
+    takeover_age_seconds: float = 300
     sockets: int = 1000
 
 
@@ -161,6 +163,10 @@ class Benchmark:
         yield from self._measure(partial(room.play_ring_games, steps=steps, timing=timing))
         players = size.room_tables
         yield from self._measure(partial(room.play_fast_fold, players=players, timing=timing))
+        turn_interval = size.room_turn_interval / room.TAKEOVER_PACE
+        aging = room.Timing(size.takeover_age_seconds, size.room_seconds, turn_interval)
+        tables = size.takeover_tables
+        yield from self._measure(partial(room.play_through_takeovers, tables=tables, timing=aging))
 
     def pings(self) -> Results:
         yield from self._measure(
