@@ -1,6 +1,7 @@
 """Keeps all projections up to date for as long as the console has viewers."""
 
 import asyncio
+import gc
 import math
 from collections.abc import Iterator
 from contextlib import suppress
@@ -142,6 +143,9 @@ class Monitor:
                 delay = min(2 * delay, MAX_RETRY_SECONDS) if self._error else MIN_RETRY_SECONDS
                 self._record_error(error)
                 await asyncio.sleep(delay)
+            # The followers' tracebacks hold every shard's state in a cycle. Seats do not count
+            # towards a full collection, so each reconnect would leave another copy for hours.
+            gc.collect()
 
     def _is_loaded(self) -> bool:
         return (

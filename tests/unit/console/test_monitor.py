@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import json
+import weakref
 from typing import Any
 from unittest.mock import AsyncMock
 
@@ -236,6 +238,20 @@ async def test_keeps_its_data_until_the_broker_returns(
     await harness.worker.ready.wait()
     await harness.advance(1)
     await console.wait_for(in_state("acting"))
+
+
+async def test_reconnect_frees_the_previous_state(harness: WorkerHarness, console: Client) -> None:
+    await harness.start_turn()
+    await harness.advance(1)
+    await console.wait_for(in_state("acting"))
+    for _ in range(3):
+        gc.collect()  # The state is now as old as that of a console that has been open for long.
+        previous = weakref.ref(console.monitor.shard_states[0])
+        harness.drop_worker_connection("closed by the test")
+        while console.monitor.shard_states in ([], [previous()]):
+            await harness.advance(0.1)
+            await asyncio.sleep(0.01)
+        assert previous() is None
 
 
 async def test_shows_the_last_state_without_workers(harness: WorkerHarness) -> None:
