@@ -11,7 +11,6 @@ from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
 from actors.audit.answer import (
-    NOT_COVERED,
     UNCOVERED_REASONS,
     describe_late_disconnect,
     describe_late_reconnect,
@@ -39,7 +38,7 @@ from actors.contract.audit import (
     TransitionEntry,
     TurnData,
 )
-from actors.timeline.timeline import ALREADY_PAUSED, LEFT_TO_ENGINE
+from actors.timeline.timeline import ALREADY_PAUSED, LEFT_TO_ENGINE, NOT_COVERED
 from statecharts.admission import Admission
 from statecharts.base.formatting import (
     escape_unprintable,

@@ -9,13 +9,12 @@ from typing import Any, NamedTuple
 
 import sqlalchemy as sa
 
-from actors.audit.answer import NOT_COVERED
 from actors.audit.chain import ERASED
 from actors.audit.ending import REPLACED
 from actors.audit.queries import IS_BEST_RECORD, Condition, TurnFilter, coverage
 from actors.audit.schema import Kind, players, records
 from actors.timeline.shadow import ComparisonResult
-from actors.timeline.timeline import optional_time
+from actors.timeline.timeline import NOT_COVERED, optional_time
 from statecharts.base.money import in_big_blinds
 from statecharts.base.time import SECOND, to_rfc3339
 

@@ -37,6 +37,8 @@ PROTECTED_ENTRIES = MAX_ENTRIES // 2
 # The reasons in an `uncovered` entry for which the engine gets no `turn.uncovered`.
 REFUSED = "refused"
 LOST = "lost"
+NOT_COVERED = ("format", "kind", "variant")
+"""The reasons for leaving a turn to the engine that are no fault."""
 NO_POLICY = ("", "")
 """The policy of a turn whose start was refused or never seen."""
 # The ids, in place of an `Admission`'s, of the events that are up to a turn's engine to apply.

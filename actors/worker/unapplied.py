@@ -25,6 +25,7 @@ class DecisionMonitor:
     A decision is unapplied if its engine ends the turn in another way although it could have had
     the decision, or leaves the turn open for `ENGINE_TIMEOUT`. An engine may hold a decision that
     missed its pause or extension, and the player may act meanwhile, so neither of those counts.
+    Nor does a fallback, which has its own alert and would page again after every outage.
 
     Args:
         shard: The shard.
@@ -108,5 +109,5 @@ def find_due_time(seat: Seat, state: Record) -> int | None:
 def _ignores_decision(closing: object, delay: int) -> bool:
     """Return whether a payload that closed a turn `delay` after its decision was due ignores it."""
     if isinstance(closing, TurnActed):
-        return closing.by in {"engine", "fallback"} and delay >= 0
+        return closing.by == "engine" and delay >= 0
     return delay > MAX_DELAY

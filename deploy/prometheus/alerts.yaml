@@ -149,6 +149,32 @@ groups:
           summary: Far more players than usual have disconnected in the last 3 minutes.
           runbook: deploy/runbooks.md#disconnectratehigh
 
+      # Engines report their fallbacks only after a failure, whose own page may have resolved by
+      # then. A worker that starts after an outage counts them before its first scrape.
+      - alert: TurnsFellBack
+        expr: >-
+          sum(increase(seatwarden_fallback_turns_total[10m]) > 0
+          or (seatwarden_fallback_turns_total > 0 and time() - process_start_time_seconds < 600))
+          unless on () max_over_time(ALERTS{alertstate="firing",
+          alertname=~"NoLiveShards|ShardsUnowned|ShardDataLost|BrokerBlocked|BacklogHigh|OutputsStalled|InternalErrors|PolicyReloadFailed|Decisions.+"}[1h])
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: Engines have timed players out by fallback, without the policy.
+          runbook: deploy/runbooks.md#turnsfellback
+
+      # If the cause has paged already, someone must still review these players' turns.
+      - alert: TurnsFellBack
+        expr: >-
+          sum(increase(seatwarden_fallback_turns_total[10m]) > 0
+          or (seatwarden_fallback_turns_total > 0 and time() - process_start_time_seconds < 600))
+          unless on () ALERTS{alertname="TurnsFellBack", severity="page"}
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: Engines have timed players out by fallback, after a failure that has already paged.
+          runbook: deploy/runbooks.md#turnsfellback
+
       - alert: LeasesLost
         expr: sum(increase(seatwarden_leases_lost_total{reason!="connection"}[15m])) > 3
         labels: {severity: ticket}

@@ -17,6 +17,7 @@ tests:
       - {series: 'process_resident_memory_bytes{job="seatwarden", instance="w1"}', values: 280000000x30}
       - {series: 'process_resident_memory_bytes{job="prometheus", instance="p"}', values: 900000000x30}
       - {series: 'seatwarden_unroutable_decisions_total{instance="w1"}', values: 0x30}
+      - {series: 'seatwarden_fallback_turns_total{instance="w1"}', values: 7x30}
       - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x30}
       - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x30}
       - {series: 'seatwarden_disconnects_total{instance="w1"}', values: 0+1000x60}
@@ -40,6 +41,7 @@ tests:
       - {eval_time: 20m, alertname: PolicyReloadFailed}
       - {eval_time: 20m, alertname: DecisionsUnroutable}
       - {eval_time: 20m, alertname: DecisionsUnapplied}
+      - {eval_time: 20m, alertname: TurnsFellBack}
       - {eval_time: 20m, alertname: DecisionsLate}
       - {eval_time: 20m, alertname: BrokerBlocked}
       - {eval_time: 20m, alertname: BacklogHigh}
@@ -248,6 +250,63 @@ tests:
         eval_time: 2m
         exp_samples: [{labels: '{}', value: 1}]
       - {expr: 'ALERTS{alertname="DecisionsUnapplied"}', eval_time: 13m}
+
+  - name: only an engine's link is cut
+    interval: 1m
+    input_series:
+      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x120}
+      - {series: 'seatwarden_fallback_turns_total{instance="w1"}', values: 0x5 1x115}
+    promql_expr_test:
+      - expr: count by (severity) (count_over_time(ALERTS{alertname="TurnsFellBack", alertstate="firing"}[2h]))
+        eval_time: 120m
+        exp_samples: [{labels: '{severity="page"}', value: 1}]
+      - {expr: 'ALERTS{alertname="TurnsFellBack"}', eval_time: 17m}
+
+  - name: an engine's link returns after its unapplied decisions' page has resolved
+    interval: 1m
+    input_series:
+      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x120}
+      - {series: 'seatwarden_unapplied_decisions_total{instance="w1"}', values: 0x1 3x119}
+      - {series: 'seatwarden_fallback_turns_total{instance="w1"}', values: 0x30 90x90}
+    promql_expr_test:
+      - expr: count by (severity) (count_over_time(ALERTS{alertname="TurnsFellBack", alertstate="firing"}[2h]))
+        eval_time: 120m
+        exp_samples: [{labels: '{severity="ticket"}', value: 1}]
+      - {expr: 'ALERTS{alertname="TurnsFellBack"}', eval_time: 42m}
+
+  - name: fallbacks are reported after an outage's page has resolved
+    interval: 1m
+    input_series:
+      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x2 0x4 8x113}
+      - {series: 'seatwarden_fallback_turns_total{instance="w1"}', values: 0x10 90x110}
+    promql_expr_test:
+      - expr: count by (severity) (count_over_time(ALERTS{alertname="TurnsFellBack", alertstate="firing"}[2h]))
+        eval_time: 120m
+        exp_samples: [{labels: '{severity="ticket"}', value: 1}]
+      - {expr: 'ALERTS{alertname="TurnsFellBack"}', eval_time: 22m}
+
+  - name: turns fall back long after an outage
+    interval: 1m
+    input_series:
+      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x2 0x4 8x113}
+      - {series: 'seatwarden_fallback_turns_total{instance="w1"}', values: 0x80 1x40}
+    promql_expr_test:
+      - expr: count by (severity) (count_over_time(ALERTS{alertname="TurnsFellBack", alertstate="firing"}[2h]))
+        eval_time: 120m
+        exp_samples: [{labels: '{severity="page"}', value: 1}]
+      - {expr: 'ALERTS{alertname="TurnsFellBack"}', eval_time: 92m}
+
+  - name: a new worker counts fallbacks before its first scrape
+    interval: 1m
+    input_series:
+      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x120}
+      - {series: 'seatwarden_fallback_turns_total{instance="w1"}', values: _x5 4x115}
+      - {series: 'process_start_time_seconds{instance="w1"}', values: _x5 290x115}
+    promql_expr_test:
+      - expr: count by (severity) (count_over_time(ALERTS{alertname="TurnsFellBack", alertstate="firing"}[2h]))
+        eval_time: 120m
+        exp_samples: [{labels: '{severity="page"}', value: 1}]
+      - {expr: 'ALERTS{alertname="TurnsFellBack"}', eval_time: 17m}
 
   - name: a worker grows by 7 MiB a minute, and would reach its limit after an hour
     interval: 1m

@@ -25,7 +25,7 @@ async def count_after(harness: WorkerHarness, seconds: float) -> int:
 
 
 @pytest.mark.parametrize(
-    ("by", "count"), [("decision", 0), (None, 0), ("player", 0), ("engine", 1), ("fallback", 1)]
+    ("by", "count"), [("decision", 0), (None, 0), ("player", 0), ("engine", 1), ("fallback", 0)]
 )
 async def test_action_after_the_decision(
     harness: WorkerHarness, by: str | None, count: int

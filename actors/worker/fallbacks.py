@@ -1,0 +1,111 @@
+"""Find the covered turns that engines end by fallback.
+
+A client also reports a fallback for every timeout of a turn that the policy does not cover, and
+may repeat any report. So a report counts only if it is the first, and its turn was owed a decision.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from actors.contract.audit import Entry
+from actors.shard.result import Result
+from actors.shard.shard import Shard
+from actors.timeline.recorder import AuditRecord
+from actors.timeline.timeline import NOT_COVERED, EventEntry, Timeline
+from statecharts.admission import Admission
+from statecharts.machine import Outcome
+from statecharts.messages.errors import RefusalCode
+from statecharts.messages.events import Event
+from statecharts.messages.payloads import TurnActed
+from statecharts.policies.policy import Policies
+
+MAX_UNREPORTED = 1000
+"""Most turns that close without an action never get one, so a shard keeps only the latest."""
+
+TurnKey = tuple[str, int, str]
+"""A table id, a seat number and a turn id."""
+
+
+class FallbackMonitor:
+    """Follows a shard's turns, and yields the report of each fallback once."""
+
+    def __init__(self, shard: Shard) -> None:
+        self._shard = shard
+        self._unreported: dict[TurnKey, None] = {}
+        """The covered turns that have closed and whose action is not yet known, oldest first.
+
+        Another process may close a table while its engine is cut off. The seat then ignores the
+        engine's report as it would a duplicate.
+        """
+
+    def follow(self, result: Result, records: Sequence[AuditRecord]) -> Iterator[Event]:
+        """Yield the `turn.acted` events that count. Pass every result, with its audit records."""
+        for step in result.steps:
+            if not isinstance(step, Outcome):
+                continue
+            self._remember_closed_turn(step)
+            event = step.cause
+            if not isinstance(event, Event) or not isinstance(event.data, TurnActed):
+                continue
+
+            key = step.seat.table_id, step.seat.number, event.data.turn_id
+            if event.data.by == "fallback" and self._counts(key, step.admission, records):
+                yield event
+            self._unreported.pop(key, None)
+
+    def _remember_closed_turn(self, step: Outcome) -> None:
+        seat = step.seat
+        turn = step.before.turn
+        if turn is None or turn.is_shadow:
+            return
+        if seat.turn and seat.turn.turn_id == turn.turn_id:
+            return
+        self._unreported[seat.table_id, seat.number, turn.turn_id] = None
+        if len(self._unreported) > MAX_UNREPORTED:
+            oldest = next(iter(self._unreported))
+            del self._unreported[oldest]
+
+    def _counts(self, key: TurnKey, admission: Admission, records: Iterable[AuditRecord]) -> bool:
+        if key in self._unreported:
+            return True
+
+        # The seat forgets a turn that it leaves to the engine, but the turn's timeline continues.
+        is_new_to_seat = admission is Admission.CLOSED_BEFORE_START
+        timeline = next((record for record in records if isinstance(record, Timeline)), None)
+        if timeline is None:
+            return is_new_to_seat
+        if not is_new_to_seat and _may_be_retry(timeline):
+            return False
+        entries = [entry.as_json() for entry in timeline.entries]
+        return was_owed_decision(entries, self._shard.policies)
+
+
+def _may_be_retry(timeline: Timeline) -> bool:
+    """Return whether a start was refused before it could be recognized as a duplicate.
+
+    Each retry of a stale start is refused again, and so begins another timeline of the same turn.
+    """
+    start = timeline.entries[0]
+    return isinstance(start, EventEntry) and start.code not in (None, RefusalCode.TURN_ID_REUSED)
+
+
+def was_owed_decision(entries: Sequence[Entry], policies: Policies | None) -> bool:
+    """Return whether a turn is not known to be a shadow turn or outside its policy's coverage.
+
+    Args:
+        entries: The turn's timeline.
+        policies: The policies by which to judge a refused start, if they are known. After a long
+            outage, a tournament's starts are refused as stale before their coverage is tested.
+    """
+    if any(entry["kind"] == "uncovered" and entry["reason"] in NOT_COVERED for entry in entries):
+        return False
+    start = entries[0]
+    if start["kind"] != "event" or "format" not in start["payload"]:  # The start was lost.
+        return True
+
+    fields = start["payload"]
+    if fields.get("shadow"):
+        return False
+    policy = policies.get(fields.get("policy")) if policies else None
+    if policy is None or start["verdict"] != "refused":
+        return True
+    return policy.uncovered_reason(fields["format"], fields["kind"], fields.get("variant")) is None
