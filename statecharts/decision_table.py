@@ -7,7 +7,7 @@ Clauses and assumptions are listed in `policies/adda52.md`.
 from dataclasses import dataclass
 
 from statecharts import guards as when
-from statecharts.model.presence import Presence
+from statecharts.model.entitlements import is_disconnected
 from statecharts.model.step import Step
 from statecharts.notation import Guard
 from statecharts.policies.policy import is_assumed
@@ -68,12 +68,12 @@ def find_basis(step: Step, row: DecisionRow) -> Basis:
     if row.rule is Rule.GRACE_USED_UP:
         keys += tuple(key for key in _GRACE_LIMITS if getattr(turn.policy, key))
 
-    # The published discard rules cover only disconnected players, and take no account of a card
-    # that is chosen or withdrawn once the timer runs (assumptions 6 and 7).
+    # The published discard rules cover only disconnected players (assumption 6).
     if row.action is Action.DISCARD:
-        is_chosen_in_turn = turn.choice is not None and turn.choice.date > turn.date
-        if step.seat.presence() is Presence.CONNECTED or is_chosen_in_turn:
+        if not is_disconnected(step):
             return Basis.ASSUMED
+        if turn.choice != turn.early_choice:
+            keys += ("discard_choice",)
 
     # No room says what applies after the operator's failure.
     if turn.impairment or is_assumed(turn.policy, keys):

@@ -37,7 +37,7 @@ RULE_SUMMARIES: Mapping[Rule, str] = {
     Rule.CHECK_AFTER_GRACE: "grace period expired, can check",
     Rule.NO_FREE_CHECK: "policy has no automatic check",
     Rule.CHOSEN_CARD: "a card was chosen",
-    Rule.RIGHTMOST_CARD: "no card was chosen",
+    Rule.RIGHTMOST_CARD: "no card chosen in time",
 }
 """The other rules occur only if the service overrides the default policy. They get no summary."""
 

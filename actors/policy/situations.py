@@ -17,7 +17,7 @@ from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.outputs import DecisionMade, SeatAdvice, TurnUncovered
 from statecharts.messages.payloads import MAX_TURN_SECONDS
 from statecharts.policies.policy import Policies, Policy
-from statecharts.policies.rules import Action
+from statecharts.policies.rules import Action, Rule
 
 TURN_SECONDS = 20
 MAX_TIMEOUTS = 250
@@ -83,6 +83,8 @@ class Situation:
     """When a late report of the disconnect arrives, measured from the end of the turn timer."""
     returns_after: float | None = None
     """When the player reconnects, measured from the end of the turn timer."""
+    chooses_card: bool = False
+    """Whether the player selects a card just after the discard timer starts."""
 
     timeouts: int = 1
     """The number of turns. By default each is in a new hand, with a new connection."""
@@ -125,6 +127,8 @@ class Outcome(NamedTuple):
     """All advice up to and including this turn."""
     bank_used: float = 0
     """The time bank that this turn used."""
+    is_choice_used: bool = False
+    """Whether the discarded card is one that the player selected."""
 
 
 # -- Deriving situations
@@ -166,7 +170,10 @@ def variations(
         waits: The `seconds` of the situation's outcome under each policy.
     """
     longest = _longest_wait(policies, TURN_SECONDS)
-    if basic.turn != "discard":
+    if basic.turn == "discard":
+        fields = {"chooses_card": True, "disconnects_at": None}
+        yield Variation("choice", "selected a card during the timer", fields)
+    else:
         for seconds in sorted({30, max(30, longest)}):
             yield Variation("bank", f"has a {seconds} s time bank", {"time_bank": seconds})
     yield from _histories(basic, policies, waits)
@@ -393,6 +400,8 @@ def _turn_events(
     hand = {"hand_id": "h0" if situation.in_one_hand else f"h{index}"}
     turn = {**hand, "turn_id": f"turn{index}"}
     yield start, "turn.started", {**turn, **_turn_fields(situation)}
+    if situation.chooses_card:
+        yield start + 1, "card.chosen", {**turn, "card": "Kd"}
     # A player who faces a bet has another turn in the hand only after a call of their own.
     by = "player" if situation.in_one_hand and situation.turn == "bet" else "decision"
     if situation.first_call_after is not None and not index:
@@ -457,7 +466,9 @@ def _play(events: Sequence[EventEntry], policy: Policy) -> list[Outcome]:
         if isinstance(ending, DecisionMade):
             given = tuple(item for item in advice if item.at <= ending.at)
             seconds = (ending.at - timer_end) / SECOND
-            outcomes.append(Outcome(ending.action, seconds, given, ending.time_bank_used_ms / 1000))
+            bank_used = ending.time_bank_used_ms / 1000
+            is_choice_used = ending.rule is Rule.CHOSEN_CARD
+            outcomes.append(Outcome(ending.action, seconds, given, bank_used, is_choice_used))
         else:
             outcomes.append(Outcome(None, 0, ()))
     return outcomes

@@ -3,6 +3,9 @@
 A card can be chosen before its discard starts, so the seat stores all recent choices, and the turn
 holds the one that applies. That is never a card that the player does not hold. Within a source the
 latest date wins; between sources, the latest arrival (assumption 7 in `policies/adda52.md`).
+
+The turn also holds the winner among the choices from before its timer. Which of the two counts is
+known only when the time runs out: see `entitlements.find_choice`.
 """
 
 from msgspec.structs import replace
@@ -29,11 +32,30 @@ def admit_choice(step: Step) -> Admission:
 
     if not admission.is_ignored:
         _store_choice(step, choice)
-    if admission is Admission.CARD_CHOSEN:
-        is_valid = choice.card is None or choice.card in step.turn.cards
-        if is_valid and not _has_later_choice(step):
-            step.turn.choice = choice
+    if admission is Admission.CARD_CHOSEN and choice.card in (None, *step.turn.cards):
+        _apply_choice(step, choice)
     return admission
+
+
+def _apply_choice(step: Step, choice: CardChoice) -> None:
+    turn = step.turn
+    own = [item for item in _valid_choices(step) if item.source == choice.source]
+    later = [item for item in own if item.date > choice.date]
+    if not later:
+        turn.choice = choice
+
+    is_replaced = any(item.date <= turn.date or item == turn.early_choice for item in later)
+    if precedes_timer(turn, step.source, step.event.timestamp, step.at) and not is_replaced:
+        turn.early_choice = choice
+
+
+def precedes_timer(turn: Turn, source: str, timestamp: int, arrival: int) -> bool:
+    """Return whether a choice that arrived during a discard was made before its timer started."""
+    # If the backend's clocks are ahead of the shard's, both events are dated at their arrival. Only
+    # the timestamps then show that the choice came first.
+    if source == turn.engine or timestamp > arrival:
+        return timestamp <= turn.date + turn.skew
+    return timestamp <= turn.date
 
 
 def _classify_choice(step: Step, chosen: payloads.CardChosen, choice: CardChoice) -> Admission:
@@ -82,11 +104,21 @@ def apply_initial_choice(step: Step, start: payloads.DiscardTurn) -> None:
         candidates.append(initial)
         _store_choice(step, initial)
 
+    turn = step.turn
+    turn.choice = _find_latest(candidates)
+    # Another source's date is no proof of a later choice, because the engine's clock may be behind.
+    early = [item for item in candidates if item.source != turn.engine or item.date <= turn.date]
+    turn.early_choice = _find_latest(early)
+
+
+def _find_latest(choices: list[CardChoice]) -> CardChoice | None:
+    latest = None
     latest_dates: dict[str, int] = {}
-    for choice in candidates:
+    for choice in choices:
         if choice.date >= latest_dates.get(choice.source, choice.date):
             latest_dates[choice.source] = choice.date
-            step.turn.choice = choice
+            latest = choice
+    return latest
 
 
 def release_choices(step: Step, turn_id: str) -> None:
@@ -108,18 +140,12 @@ def _valid_choices(step: Step) -> list[CardChoice]:
     turn = step.turn
     return [
         choice
-        for choice in (*step.seat.choices, turn.choice)
+        for choice in (*step.seat.choices, turn.choice, turn.early_choice)
         if choice is not None
         and choice.hand == digest64(turn.hand_id)
         and choice.turn in (None, digest64(turn.turn_id))
         and choice.card in (None, *turn.cards)
     ]
-
-
-def _has_later_choice(step: Step) -> bool:
-    return any(
-        item.source == step.source and item.date > step.date for item in _valid_choices(step)
-    )
 
 
 def _as_choice(

@@ -25,7 +25,7 @@ class Admission(Enum):
     TIMER_DUE = "the timer expired", Signal.TIMEOUT
 
     SESSION_RECORDED = "the session's status is recorded", None
-    CARD_CHOSEN = "the latest choice of a card that the player holds applies", None
+    CARD_CHOSEN = "the choice is stored until the discard ends", None
     CARD_CHOSEN_IN_ADVANCE = "the choice is stored until that hand's discard starts", None
     EXTENSION_BEFORE_START = "the extension is stored until its turn starts", None
     CLOSED_BEFORE_START = "that turn has not started, and will not be opened", None

@@ -241,6 +241,20 @@ def _full_clock(step: Step) -> TurnClock:
     return clock.stop(earlier)
 
 
+# -- Discards
+
+
+def needs_early_choice(step: Step) -> bool:
+    """Return whether only a choice from before the discard timer counts (clauses D6a and D6b)."""
+    return step.turn.policy.discard_choice == "before_timer" and is_disconnected(step)
+
+
+def find_choice(step: Step) -> str | None:
+    """Return the chosen card that counts, if any."""
+    choice = step.turn.early_choice if needs_early_choice(step) else step.turn.choice
+    return choice.card if choice else None
+
+
 # -- All-in protection
 
 

@@ -140,6 +140,8 @@ class Turn(Struct, array_like=True, gc=False):
     """How much of the time bank had run when the engine last extended the turn."""
     is_outdated: bool = False
     """Whether the decision has missed a pause or an extension that was still on its way."""
+    early_choice: CardChoice | None = None
+    """What `choice` would be without the choices made since the discard timer started."""
 
     @property
     def is_cut_off(self) -> bool:

@@ -8,6 +8,7 @@ covers_formats: [cash]       # opening note
 covers_discards:             # D6a, D6b
   - Crazy Pineapple
   - Crazy Pineapple Hi/Lo    # assumption 6
+discard_choice: before_timer # D6a, D6b
 buffer_seconds: 3            # T7
 grace:                       # I.ii.B
   - {pot_below_big_blinds: 5, seconds: 15}

@@ -119,7 +119,8 @@ RATIONALES: Mapping[Rule, Rationale] = {
         source="D6a",
     ),
     Rule.RIGHTMOST_CARD: Rationale(
-        "Your discard time ran out with no card chosen, so your rightmost card was discarded.",
+        "Your discard time ran out with no card chosen in time, so your rightmost card was "
+        "discarded.",
         source="D6b",
     ),
     Rule.BRING_IN_POSTED: Rationale(

@@ -50,6 +50,7 @@ class Ending(NamedTuple):
     bank_used: int
     action: str | None = None
     rule: str | None = None
+    card: str | None = None
 
 
 @dataclass
@@ -160,8 +161,13 @@ class Turn:
     def is_connected(self, at: int) -> bool:
         return at < self.connection(at).closed
 
-    def play(self, acts: float) -> Ending:
-        """Return how the turn ends if the player tries to act at this time, and charge for it."""
+    def play(self, acts: float, choices: Sequence[tuple[int, str | None]] = ()) -> Ending:
+        """Return how the turn ends, and charge for it.
+
+        Args:
+            acts: When the player tries to act.
+            choices: When they select each card, or withdraw their selection.
+        """
         grace = None
         if self.is_connected(self.end):
             deadline, rule = max(self._wait_end(), self._minimum_end()), "turn-timeout"
@@ -178,9 +184,22 @@ class Turn:
             self.player.missed_in_a_row = 0
         self.player.missed_in_a_row += not self.is_connected(ended)
         forced = FORCED_ACTIONS.get(self.data.get("kind", "betting"))
+        card = None
+        if "cards" in self.data:
+            chosen = self._chosen_card(choices)
+            card = chosen or self.data["cards"][-1]
+            forced = ("discard", "chosen-card" if chosen else "rightmost-card")
         action, rule = forced or self._verdict(rule, ended)
         self.player.missed_hands.append((self.data["hand_id"], self.is_connected(ended)))
-        return Ending(ended, bank_used, action, rule)
+        return Ending(ended, bank_used, action, rule, card)
+
+    def _chosen_card(self, choices: Sequence[tuple[int, str | None]]) -> str | None:
+        cards = dict(choices)
+        if "chosen" in self.data:
+            cards[self.start] = self.data["chosen"]
+        if self.policy["discard_choice"] == "before_timer" and not self.is_connected(self.end):
+            cards = {at: card for at, card in cards.items() if at <= self.start}
+        return cards[max(cards)] if cards else None
 
     def _tier(self) -> int:
         pots = (
@@ -261,8 +280,6 @@ class Turn:
 
     def _verdict(self, rule: str, at: int) -> tuple[str, str]:
         policy = self.policy
-        if "cards" in self.data:
-            return "discard", "chosen-card" if "chosen" in self.data else "rightmost-card"
         if rule == "turn-timeout":
             return "fold" if self.faces_bet else "check", rule
         if not self.faces_bet:

@@ -26,6 +26,7 @@ KEY_VALUES: Mapping[str, list[Any]] = {
     "covers_bring_ins": [False, True],
     "covers_draws": [False, True],
     "covers_discards": [["Crazy Pineapple"], []],
+    "discard_choice": ["before_timer", "latest"],
     "grace_eligibility": ["any_chip", "voluntary_chip", "nothing"],
     "grace_pot_basis": ["total", "main"],
     "grace_starts_at": ["turn_end", "disconnect"],

@@ -63,6 +63,8 @@ class Script:
     """How long after the later of the start and their last reconnect the player acts."""
     closed_by: str = "decision"
     then: tuple[str, ...] = ()
+    choices: tuple[tuple[float, str | None], ...] = ()
+    """The cards that the player selects in a discard, with times relative to its start."""
 
 
 # The fractions keep events apart from deadlines. Scenarios cover the ties.
@@ -78,6 +80,9 @@ SCRIPTS = st.builds(
     then=st.lists(st.sampled_from(["hand", "hand", "30 hands", "reset", "leave"]), max_size=2).map(
         tuple
     ),
+    choices=st.dictionaries(
+        st.sampled_from([-4.3, -0.3, 0.3, 4.3]), st.sampled_from(["As", "Kd", None])
+    ).map(lambda cards: tuple(cards.items())),
 )
 
 
@@ -115,8 +120,13 @@ class Table:
         if script.acts_after and last.closed == math.inf:
             acts = max(self.start, last.opened) + seconds(script.acts_after)
 
+        choices = [(self.start + seconds(after), card) for after, card in script.choices]
+        if "cards" in data:
+            for at, card in choices:
+                self._add("card.chosen", at, **ids, card=card)
+
         before = deepcopy(self.player)
-        expected = turn.play(acts)
+        expected = turn.play(acts, choices)
         if expected.at == acts:
             self._add("turn.acted", expected.at, **ids)
         else:
@@ -203,7 +213,7 @@ class Table:
         end = next(change for change in changes if change.time_bank_used_ms is not None)
         actual = Ending(end.at, (end.time_bank_used_ms or 0) * MILLISECOND)
         for decision in decisions_in(outputs):
-            actual = actual._replace(action=decision.action, rule=decision.rule)
+            actual = actual._replace(action=decision.action, rule=decision.rule, card=decision.card)
             assert (decision.protection_left or 0) == self.player.protection_left
         assert actual == expected
         left = self.player.budget_left
@@ -249,6 +259,13 @@ def test_turns_match_the_model(
     policies: st.SearchStrategy[Policy], data: st.DataObject, scripts: list[Script]
 ) -> None:
     check_turns(data.draw(policies), scripts)
+
+
+@pytest.mark.parametrize("value", ["before_timer", "latest"])
+@given(script=SCRIPTS, payload=st.sampled_from([DISCARD, DISCARD | {"chosen": "As"}]))
+def test_discards_match_the_model(value: str, script: Script, payload: dict[str, Any]) -> None:
+    policy = build_policies({"discard_choice": value}).default
+    check_turns(policy, [replace(script, payload=payload)])
 
 
 @pytest.mark.parametrize("flaps", [(0.21,), (0.21, 0.21), (5.21,), (5.21, 0.21)])

@@ -33,8 +33,8 @@ export const RULE_SUMMARIES = {
   "all-in-protected": "All-in protection",
   "bring-in-posted": "Timed out on the bring-in",
   "stood-pat": "Timed out on the draw",
-  "chosen-card": "Card chosen in advance",
-  "rightmost-card": "No card chosen",
+  "chosen-card": "Card chosen in time",
+  "rightmost-card": "No card chosen in time",
 };
 
 /** Turn "stand_pat" into "stand pat". */

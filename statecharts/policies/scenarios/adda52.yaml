@@ -235,13 +235,12 @@ scenarios:
       - [0, turn.started, {kind: discard, cards: [As, Kd, 7c], variant: crazy_pineapple}]
       - [5, player.disconnected, {}]
     decisions: [[20, discard, {rule: rightmost-card, card: 7c}]]
-  - name: latest card choice wins
+  - name: a connected player's latest card choice wins
     events:
       - [0, turn.started, {kind: discard, cards: [As, Kd, 7c]}]
       - [3, card.chosen, {card: As}]
       - [4, card.chosen, {card: Kd}]
-      - [5, player.disconnected, {}]
-    decisions: [[20, discard, {rule: chosen-card, card: Kd}]]
+    decisions: [[23, discard, {rule: chosen-card, card: Kd}]]
   - name: card choices are ordered by event time, not arrival time
     events:
       - [0, turn.started, {kind: discard, cards: [As, Kd, 7c]}]

@@ -58,6 +58,9 @@ scenarios:
   - name: card that is chosen in the buffer is discarded
     events: [[0, turn.started, {<<: *cards, variant: Pineapple}], [21, card.chosen, {card: Kd}]]
     decisions: [[23, discard, {rule: chosen-card, card: Kd}]]
+  - name: a disconnected player's latest card choice counts
+    events: [[0, turn.started, {<<: *cards, chosen: As}], [4, card.chosen, {card: Kd}], [5, player.disconnected]]
+    decisions: [[20, discard, {rule: chosen-card, card: Kd}]]
   - name: discard in another game is not covered
     events: [[0, turn.started, {<<: *cards, variant: Irish}]]
     uncovered: [[0, h1-1]]

@@ -100,6 +100,7 @@ def test_text_and_picture_carry_the_same_rows(tmp_path: Path) -> None:
             "is_cut_off",
         ),
         ({}, {"covers_discards": ["Crazy Pineapple"]}, "variant"),
+        ({"discard_choice": "latest"}, {}, "chooses_card"),
     ],
 )
 def test_a_loss_that_needs_a_circumstance_is_listed(

@@ -75,6 +75,10 @@ CASES = {
         [[], ["Irish"], ["Pineapple"]],
         [Script(DISCARD | {"variant": name}) for name in ("Irish", "Pineapple")],
     ),
+    "discard_choice": Case(
+        ["before_timer", "latest"],
+        [Script(DISCARD, lost=lost, choices=((-4, "As"), (2, "Kd"))) for lost in (5.1, None)],
+    ),
     "grace": Case([[], [{"seconds": 10}]], [LOST]),
     "grace.seconds": Case([10, 20], [LOST], {"grace": [{}]}),
     "grace.turn_time_factor": Case([0.5, 2], [LOST], {"grace": [{}]}),
