@@ -7,11 +7,13 @@ import (
 	"log"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 const (
 	tick            = 100 * time.Millisecond
+	jitter          = 250 * time.Millisecond
 	overdue         = 500 * time.Millisecond
 	noticeDelay     = 1500 * time.Millisecond
 	margin          = 15 * time.Second // For a decision that is late (duty 21).
@@ -68,18 +70,19 @@ type turn struct {
 	data          fields          // The rest of turn.started, in any types that encode as its JSON.
 	show          func(time.Time) // Shows the countdown, or none for a zero time. It must not block.
 
-	outcome                  chan outcome
-	startID                  string
-	seq                      int
-	bankEnds, actBy          time.Time // As started and announced, without moved.
-	ends, shown              time.Time // The end of the countdown, and the last value passed to show.
-	noticeDue                time.Time // After this, turn.uncovered is late.
-	queryAt, lastQueryAt     time.Time
-	moved, waited, retry     time.Duration
-	decision                 *output
-	isChosen, isPausedByPeer bool
-	isGivenUp, isUncovered   bool
-	hasBankBegun             bool
+	outcome                chan outcome
+	startID                string
+	seq                    int
+	bankEnds, actBy        time.Time // As started and announced, without moved.
+	ends, shown            time.Time // The end of the countdown, and the last value passed to show.
+	noticeDue              time.Time // After this, turn.uncovered is late.
+	queryAt, lastQueryAt   time.Time
+	moved, waited, retry   time.Duration
+	decision               *output
+	choiceConfirmed        *atomic.Pointer[time.Time] // Nil without a choice.
+	isHeld, isPausedByPeer bool
+	isGivenUp, isUncovered bool
+	hasBankBegun           bool
 }
 
 type outcome struct{ by, action, card, rule string }
@@ -212,7 +215,13 @@ func (e *engine) setPaused(table string, isPaused bool) {
 func (e *engine) choose(t *turn, card string) {
 	e.do(func() {
 		e.report(t, "card.chosen", fields{"card": card})
-		t.data["chosen"], t.isChosen = card, true
+		t.data["chosen"] = card
+		confirmed := new(atomic.Pointer[time.Time])
+		t.choiceConfirmed = confirmed
+		e.enqueue(func() {
+			now := time.Now()
+			confirmed.Store(&now)
+		})
 	})
 }
 
@@ -265,7 +274,7 @@ func (e *engine) advance(t *turn, now time.Time) {
 		countdown = t.ends
 	case t.decision != nil: // Duty 7.
 		d := t.decision.Data
-		if t.isChosen {
+		if t.keepsChoice() {
 			d.Card = t.discard()
 		}
 		e.end(t, outcome{"decision", d.Action, d.Card, d.Rule})
@@ -321,6 +330,7 @@ func (e *engine) observe(o output) {
 		if t.moved > 0 { // It may have missed a pause or an extension (duty 7).
 			t.ends = later(t.ends, t.bankEnds.Add(t.moved))
 		}
+		t.isHeld = t.isHeld || e.paused[d.TableID] || time.Until(t.ends) > jitter
 	case "seatwarden.seat.changed.v1":
 		t.isPausedByPeer = t.isPausedByPeer || d.Trigger == "table.paused"
 		t.announce(d.To, d.seatState, o.Time)
@@ -404,6 +414,16 @@ func (t *turn) fallbackAction() string {
 		return "check"
 	}
 	return "fold"
+}
+
+// keepsChoice reports whether the decision was held, or may have missed the player's choice.
+// Otherwise its card stands, because the policy can overrule a choice.
+func (t *turn) keepsChoice() bool {
+	if t.choiceConfirmed == nil {
+		return false
+	}
+	at := t.choiceConfirmed.Load()
+	return t.isHeld || at == nil || at.After(t.decision.Time)
 }
 
 // discard returns the chosen or else the rightmost card, or "" if the turn is not a discard.

@@ -122,6 +122,18 @@ async def worker(deployed_node: DeployedBroker, tmp_path: Path) -> AsyncIterator
         yield service
 
 
+@pytest.mark.usefixtures("worker")
+async def test_go_engine_applies_a_decision_that_overrules_its_choice(
+    go_driver: Path, deployed_node: DeployedBroker
+) -> None:
+    urls = [deployed_node.url(user) for user in ("engine", "gateway")]
+    async with go_backend(go_driver, urls, "other") as backend:
+        await backend.start("gone", ["As", "Kd", "2c"], variant="Crazy Pineapple", connected=False)
+        await backend.do("choose", "gone", card="Kd")
+        outcome = await backend.outcome("gone")
+    assert (outcome["rule"], outcome["card"]) == ("rightmost-card", "2c")
+
+
 @asynccontextmanager
 async def failing(proxy: Proxy, fault: str, seconds: float) -> AsyncIterator[None]:
     if fault == "stall":
