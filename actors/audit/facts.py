@@ -8,7 +8,7 @@ from typing import Any, NamedTuple, cast
 from actors.audit.ending import REPLACED, Ending, How, find_ending
 from actors.audit.entries import find_opening, publisher_time, select_events, select_transitions
 from actors.contract.audit import Entry, EventEntry, Facts, LateDisconnectEntry, TurnData
-from actors.timeline.timeline import ALREADY_PAUSED, LEFT_TO_ENGINE
+from actors.timeline.timeline import ALREADY_PAUSED, CHOICE_NOT_COUNTED, LEFT_TO_ENGINE
 from statecharts.admission import Admission
 from statecharts.base.formatting import process_name
 from statecharts.base.states import GRACE_STATES, OPEN_STATES, Trigger
@@ -97,6 +97,17 @@ def is_outdated(data: TurnData) -> bool:
     """Return whether a turn was decided only because an extension or a pause was delayed."""
     admissions = (event.get("transition_id") for event in select_events(data["entries"]))
     return Admission.MISSED_BY_DECISION.id in admissions
+
+
+def find_uncounted_choice(data: TurnData, ending: Ending) -> str | None:
+    """Return when the player last changed their selection, if that did not count at the table."""
+    is_overruled = ending.has_other_card or (ending.is_action and ending.how is not How.APPLIED)
+    if ending.awaited_decision is None or is_overruled:
+        return None
+    for event in select_events(data["entries"]):
+        if event["transition_id"] == CHOICE_NOT_COUNTED:
+            return event["effective_time"]
+    return None
 
 
 def is_waived(data: TurnData, ending: Ending) -> bool:

@@ -38,7 +38,7 @@ from actors.contract.audit import (
     TransitionEntry,
     TurnData,
 )
-from actors.timeline.timeline import ALREADY_PAUSED, LEFT_TO_ENGINE, NOT_COVERED
+from actors.timeline.timeline import ALREADY_PAUSED, CHOICE_NOT_COUNTED, LEFT_TO_ENGINE, NOT_COVERED
 from statecharts.admission import Admission
 from statecharts.base.formatting import (
     escape_unprintable,
@@ -313,7 +313,10 @@ def _describe_payload(event: EventEntry, data: TurnData) -> Iterator[str]:
 def _format_choice(event: EventEntry) -> str:
     if event["transition_id"] == Admission.CARD_CHOSEN_IN_ADVANCE.id:
         return "in advance"  # Its card is not recorded, whether or not the player holds it.
-    return event["payload"].get("card", "not a card of this discard") or "choice withdrawn"
+    text = event["payload"].get("card", "not a card of this discard") or "choice withdrawn"
+    if event["transition_id"] == CHOICE_NOT_COUNTED:
+        return f"{text}, not counted by the decision"
+    return text
 
 
 def _format_origin(by: str, data: TurnData) -> str:

@@ -44,11 +44,14 @@ NO_POLICY = ("", "")
 # The ids, in place of an `Admission`'s, of the events that are up to a turn's engine to apply.
 LEFT_TO_ENGINE = "left-to-engine"
 ALREADY_PAUSED = "already-paused"
+CHOICE_NOT_COUNTED = "choice-not-counted"
+"""Replaces the admission's id of a card choice that the decision left out."""
 
 _REASONS = {
     ABANDONED: "the service gave up the turn",
     LEFT_TO_ENGINE: "only recorded, because the turn is left to the engine",
     ALREADY_PAUSED: "the table was already paused when the turn's start arrived",
+    CHOICE_NOT_COUNTED: "it did not count, because the discard timer had already started",
     **{admission.id: admission.description for admission in Admission},
     **{transition.id: transition.branches[-1].description for transition in TRANSITIONS},
 }
@@ -304,7 +307,7 @@ def _importance(entry: Entry) -> int:
     match entry:
         case EventEntry(verdict="ignored" | "refused"):
             return 0
-        case EventEntry():
+        case EventEntry() if entry.transition != CHOICE_NOT_COUNTED:
             return 1
         case TransitionEntry(processed_at=None):
             starts_extra_time = entry.source not in GRACE_STATES and entry.target in GRACE_STATES
@@ -312,7 +315,7 @@ def _importance(entry: Entry) -> int:
                 return 2  # Events can cause any number of these.
         case JsonEntry(kind="outage"):
             return 3
-    return 4  # Timeouts, the start of the extra time and the decision, which `explain` cites.
+    return 4  # What `explain` cites, such as timeouts, the extra time's start and the decision.
 
 
 def _find_late_change(entries: list[Entry], presence: str) -> int:

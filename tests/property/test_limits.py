@@ -64,7 +64,7 @@ class Script:
     closed_by: str = "decision"
     then: tuple[str, ...] = ()
     choices: tuple[tuple[float, str | None], ...] = ()
-    """The cards that the player selects in a discard, with times relative to its start."""
+    """The cards that the player selects, with times relative to the start of the turn."""
 
 
 # The fractions keep events apart from deadlines. Scenarios cover the ties.
@@ -121,9 +121,8 @@ class Table:
             acts = max(self.start, last.opened) + seconds(script.acts_after)
 
         choices = [(self.start + seconds(after), card) for after, card in script.choices]
-        if "cards" in data:
-            for at, card in choices:
-                self._add("card.chosen", at, **ids, card=card)
+        for at, card in choices:
+            self._add("card.chosen", at, **ids, card=card)
 
         before = deepcopy(self.player)
         expected = turn.play(acts, choices)

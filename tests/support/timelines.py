@@ -7,12 +7,15 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
+from msgspec.structs import replace
+
 from actors import policy as policies
 from actors.timeline.late_reports import LateReport
 from actors.timeline.timeline import Timeline
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import Output
+from statecharts.messages.payloads import Role
 from statecharts.model.step import Outage
 from statecharts.policies.policy import Policies, Policy
 from tests.support.recorded import RecordedShard
@@ -45,6 +48,7 @@ class TimedEvent:
     id: str = ""
     source: str = "/engine"
     subject: str = "t1/4"
+    role: Role = Role.ENGINE
 
     @property
     def arrival(self) -> float:
@@ -74,7 +78,7 @@ class ShardDriver:
                 "subject": event.subject,
                 "data": event.data,
             }
-            decoded = decode(json.dumps(message).encode())
+            decoded = replace(decode(json.dumps(message).encode()), role=event.role)
             arrival = START + from_seconds(event.arrival)
             self.outputs += self.shard.apply(decoded, arrival).outputs
         return self

@@ -177,13 +177,13 @@ def test_file_of_several_megabytes_loads(tmp_path: Path) -> None:
     [
         ([], 0, "7c", Basis.PUBLISHED),
         ([(-1, "Kd")], 0, "Kd", Basis.PUBLISHED),
-        ([(3, "Kd")], 0, "Kd", Basis.ASSUMED),
-        ([(3, "Kd")], 4, "Kd", Basis.ASSUMED),
-        ([(-1, "Kd"), (3, "As")], 0, "As", Basis.ASSUMED),
-        ([(-1, "Kd"), (3, None)], 0, "7c", Basis.ASSUMED),
+        ([(3, "Kd")], 0, "7c", Basis.PUBLISHED),
+        ([(3, "Kd")], 4, "Kd", Basis.ASSUMED),  # The late start impairs the turn.
+        ([(-1, "Kd"), (3, "As")], 0, "Kd", Basis.PUBLISHED),
+        ([(-1, "Kd"), (3, None)], 0, "Kd", Basis.PUBLISHED),
     ],
 )
-def test_a_choice_during_the_discard_timer_is_an_assumption(
+def test_a_disconnected_players_discard_follows_the_published_rule(
     choices: list[tuple[int, str | None]], start_arrives: int, card: str, basis: Basis
 ) -> None:
     start = {"kind": "discard", "cards": ["As", "Kd", "7c"], "arrives": start_arrives}

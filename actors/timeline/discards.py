@@ -1,0 +1,63 @@
+"""Record that a card choice did not count (clause D6b), which only the decision settles."""
+
+from msgspec.structs import replace
+
+from actors.timeline.timeline import CHOICE_NOT_COUNTED, Entry, EventEntry, Timeline
+from statecharts.admission import Admission
+from statecharts.admission.discards import precedes_timer
+from statecharts.base.states import Trigger
+from statecharts.machine import Outcome
+from statecharts.model.entitlements import needs_early_choice
+from statecharts.model.step import Step
+from statecharts.model.turn import CardChoice, Turn
+
+
+def mark_uncounted_choice(timeline: Timeline, outcome: Outcome) -> Timeline:
+    """Mark the last choice during a discard's timer, if the step's decision left those out."""
+    turn = outcome.seat.turn
+    if turn is None or turn.kind != "discard" or turn.decision is None:
+        return timeline
+    context = outcome.context
+    step = Step(
+        outcome.seat, outcome.cause, outcome.at, outcome.date, turn.policy, context, context.table
+    )
+    if not needs_early_choice(step):
+        return timeline
+
+    entries = list(timeline.entries)
+    # Any card qualifies. Otherwise the mark would show during the hand that the player holds it.
+    late = [index for index, entry in enumerate(entries) if _is_late_choice(entry, turn)]
+    if late:
+        entries[late[-1]] = replace(entries[late[-1]], transition=CHOICE_NOT_COUNTED)
+    elif turn.choice and turn.choice != turn.early_choice and turn.choice.date > turn.date:
+        _insert_choice(entries, turn.choice)
+    return replace(timeline, entries=tuple(entries))
+
+
+def _is_late_choice(entry: Entry, turn: Turn) -> bool:
+    if not isinstance(entry, EventEntry) or entry.transition != Admission.CARD_CHOSEN.id:
+        return False
+    return not precedes_timer(turn, entry.source, entry.timestamp or entry.arrival, entry.arrival)
+
+
+def _insert_choice(entries: list[Entry], choice: CardChoice) -> None:
+    """Add a choice that overtook the start, or was omitted. The seat lacks its id and arrival."""
+    events = {index: entry for index, entry in enumerate(entries) if isinstance(entry, EventEntry)}
+    opened = min((event.arrival for event in events.values()), default=choice.date)
+    arrival = max(choice.date, opened)
+    later = (index for index, event in events.items() if event.arrival > arrival)
+    entry = EventEntry(
+        name=Trigger.CARD_CHOSEN.value,
+        id="?",
+        source=choice.source,
+        timestamp=choice.date,
+        arrival=arrival,
+        effective_time=choice.date,
+        verdict="applied",
+        transition=CHOICE_NOT_COUNTED,
+        reason=None,
+        code=None,
+        presence=None,
+        payload={"card": choice.card},
+    )
+    entries.insert(next(later, len(entries)), entry)
