@@ -12,23 +12,27 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from actors.audit.ending import Ending, find_ending
-from actors.audit.entries import find_decision, find_opening, select_events
+from actors.audit.entries import entry_time, find_decision, find_opening, select_events
 from actors.audit.facts import elapsed, find_earlier_disconnect, find_start, get_facts
 from actors.contract.audit import Entry, EventEntry, LateDisconnectEntry, TurnData
 from actors.timeline.seating import CLOCK_TOLERANCE
 from actors.timeline.timeline import PROTECTED_ENTRIES, session_digest
 from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
-from statecharts.model.presence import LEFT, SERVER_RESTART, Presence
+from statecharts.base.time import from_rfc3339, to_rfc3339
+from statecharts.model.presence import LEFT, PING_INTERVAL, SERVER_RESTART, Presence
 
 UNOBSERVED = "unobserved"
 """In place of a `Presence`: the service was down, or had no report, or did not keep it."""
+_MAX_PONG_GAP = 2 * PING_INTERVAL
+"""How long a working connection may go without contact. It allows for a pong that is slow."""
 
 
 class Period(NamedTuple):
     """A time in which the player's presence did not change."""
 
     presence: str
+    """A `Presence`, `LEFT` or `UNOBSERVED`."""
     since: str
     until: str
 
@@ -37,6 +41,7 @@ class LateChange(NamedTuple):
     """A change of presence that was reported only after the decision or the engine's timeout."""
 
     trigger: str | None
+    """The event's type, or `LEFT`."""
     time: str
     arrival: str
     is_return: bool
@@ -47,6 +52,15 @@ class Interruption(NamedTuple):
 
     since: str
     """The last contact, but no earlier than the turn's start."""
+    until: str
+    by_operator: bool
+
+
+class UncertainDisconnect(NamedTuple):
+    """A disconnect that happened between two times, one on each side of the turn's end."""
+
+    since: str
+    """The last contact."""
     until: str
     by_operator: bool
 
@@ -94,7 +108,7 @@ def _select_late_changes(data: TurnData, later: list[Entry], deadline: str) -> I
                 )
         elif entry["kind"] == "event" and entry.get("presence") not in unchanged:
             yield LateChange(
-                entry["type"],
+                LEFT if is_leave(entry) else entry["type"],
                 entry["effective_time"],
                 entry["arrival"],
                 is_return=entry["connected"],
@@ -109,22 +123,61 @@ def find_late_disconnect(data: TurnData, ending: Ending) -> LateDisconnectEntry 
     return None
 
 
-def is_leave(entry: Entry | None) -> bool:
+def find_uncertain_disconnect(data: TurnData, ending: Ending) -> UncertainDisconnect | None:
+    """Return a disconnect that is dated before a turn's end, but may have followed it.
+
+    A player who is folded at 48 s closes the app at 48.2 s. The gateway dates that at their last
+    pong, at 47.4 s, just as if the connection had failed then.
+    """
+    end = ending.at
+    if decision := ending.awaited_decision:
+        if not decision["connected"]:  # The report came before the decision, and so the action.
+            return None
+        if not ending.is_held:
+            end = decision["deadline"]
+
+    loss = _find_change_before(data, end)
+    if loss is None or loss.presence != Presence.DISCONNECTED:
+        return None
+    reported_at = entry_time(loss.entry or data["entries"][0])
+    until = min(reported_at, to_rfc3339(from_rfc3339(loss.time) + _MAX_PONG_GAP))
+    if until <= end:
+        return None
+    return UncertainDisconnect(loss.time, until, _is_by_operator(loss))
+
+
+def _find_change_before(data: TurnData, time: str) -> _Change | None:
+    earlier = [change for change in _find_changes(data) if change.time < time]
+    return max(reversed(earlier), key=lambda change: change.time, default=None)
+
+
+def is_leave(entry: Entry) -> bool:
     """Return whether an entry reports that a player has left the table."""
-    if entry is None or entry["kind"] != "event":
+    if entry["kind"] == "late_disconnect":
+        return entry["trigger"] == LEFT
+    if entry["kind"] != "event":
         return False
     return entry["type"] == Trigger.PLAYER_DISCONNECTED and entry["payload"].get("reason") == LEFT
 
 
+def is_leave_at(data: TurnData, time: str | None) -> bool:
+    """Return whether the session that ended at a time did so because the player left the table."""
+    return any(
+        event["effective_time"] == time and is_leave(event) and _concerns_player(event, data)
+        for event in select_events(data["entries"])
+    )
+
+
+def had_left(data: TurnData, time: str) -> bool:
+    """Return whether, just before a time, the player was absent because they had left the table."""
+    change = _find_change_before(data, time)
+    return change is not None and change.presence == LEFT
+
+
 def find_leave(data: TurnData, ending: Ending) -> str | None:
-    """Return when the player left, if that explains their absence from an uncovered turn's end."""
-    if not ending.uncovered:
-        return None
+    """Return when the player left, if that explains their absence from a turn's end."""
     time = find_earlier_disconnect(data, ending)
-    for event in select_events(data["entries"]):
-        if is_leave(event) and _concerns_player(event, data) and event["effective_time"] == time:
-            return time
-    return None
+    return time if is_leave_at(data, time) else None
 
 
 def find_interruptions(data: TurnData, ending: Ending) -> Iterator[Interruption]:
@@ -134,11 +187,11 @@ def find_interruptions(data: TurnData, ending: Ending) -> Iterator[Interruption]
     start = find_start(data)
     loss = None
     for change in sorted(_find_changes(data), key=lambda change: change.time):
-        if change.presence in (Presence.DISCONNECTED, Presence.UNKNOWN):
+        if change.presence in (Presence.DISCONNECTED, Presence.UNKNOWN, LEFT):
             loss = loss or change
         elif loss:
             is_late_report = change.entry is not None and change.entry["kind"] == "late_reconnect"
-            is_join = is_leave(loss.entry) or elapsed(start, change.time) <= CLOCK_TOLERANCE
+            is_join = loss.presence == LEFT or elapsed(start, change.time) <= CLOCK_TOLERANCE
             is_in_turn = loss.time < change.time and not ending.precedes(loss.time)
             if is_in_turn and not is_join and not is_late_report:
                 yield Interruption(max(start, loss.time), change.time, _is_by_operator(loss))
@@ -147,6 +200,8 @@ def find_interruptions(data: TurnData, ending: Ending) -> Iterator[Interruption]
 
 def _is_by_operator(loss: _Change) -> bool:
     entry = loss.entry
+    if entry and entry["kind"] == "late_disconnect":
+        return entry["by_operator"]
     if entry is None or entry["kind"] != "event":
         return loss.presence == Presence.UNKNOWN
     is_whole_gateway = "session_id" not in entry["payload"]
@@ -162,9 +217,12 @@ def find_periods(data: TurnData) -> list[Period]:
     end = max(change_times[-1], _find_end(entries))
     outages = [(entry["start"], entry["end"]) for entry in entries if entry["kind"] == "outage"]
     omitted = list(_find_omitted(data, end))
+    uncertain = []
+    if disconnect := find_uncertain_disconnect(data, find_ending(entries)):
+        uncertain.append((disconnect.since, disconnect.until))
 
     edges = {start, end, *change_times}
-    for interval in outages + omitted:
+    for interval in outages + omitted + uncertain:
         edges.update(interval)
     edges_in_turn = sorted(edge for edge in edges if start <= edge <= end)
 
@@ -173,7 +231,8 @@ def find_periods(data: TurnData) -> list[Period]:
         presence = next((new for time, new, _ in reversed(changes) if time <= since), UNOBSERVED)
         # A disconnect stands in an outage. But nothing shows that a gateway was still running.
         is_unconfirmed = presence == Presence.CONNECTED and _is_within(since, outages)
-        if is_unconfirmed or _is_within(since, omitted):
+        is_uncertain = presence == Presence.DISCONNECTED and _is_within(since, uncertain)
+        if is_unconfirmed or is_uncertain or _is_within(since, omitted):
             presence = UNOBSERVED
 
         if periods and periods[-1].presence == presence:
@@ -200,24 +259,36 @@ def _find_end(entries: list[Entry]) -> str:
 def _find_changes(data: TurnData) -> Iterator[_Change]:
     """Yield each time at which the player's presence is known, with that presence."""
     latest, presence = _find_initial(data)
-    yield _Change(latest, presence)
+    has_left = presence == Presence.DISCONNECTED and is_leave_at(data, latest)
+    yield _Change(latest, LEFT if has_left else presence)
+    left_at = ""
     for entry in data["entries"]:
         if entry["kind"] == "late_reconnect":
             yield _Change(entry["reconnected_at"], Presence.CONNECTED, entry)
         elif entry["kind"] == "late_disconnect":
-            if entry["trigger"] == Trigger.GATEWAY_EXPIRED:
-                yield _Change(entry["disconnected_at"], Presence.UNKNOWN, entry)
-            else:
-                yield _Change(entry["disconnected_at"], Presence.DISCONNECTED, entry)
+            yield _Change(entry["disconnected_at"], _name_absence(entry), entry)
         elif entry["kind"] == "event" and "presence" in entry and _concerns_player(entry, data):
+            if is_leave(entry):
+                left_at = max(left_at, entry["effective_time"])
             is_connect = entry["type"] == Trigger.PLAYER_CONNECTED
             if entry["presence"] != presence or is_connect:
                 # The presence after an event includes all that arrived before it.
                 latest = max(latest, entry["effective_time"])
                 presence = entry["presence"]
-                yield _Change(latest, presence, entry)
+                # A second tab that died before the leave may be reported after it.
+                if presence == Presence.DISCONNECTED and left_at >= entry["effective_time"]:
+                    latest = max(latest, left_at)
+                    yield _Change(latest, LEFT, entry)
+                else:
+                    yield _Change(latest, presence, entry)
             elif presence == Presence.CONNECTED and _ends_last_session(entry, data):
-                yield _Change(entry["effective_time"], Presence.DISCONNECTED, entry)
+                yield _Change(entry["effective_time"], _name_absence(entry), entry)
+
+
+def _name_absence(report: EventEntry | LateDisconnectEntry) -> str:
+    if report["kind"] == "late_disconnect" and report["trigger"] == Trigger.GATEWAY_EXPIRED:
+        return Presence.UNKNOWN
+    return LEFT if is_leave(report) else Presence.DISCONNECTED
 
 
 def _concerns_player(event: EventEntry, data: TurnData) -> bool:
@@ -226,17 +297,16 @@ def _concerns_player(event: EventEntry, data: TurnData) -> bool:
 
 
 def _find_initial(data: TurnData) -> tuple[str, str]:
-    """Return the presence when a turn's start arrived, and since when that held in the turn."""
-    start = find_start(data)
+    """Return the presence when a turn's start arrived, and since when that had held."""
     sessions = [session for session in data["sessions"] if session["status"] != "gone"]
     if not sessions:
-        return start, _find_stated_presence(data["entries"])
+        return find_start(data), _find_stated_presence(data["entries"])
     if live := [session["since"] for session in sessions if session["status"] == "live"]:
-        return max(start, min(live)), Presence.CONNECTED
+        return min(live), Presence.CONNECTED
 
     last = max(sessions, key=lambda session: session["since"])
     presence = Presence.UNKNOWN if last["status"] == "suspended" else Presence.DISCONNECTED
-    return max(start, last["since"]), presence
+    return last["since"], presence
 
 
 def _find_stated_presence(entries: list[Entry]) -> str:

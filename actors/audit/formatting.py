@@ -38,7 +38,13 @@ from actors.contract.audit import (
     TransitionEntry,
     TurnData,
 )
-from actors.timeline.timeline import ALREADY_PAUSED, CHOICE_NOT_COUNTED, LEFT_TO_ENGINE, NOT_COVERED
+from actors.timeline.timeline import (
+    ALREADY_LEFT,
+    ALREADY_PAUSED,
+    CHOICE_NOT_COUNTED,
+    LEFT_TO_ENGINE,
+    NOT_COVERED,
+)
 from statecharts.admission import Admission
 from statecharts.base.formatting import (
     escape_unprintable,
@@ -151,7 +157,7 @@ def _summary_fields(data: TurnData, *, verbose: bool) -> Iterator[tuple[str, str
 
 
 def _format_session(session: Session) -> str:
-    status = _SESSION_STATUSES.get(session["status"], "disconnected")
+    status = _SESSION_STATUSES.get(session["status"], "closed")
     time = format_time_of_day(session["since"])
     if session["status"] in ("dead", "suspended"):
         text = f"{status} when the turn's start arrived, last contact at {time}"
@@ -242,7 +248,8 @@ def _build_row(entry: Entry, data: TurnData) -> _Row | None:
         case "uncovered":
             row = _Row("Left to engine", UNCOVERED_REASONS.get(entry["reason"], entry["reason"]))
         case "late_disconnect":
-            row = _Row("Late disconnect", describe_late_disconnect(entry), "yellow")
+            label = "Player left" if is_leave(entry) else "Late disconnect"
+            row = _Row(label, describe_late_disconnect(entry), "yellow")
         case "late_reconnect":
             row = _Row("Late reconnect", describe_late_reconnect(entry), "yellow")
     return row
@@ -294,7 +301,7 @@ def _describe_payload(event: EventEntry, data: TurnData) -> Iterator[str]:
             if card := payload.get("card"):
                 yield card
             yield _format_origin(payload["by"], data)
-        case "table.paused" if event["transition_id"] == ALREADY_PAUSED:
+        case _ if event["transition_id"] in (ALREADY_PAUSED, ALREADY_LEFT):
             yield f"since {format_time_of_day(event['effective_time'])}"
         case "turn.extended":
             yield f"by {payload['seconds']:g} s"

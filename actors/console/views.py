@@ -12,6 +12,7 @@ from actors.admin.formatting import format_slots
 from actors.console.archive import HOUR, MINUTE, Statistics, TurnKey
 from actors.console.projections.journal import JournalFollower, ShardState
 from actors.console.projections.monitor import Monitor
+from actors.timeline.seating import find_left_session
 from actors.timeline.timeline import optional_time
 from statecharts.base.money import in_big_blinds
 from statecharts.base.states import GRACE_STATES, State
@@ -19,7 +20,7 @@ from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.machine import forecast_decision
 from statecharts.messages.outputs import DecisionMade
 from statecharts.model.clock import Interval
-from statecharts.model.presence import Presence
+from statecharts.model.presence import LEFT, Presence
 from statecharts.model.seat import Seat
 from statecharts.policies.rules import Basis, explain_to_player
 
@@ -129,8 +130,9 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
     if turn is None:
         return description
 
+    has_left = find_left_session(seat, seat.player) is not None
     description |= {
-        "presence": seat.presence().value,
+        "presence": LEFT if has_left else seat.presence().value,
         "player_id": turn.player_id,
         "hand_id": turn.hand_id,
         "turn_id": turn.turn_id,
@@ -143,7 +145,7 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
     if turn.stakes.to_call is not None:
         description["to_call"] = str(turn.stakes.to_call)
     if decision := forecast_decision(seat, shard.context(seat.table_id)):
-        description["pending"] = _describe_forecast(decision)
+        description["pending"] = _describe_forecast(decision, has_left=has_left)
     return description
 
 
@@ -156,12 +158,13 @@ def describe_rule_source(basis: str, clause: str | None = None) -> str:
     return "Stated in the policy"
 
 
-def _describe_forecast(decision: DecisionMade) -> Json:
+def _describe_forecast(decision: DecisionMade, *, has_left: bool) -> Json:
+    message = explain_to_player(decision.rule, decision.action, is_loss_stated=has_left)
     return {
         "at": to_rfc3339(decision.at),
         "action": decision.action.value,
         "rule": decision.rule.value,
-        "player_message": explain_to_player(decision.rule, decision.action),
+        "player_message": message,
         "basis": decision.basis.value,
         "rule_source": describe_rule_source(decision.basis),
     }

@@ -130,7 +130,7 @@ class LateDisconnect(Publisher):
     """A disconnect that was reported after the turn had timed out."""
 
     trigger: str
-    """The type of the event that revealed the disconnect."""
+    """The type of the event that revealed the disconnect, or `left` if the player had left."""
     gateway: str
     """The gateway's `source`."""
     disconnected_at: Timestamp

@@ -26,6 +26,7 @@ from statecharts.messages.outputs import to_cloudevent
 from statecharts.messages.payloads import PlayerConnected
 from statecharts.model import entitlements
 from statecharts.model.presence import (
+    LEFT,
     PING_INTERVAL,
     Presence,
     Session,
@@ -249,6 +250,8 @@ def follow(
         if end := _find_missed_disconnect(timeout, outcome, event):
             by_operator = end.is_by_operator or event.name is Trigger.GATEWAY_EXPIRED
             missed = timeout.missed(end)
+            if end.reason == LEFT:
+                report = report._replace(trigger=LEFT)
             reports.append(report._replace(date=end.date, missed=missed, by_operator=by_operator))
             remaining.append(replace(timeout, is_connected=False, lost_at=end.date))
         elif opened and timeout.is_reconnect(opened, outcome.date):

@@ -24,7 +24,7 @@ from statecharts.base.time import MILLISECOND, to_rfc3339
 from statecharts.chart import TRANSITIONS
 from statecharts.machine import ABANDONED
 from statecharts.messages.outputs import to_cloudevent
-from statecharts.model.presence import Presence, SessionStatus
+from statecharts.model.presence import LEFT, Presence, SessionStatus
 from statecharts.model.seat import Seat
 from statecharts.model.stored import Stored
 from statecharts.policies.rules import CITED_DIGEST
@@ -46,12 +46,15 @@ LEFT_TO_ENGINE = "left-to-engine"
 ALREADY_PAUSED = "already-paused"
 CHOICE_NOT_COUNTED = "choice-not-counted"
 """Replaces the admission's id of a card choice that the decision left out."""
+ALREADY_LEFT = "already-left"
+"""The id of a leave that arrived before the turn's start."""
 
 _REASONS = {
     ABANDONED: "the service gave up the turn",
     LEFT_TO_ENGINE: "only recorded, because the turn is left to the engine",
     ALREADY_PAUSED: "the table was already paused when the turn's start arrived",
     CHOICE_NOT_COUNTED: "it did not count, because the discard timer had already started",
+    ALREADY_LEFT: "the player had already left the table when the turn's start arrived",
     **{admission.id: admission.description for admission in Admission},
     **{transition.id: transition.branches[-1].description for transition in TRANSITIONS},
 }
@@ -66,7 +69,7 @@ class EventEntry(_Entry, frozen=True):
     """An incoming event and how the seat handled it.
 
     `name` and `timestamp` are None for a message that was refused before it reached the shard.
-    A pause from before the turn has no `timestamp` either, and the `arrival` of the turn's start.
+    A pause or leave from before the turn has no `timestamp` either, and the start's `arrival`.
     """
 
     name: str | None
@@ -248,6 +251,9 @@ class Timeline(Stored, frozen=True):
             late_change = _find_late_change(entries, self.facts["presence"])
             if late_change in candidates:
                 candidates.remove(late_change)
+        leave = _find_final_leave(entries, self.player_id)
+        if leave in candidates:  # Without it, the facts would read as a lost connection.
+            candidates.remove(leave)
         return min(candidates, key=lambda index: _importance(entries[index]))
 
     def as_json(self) -> dict[str, Any]:
@@ -328,6 +334,17 @@ def _find_late_change(entries: list[Entry], presence: str) -> int:
         if is_decided and isinstance(entry, EventEntry) and entry.presence not in unchanged:
             return index
     return 0
+
+
+def _find_final_leave(entries: list[Entry], player_id: str) -> int:
+    """Return the index of the player's latest report if that is a leave, or 0."""
+    leave = 0
+    for index, entry in enumerate(entries):
+        if not isinstance(entry, EventEntry) or entry.verdict != "applied":
+            continue
+        if entry.presence and entry.payload.get("player_id") == player_id:
+            leave = index if entry.payload.get("reason") == LEFT else 0
+    return leave
 
 
 def load(data: object) -> Timeline | None:

@@ -13,7 +13,7 @@ export const STATE_DESCRIPTIONS = {
   acting: "The turn timer is running",
   time_bank: "The turn timer has expired and the time bank is running",
   buffer: "A short wait for delayed events after the turn timer has expired",
-  disconnection_grace: "Extra time for a disconnected player to reconnect",
+  disconnection_grace: "Extra time for an absent player to reconnect",
   returned: "The player has reconnected and may still act",
   discarding: "The player must discard a card",
   auto_action: "Decided, but not yet applied by the game engine",
@@ -23,9 +23,9 @@ export const STATE_DESCRIPTIONS = {
 export const RULE_SUMMARIES = {
   "grace-expired": "Grace period expired",
   "turn-timeout": "Did not act in time",
-  "check-available": "Disconnected, can check",
-  "nothing-in-pot": "Disconnected, no money of their own in the pot",
-  "away-before-turn": "Disconnected before the turn",
+  "check-available": "Away, can check",
+  "nothing-in-pot": "Away, no money of their own in the pot",
+  "away-before-turn": "Away before the turn",
   "no-grace": "Policy has no grace period",
   "check-after-grace": "Grace period expired, can check",
   "no-free-check": "Policy has no automatic check",
@@ -45,8 +45,12 @@ export const formatState = (state) =>
 
 /** Presence is unknown while the player's gateway sends no heartbeats. It is unobserved during an
     outage, and before any gateway has reported the player. */
-const PRESENCES = { unknown: "gateway silent", unobserved: "not known" };
+const PRESENCES = { unknown: "gateway silent", unobserved: "not known", left: "left the table" };
 export const formatPresence = (presence) => PRESENCES[presence] ?? printable(presence);
+
+/** Return whether a timeline's entry reports that a player has left the table. */
+export const isLeave = ({ type, payload, trigger }) =>
+  (type === "player.disconnected" ? payload?.reason : trigger) === "left";
 
 /** Format an RFC 3339 timestamp as "2026-03-01 20:16:03.250". */
 export const formatDateTime = (timestamp) => formatTimestamp(timestamp, 0, 23);

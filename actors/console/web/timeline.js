@@ -2,7 +2,7 @@
    Numeric times are milliseconds since the start of the turn. Sizes are in pixels. */
 
 import { el, observeWidth, printable, setChildren, stripedFill, svg } from "./dom.js";
-import { LATE_MS, formatDuration, formatPresence, formatState, humanize } from "./format.js";
+import { LATE_MS, formatDuration, formatPresence, formatState, humanize, isLeave } from "./format.js";
 
 const MARGIN = 12;
 const MIN_WIDTH = 300;
@@ -188,6 +188,7 @@ function drawBand(label, className, left, right, top, isStriped = false) {
 }
 
 function labelEvent(event) {
+  if (isLeave(event)) return { ...event, label: "player left" };
   const type = LATE_REPORTS[event.kind] ?? printable(event.type ?? "malformed");
   const label = type.length > MAX_LABEL_LENGTH ? `${type.slice(0, MAX_LABEL_LENGTH)}…` : type;
   return { ...event, label };

@@ -20,6 +20,7 @@ import {
   formatPreciseTime,
   formatPresence,
   humanize,
+  isLeave,
 } from "./format.js";
 import { getEntryTime, renderTimeline } from "./timeline.js";
 
@@ -173,15 +174,17 @@ function describeEntry(entry) {
 
 function describeEvent(event) {
   const verdict = event.verdict === "refused" ? "refused" : printable(event.verdict);
-  const timeLabel = event.type === "player.disconnected" ? "Last contact" : "Event time";
+  const isLoss = event.type === "player.disconnected" && !isLeave(event);
+  const name = event.type ? renderId(event.type) : "Malformed message";
+  const timeLabel = isLoss ? "Last contact" : "Event time";
   return {
     title: [
-      event.type ? renderId(event.type) : "Malformed message",
+      isLeave(event) ? "Player left the table" : name,
       verdict !== "applied" && [" ", el("span", { class: "chip warning" }, verdict)],
     ],
     properties: {
       Source: renderId(event.source),
-      [timeLabel]: formatPreciseTime(event.time),
+      [timeLabel]: formatPreciseTime(event.time ?? (event.type && event.effective_time)),
       "Arrival time": formatPreciseTime(event.arrival),
       Latency: event.time && formatDuration(Date.parse(event.arrival) - Date.parse(event.time)),
       "Error code": event.code && renderId(event.code),
@@ -218,7 +221,7 @@ function describeDecision(decision) {
 
 function describeLateDisconnect({ disconnected_at: lastContact, ...fields }) {
   return {
-    title: "Disconnect reported late",
+    title: isLeave(fields) ? "Player left the table, reported late" : "Disconnect reported late",
     properties: { "Last contact": formatPreciseTime(lastContact), ...formatValues(fields) },
   };
 }

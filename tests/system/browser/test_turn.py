@@ -57,6 +57,24 @@ async def test_list_and_page_show_what_the_engine_did(tab: Tab, server: StubServ
     await tab.check_layout("turn-fallback")
 
 
+@pytest.mark.parametrize("seconds", [-5, 5])
+async def test_leave_is_not_shown_as_a_disconnect(
+    tab: Tab, server: StubServer, seconds: int
+) -> None:
+    left = {**timelines.SESSION, "reason": "left"}
+    events = [
+        timelines.FOLDED[0],
+        timelines.TimedEvent("turn.started", 0, timelines.FREE_CHECK),
+        timelines.TimedEvent("player.disconnected", seconds, left),
+    ]
+    server.data.record = record_turn(*sorted(events, key=lambda event: event.arrival))
+    page = await tab.open(TURN)
+    await tab.expect_text(".timeline .band.left", "left the table")
+    for part in (".outcome", ".reply", ".timeline", ".entries"):
+        await expect(page.locator(part)).not_to_contain_text("disconnected", use_inner_text=True)
+    await tab.check_layout("turn-left")
+
+
 async def test_pagination(tab: Tab) -> None:
     page = await tab.open("/turn?q=many")
     turns = page.locator("#results tbody a")

@@ -298,7 +298,7 @@ def test_engine_names_the_action(name: str, is_fold: bool) -> None:
     data = play(*FOLDED[:3], closing).records[-1]["data"]
     headline, reply = explain_sentences(data)[0], write_reply(data) or ""
     assert (headline.startswith("Folded"), "was folded" in reply) == (is_fold, is_fold)
-    assert is_fold or (name in headline and name in reply)
+    assert is_fold or (name in headline and name.removeprefix("ACTION_").lower() in reply)
 
 
 def test_action_ahead_of_the_timeout_in_a_backlog() -> None:
@@ -387,7 +387,7 @@ def test_other_session_stays_open() -> None:
     text = answer(
         *TWO_SESSIONS, STARTED, DISCONNECT, TimedEvent("player.connected", 5, NEW_SESSION)
     )
-    assert "s-31 disconnected after the last contact at 20:15:00.600" in text
+    assert "s-31 closed after the last contact at 20:15:00.600" in text
     assert "s-32, open since 20:14:58.000" in text
 
 
@@ -408,7 +408,7 @@ def test_open_sessions_are_named_by_id_or_digest() -> None:
 
 def test_earlier_disconnect_is_mentioned_unless_player_reconnected() -> None:
     disconnect = TimedEvent("player.disconnected", -1, SESSION)
-    assert "disconnected after the last contact at 20:14:59.000" in answer(
+    assert "closed after the last contact at 20:14:59.000" in answer(
         *TWO_SESSIONS, disconnect, STARTED
     )
     reconnect = TimedEvent("player.connected", -0.5, NEW_SESSION)

@@ -105,7 +105,7 @@ def test_policy(keys: dict[str, Any], expected: str) -> None:
         (BUDGET, "The player's grace budget had 10 s left, which shortened it."),
         (
             {**BUDGET, "consecutive_grace_seconds": [25, 5]},
-            "The limit for consecutive disconnected turns shortened it to 5 s.",
+            "The limit for consecutive absences shortened it to 5 s.",
         ),
     ],
 )

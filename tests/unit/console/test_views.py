@@ -46,6 +46,19 @@ async def test_forecast_matches_the_later_decision(harness: WorkerHarness, conso
     assert (decision["deadline"], decision["rule"]) == (forecast["at"], forecast["rule"])
 
 
+async def test_player_who_left_is_not_listed_as_disconnected(
+    harness: WorkerHarness, console: Client
+) -> None:
+    await harness.start_turn()
+    leave = {"player_id": "p1", "session_id": "s1", "reason": "left"}
+    await harness.publish("player.disconnected", leave)
+    await harness.advance(21)
+    data = await console.wait_for(in_state("buffer"))
+    [seat] = data["seats"]
+    assert seat["presence"] == "left"
+    assert "lost contact" not in seat["pending"]["player_message"]
+
+
 async def test_decisions_are_counted_by_rule_and_minute(
     harness: WorkerHarness, console: Client
 ) -> None:

@@ -1,0 +1,236 @@
+"""What the answer, the reply and the console state about leaves, late closes, times and actions."""
+
+import re
+from dataclasses import replace
+from itertools import combinations
+from typing import Any
+
+import pytest
+
+from actors.audit.formatting import format_turn
+from actors.audit.turns import combine
+from actors.console.turns import describe_record
+from actors.timeline.late_reports import merge
+from statecharts.base.time import SECOND, from_rfc3339
+from tests.support.schemas import strict_validator
+from tests.support.timelines import (
+    DECISION_APPLIED,
+    NEW_SESSION,
+    SESSION,
+    START,
+    TURN,
+    ShardDriver,
+    TimedEvent,
+)
+
+TIMED_OUT = TimedEvent("turn.acted", 48, {**DECISION_APPLIED, "by": "fallback", "player_id": "p9"})
+APPLIED = TimedEvent("turn.acted", 48.01, DECISION_APPLIED)
+DOUBT = "before or after"
+
+
+def start(**fields: Any) -> TimedEvent:
+    return TimedEvent("turn.started", 0, {**TURN, **fields})
+
+
+def join(seconds: float, session: dict[str, str] = SESSION) -> TimedEvent:
+    return TimedEvent("player.connected", seconds, session, source="/gw")
+
+
+def close(seconds: float, arrives: float | None = None, **fields: str) -> TimedEvent:
+    return TimedEvent("player.disconnected", seconds, {**SESSION, **fields}, arrives, source="/gw")
+
+
+def leave(seconds: float, arrives: float | None = None) -> TimedEvent:
+    return close(seconds, arrives, reason="left")
+
+
+def outage(since: int, until: int) -> TimedEvent:
+    return TimedEvent("outage", since, {"until": until})
+
+
+def pause(since: float, until: float, arrives: float | None = None) -> list[TimedEvent]:
+    paused = TimedEvent("table.paused", since, {}, arrives, subject="t1")
+    return [paused, TimedEvent("table.resumed", until, {}, subject="t1")]
+
+
+def explain(*events: TimedEvent) -> dict[str, Any]:
+    """Return the console's page, with the output of `explain` as `text`."""
+    driver = ShardDriver().send(join(-30))
+    resumed_at = -30
+    for event in sorted(events, key=lambda event: event.arrival):
+        driver.fail_over()
+        if event.name == "outage":
+            resumed_at = event.data["until"]
+            driver.advance_to(event.seconds)
+            driver.outage(int(event.seconds), resumed_at, detected=resumed_at)
+        else:
+            driver.send(replace(event, arrives=max(event.arrival, resumed_at)))
+    driver.finish()
+    record = merge(combine(driver.records), driver.late_reports)
+    strict_validator("turn.timeline").validate(record)
+    text = "\n".join(line.text for line in format_turn(record))
+    return {**describe_record(record["data"]), "text": text}
+
+
+def list_presences(page: dict[str, Any]) -> list[str]:
+    return [period["presence"] for period in page["connection"]]
+
+
+# -- Leaves
+
+TURNS = {
+    "grace": [start(), APPLIED],
+    "check": [start(to_call=0)],
+    "nothing in the pot": [start(contributed=0)],
+    "timer-only": [start(policy="timer-only")],
+    "fallback": [start(turn_seconds=60), TIMED_OUT],
+    "uncovered": [start(format="tournament"), TIMED_OUT],
+    "refused": [start(policy="misspelt"), TIMED_OUT],
+}
+LEAVES = {
+    "before the turn": [leave(-5)],
+    "overtaken by the start": [leave(-5, 1)],
+    "in the turn": [leave(5)],
+    "reported in the buffer": [leave(19, 21)],
+    "reported after the end": [leave(19, 49)],
+    "before the turn and reported after it": [leave(-5, 49)],
+    "after a second tab died": [join(-9, NEW_SESSION), close(3, 6, **NEW_SESSION), leave(5)],
+}
+
+
+@pytest.mark.parametrize("turn", TURNS)
+@pytest.mark.parametrize("case", LEAVES)
+def test_leave_is_not_called_a_disconnect(turn: str, case: str) -> None:
+    page = explain(*TURNS[turn], *LEAVES[case])
+    for text in (" ".join(page["explanation"]), page["reply"]):
+        assert text.count("left the table at") == 1
+        assert not re.search(r"disconnect(ed)?\b|contact", text)
+    assert page["text"].count("disconnected") == (case == "after a second tab died")
+    assert list_presences(page) in (["left"], ["connected", "left"])
+
+
+@pytest.mark.parametrize("turn", ["grace", "fallback", "uncovered"])
+def test_leave_after_the_end_does_not_explain_it(turn: str) -> None:
+    opening, closing = TURNS[turn]
+    page = explain(opening, leave(48.2), replace(closing, arrives=49))
+    assert not re.search(r"disconnect(ed)?\b", page["text"])
+    assert "left" not in page["reply"]
+
+
+def test_leave_before_a_turn_whose_start_was_lost() -> None:
+    assert "You left the table at 20:15:05." in explain(leave(5), TIMED_OUT)["reply"]
+
+
+def test_leave_is_kept_in_a_long_timeline() -> None:
+    events = [start(), close(5)]
+    for index in range(40):
+        session = {**SESSION, "session_id": f"s{index}"}
+        events += [join(24 + index / 2, session), close(24.2 + index / 2, None, **session)]
+    page = explain(*events, join(45), leave(46), APPLIED)
+    assert "You left the table at 20:15:46." in page["reply"]
+
+
+def test_return_after_a_leave_is_no_interruption() -> None:
+    page = explain(start(), leave(5), join(9, NEW_SESSION))
+    assert "You had left the table, and returned at 20:15:09." in page["reply"]
+
+
+@pytest.mark.parametrize("turn", TURNS)
+def test_earlier_leave_does_not_hide_a_disconnect(turn: str) -> None:
+    page = explain(*TURNS[turn], leave(-5), join(2, NEW_SESSION), close(5, 5, **NEW_SESSION))
+    assert "You were disconnected" in page["reply"]
+    assert list_presences(page) == ["left", "connected", "disconnected"]
+
+
+# -- A socket that closes at about the time of the fold
+
+FOLDS = {
+    "grace": [start(), close(5), join(30), APPLIED],
+    **{name: TURNS[name] for name in ("fallback", "uncovered", "refused")},
+}
+
+
+@pytest.mark.parametrize("turn", FOLDS)
+@pytest.mark.parametrize("fold_arrives", [48.02, 52])
+@pytest.mark.parametrize("later", [[], [join(50, NEW_SESSION)]], ids=["stays away", "returns"])
+def test_close_after_the_fold(turn: str, fold_arrives: float, later: list[TimedEvent]) -> None:
+    *events, fold = FOLDS[turn]
+    page = explain(*events, replace(fold, arrives=fold_arrives), close(47.4, 48.2), *later)
+    assert DOUBT in " ".join(page["explanation"])
+    assert page["reply"].index("fold") < page["reply"].index("20:15:47")
+    assert DOUBT in page["reply"]
+    assert not re.search(r"disconnect(ed)?\b|interrupted\.", page["reply"])
+    in_turn = [item for item in page["connection"] if item["since"] < page["ending"]["at"]]
+    assert in_turn[-1]["presence"] == "unobserved"
+
+
+@pytest.mark.parametrize("turn", FOLDS)
+@pytest.mark.parametrize("report", [close(47.4, 47.9), close(45.5, 48.2), leave(47.9, 48.2)])
+def test_absence_that_is_known_to_precede_the_fold(turn: str, report: TimedEvent) -> None:
+    page = explain(*FOLDS[turn], report)
+    assert DOUBT not in page["text"]
+    assert list_presences(page)[-1] == report.data.get("reason", "disconnected")
+
+
+@pytest.mark.parametrize("turn", FOLDS)
+def test_restart_at_about_the_time_of_the_fold_is_admitted(turn: str) -> None:
+    reply = explain(*FOLDS[turn], close(47.4, 48.2, reason="server-restart"))["reply"]
+    assert DOUBT in reply
+    assert "our fault" in reply
+
+
+# -- Times
+
+DELAYS = {
+    "outage": [outage(4, 31)],
+    "second outage": [outage(33, 35)],
+    "outage at the start": [outage(-3, 2)],
+    "pause": pause(3, 12),
+    "long pause": pause(14, 40),
+    "pause at the start": pause(-4, 1),
+    "restart": [close(2.5, reason="server-restart")],
+    "restart before the turn": [close(-6, reason="server-restart")],
+    "disconnect": [close(13)],
+}
+
+
+@pytest.mark.parametrize("names", list(combinations(DELAYS, 3)), ids=", ".join)
+def test_times_in_the_reply_add_up(names: tuple[str, ...]) -> None:
+    page = explain(start(turn_seconds=36), *(event for name in names for event in DELAYS[name]))
+    stated = [float(seconds) for seconds in re.findall(r"([\d.]+) s\b", page["reply"])]
+    assert sum(stated) * SECOND == from_rfc3339(page["ending"]["at"]) - START
+    assert ("paused" in page["reply"]) <= any("pause" in name for name in names)
+
+
+@pytest.mark.parametrize(
+    ("events", "expected"),
+    [
+        ([outage(4, 31)], "An outage on our side stopped your clock for 27 s,"),
+        ([outage(4, 9), outage(4, 12), outage(15, 16)], "stopped your clock for 9 s in all,"),
+        ([outage(4, 31), *pause(12, 35)], "paused, so another 4 s did not count"),
+        ([outage(4, 31), *pause(2, 33)], "paused, so another 31 s did not count"),
+        ([close(-6, reason="server-restart")], "for 9 s from 20:15:00"),
+        ([outage(9, 4)], "set back by 5 s"),
+    ],
+)
+def test_reply_gives_the_length_of_each_stop(events: list[TimedEvent], expected: str) -> None:
+    assert expected in explain(start(), *events)["reply"]
+
+
+# -- Actions
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("stand_pat", " (stand pat)"),
+        ("post", " (forced bet)"),
+        ("protect", " (all-in protection)"),
+        ("ALL_IN", " (all-in)"),
+        ("PlayerAction.CALL", " (call)"),
+        ("op421", ""),
+    ],
+)
+def test_reply_names_an_action_in_words(name: str, expected: str) -> None:
+    acted = replace(TIMED_OUT, data={**TIMED_OUT.data, "action": name})
+    assert f"acted for you{expected} at" in explain(start(format="tournament"), acted)["reply"]
