@@ -3,6 +3,7 @@
 from enum import StrEnum
 from typing import NamedTuple
 
+from actors.admin.topology import Journals
 from actors.broker.clock import Clock
 from actors.worker.options import Options
 from statecharts.policies.policy import Policies
@@ -41,3 +42,5 @@ class CheckContext(NamedTuple):
     """The seconds allowed for all checks together."""
     shards: int | None = None
     """SEATWARDEN_SHARDS, if it is set. Its default says nothing about an existing broker."""
+    journals: Journals | None = None
+    """Shared by the checks of one run. A check that runs alone restores the journals itself."""

@@ -3,7 +3,8 @@
 import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Collection, Iterable, Iterator
-from typing import Any
+from contextlib import suppress
+from typing import Any, NamedTuple
 
 from actors.admin.formatting import format_slots
 from actors.admin.owners import count_workers
@@ -34,7 +35,7 @@ from actors.worker.journal import JournalError, Record, reader
 from actors.worker.options import Options
 from statecharts.base.formatting import pluralize
 from statecharts.base.states import OPEN_STATES
-from statecharts.base.time import to_datetime
+from statecharts.base.time import from_rfc3339, to_datetime
 from statecharts.policies.policy import Policies
 
 Event = dict[str, Any]
@@ -149,17 +150,30 @@ async def find_missing(connection: Connection, names: Iterable[str]) -> list[str
     return [name for name in names if await connection.queue_stats(name) is None]
 
 
-async def journal_errors(
-    connection: Connection, active: Layout, policies: Policies | None
-) -> dict[int, str]:
-    """Try to restore every journal, and return the errors by shard number."""
-    errors = {}
-    for shard in range(active.shards):
-        try:
-            await read_journal(connection, active.journal(shard), policies)
-        except JournalError as error:
-            errors[shard] = str(error)
-    return errors
+class Journals:
+    """Restores each journal once, however many of `doctor`'s concurrent checks need it.
+
+    If one check's connection fails, the next continues on its own.
+    """
+
+    def __init__(self) -> None:
+        self._lock = asyncio.Lock()
+        self._results: dict[str, Record | JournalError] = {}
+
+    async def read(
+        self, connection: Connection, active: Layout, policies: Policies | None
+    ) -> list[Record | JournalError]:
+        """Return each shard's state, or why its journal cannot be restored."""
+        names = [active.journal(shard) for shard in range(active.shards)]
+        async with self._lock:
+            for name in names:
+                if name in self._results:
+                    continue
+                try:
+                    self._results[name] = await read_journal(connection, name, policies)
+                except JournalError as error:
+                    self._results[name] = error
+        return [self._results[name] for name in names]
 
 
 async def read_journal(connection: Connection, journal: str, policies: Policies | None) -> Record:
@@ -201,10 +215,25 @@ def _required_topology(active: Layout, audit: Retention) -> Topology:
     return Topology(shared.exchanges, tuple(queue for part in parts for queue in part.queues))
 
 
+class AuditTail(NamedTuple):
+    """The audit stream's latest messages, and the time since which none is left out."""
+
+    bodies: list[bytes]
+    since: int
+
+    async def select(self, types: Collection[str]) -> AsyncIterator[Event]:
+        """Yield the records of these types, oldest first."""
+        for body in self.bodies:
+            await asyncio.sleep(0)  # Other checks are timing the broker's answers meanwhile.
+            for record in _decode_records(body):
+                if record["type"] in types:
+                    yield record
+
+
 async def read_audit(
-    connection: Connection, since: int, types: Collection[str], max_messages: int, max_bytes: int
-) -> AsyncIterator[Event]:
-    """Yield the audit records of these types, oldest first.
+    connection: Connection, since: int, max_messages: int, max_bytes: int
+) -> AuditTail:
+    """Read the audit stream from about a time until its end.
 
     Only the latest `max_messages` are read, and of their content only the latest `max_bytes`.
 
@@ -215,27 +244,43 @@ async def read_audit(
     async with read_range(connection, AUDIT, to_datetime(since), end) as deliveries:
         first = await anext(deliveries, None)
     if first is None:
-        return
+        return AuditTail([], since)
 
     start = max(first.offset or 0, end - max_messages)
     async with read_range(connection, AUDIT, start, end) as deliveries:
-        bodies = await _keep_latest(deliveries, max_bytes)
+        bodies, is_cut = await _keep_latest(deliveries, max_bytes)
+    if is_cut or start != first.offset:
+        since = max(since, _find_first_commit_time(bodies))
+    return AuditTail(bodies, since)
+
+
+def _decode_records(body: bytes) -> Iterator[Event]:
+    try:
+        records = audit_messages.decode(body)
+    except ValueError:
+        return  # A damaged message, which the archiver reports.
+    for record in records:
+        match record:
+            case {"type": str(), "data": dict()}:
+                yield record
+
+
+def _find_first_commit_time(bodies: Iterable[bytes]) -> int:
+    """Return the time of the latest record in the first readable message, or 0 without one."""
     for body in bodies:
-        await asyncio.sleep(0)  # Other checks are timing the broker's answers meanwhile.
-        try:
-            records = audit_messages.decode(body)
-        except ValueError:
-            records = []  # A damaged message, which the archiver reports.
-        for record in records:
-            match record:
-                case {"type": str(type_), "data": dict()} if type_ in types:
-                    yield record
+        times = (record["time"] for record in _decode_records(body) if "time" in record)
+        with suppress(TypeError, ValueError):
+            return max(from_rfc3339(time) for time in times)
+    return 0
 
 
-async def _keep_latest(deliveries: AsyncIterator[Delivery], max_bytes: int) -> list[bytes]:
-    """Return the bodies of the latest audit messages that together expand to `max_bytes`."""
+async def _keep_latest(
+    deliveries: AsyncIterator[Delivery], max_bytes: int
+) -> tuple[list[bytes], bool]:
+    """Return the latest bodies that expand to `max_bytes`, and whether there were more."""
     kept = deque[tuple[bytes, int]]()
     total = 0
+    is_cut = False
     async for delivery in deliveries:
         try:
             size = len(audit_messages.decompress(delivery.body))
@@ -246,4 +291,5 @@ async def _keep_latest(deliveries: AsyncIterator[Delivery], max_bytes: int) -> l
         while total > max_bytes:
             _, dropped = kept.popleft()
             total -= dropped
-    return [body for body, _ in kept]
+            is_cut = True
+    return [body for body, _ in kept], is_cut

@@ -8,7 +8,7 @@ import signal
 import sys
 import time
 from asyncio.subprocess import PIPE, Process
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
@@ -24,6 +24,7 @@ from aio_pika.abc import AbstractConnection, AbstractQueue
 from actors.broker.node import Installation
 from actors.broker.topology import ENGINE_EVENTS
 from statecharts.messages import batches
+from tests.support.cli import invoke
 from tests.support.profiles import LONG
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import ROOT, Service
@@ -380,6 +381,29 @@ async def test_every_turn_ends_once_and_the_clients_recover(
             await asyncio.sleep(120 if LONG else 0)
             await site.until_every_table_has(by="fallback")
         await check_recovery(site)
+
+
+async def test_fallbacks_are_visible_after_only_the_clients_link_was_cut(
+    site: Site, drivers: dict[str, list[str | Path]], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # The other tests' engines have fallen back on the same broker.
+    monkeypatch.setattr("actors.admin.integration.MAX_FINDINGS", 1000)
+    async with playing(site, drivers):
+        await site.proxy.refuse()
+        await site.until_every_table_has(by="fallback")
+        await site.proxy.restore()
+        await site.until_every_table_has(by="decision")
+    fallbacks = [(t["table_id"], t["turn_id"]) for t in site.turns if t["by"] == "fallback"]
+    logged = [(line["table"], line["turn"]) for line in site.service.logged("turn_fell_back")]
+    assert sorted(turn for turn in logged if turn[0] in site.tables) == sorted(fallbacks)
+
+    arguments = "doctor", "--json", "--timeout=120", "--amqp", site.broker.url("seatwarden")
+    result = await asyncio.to_thread(invoke, *arguments)
+    findings = json.loads(result.stdout)["findings"]
+    warnings = [each["message"] for each in findings if each["check"] == "fallbacks"]
+    engines = Counter(table_id.rpartition("-")[0] for table_id, _ in fallbacks)
+    for engine, count in engines.items():
+        assert any(engine in warning and f" {count} turns" in warning for warning in warnings)
 
 
 @pytest.mark.parametrize("fault", BRIEF_FAULTS)

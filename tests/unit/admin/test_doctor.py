@@ -7,7 +7,7 @@ import json
 from collections.abc import Mapping
 from itertools import chain, repeat
 from pathlib import Path
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, patch
 
 import pytest
 
@@ -34,6 +34,7 @@ from actors.broker.transport import (
     VhostAccessError,
 )
 from actors.worker import layout
+from actors.worker.journal import reader
 from actors.worker.options import Options
 from statecharts.base.time import SECOND
 from statecharts.policies.policy import Policies
@@ -330,3 +331,14 @@ async def test_single_url_names_what_a_cluster_would_need(
     message = findings["failover"].message
     assert "SEATWARDEN_AMQP_URL" in message
     assert ("advanced.config" in message) is not is_configured
+
+
+async def test_each_journal_is_restored_once() -> None:
+    async with running_worker(shards=3) as harness:
+        await harness.advance(2)
+        nodes = {"node": MemoryTransport(harness.broker)}
+        settings = context()._replace(clock=harness.clock, timeout=60)
+        with patch.object(reader, "restore", wraps=reader.restore) as restore:
+            levels = {each.check: each.level async for each in run_checks(nodes, settings)}
+    assert levels["journals"] is levels["integration"] is Level.OK
+    assert restore.call_count == 3
