@@ -315,7 +315,7 @@ def _dump_entry(entry: SnapshotEntry[Any], recording: object) -> msgspec.Raw:
 def _measure(
     json: bytes, seats: Mapping[SeatKey, Sized], tables: Mapping[str, Sized]
 ) -> RecordSize:
-    entries = chain(seats.items(), tables.items())
+    entries: Iterable[tuple[Key, Sized]] = chain(seats.items(), tables.items())
     return RecordSize(len(json), {key: len(entry) for key, entry in entries})
 
 
