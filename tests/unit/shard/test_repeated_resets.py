@@ -3,6 +3,7 @@
 from statecharts.model.presence import MAX_GATEWAY_FAILURES, Presence
 from tests.support.scripts import Script
 
+GATEWAY = "/gateways/a"
 INTERVAL = 30
 RESETS = 20
 END = INTERVAL * (RESETS + 1)
@@ -11,9 +12,9 @@ END = INTERVAL * (RESETS + 1)
 def reconnect_repeatedly(script: Script, tabs: int = 1) -> None:
     for number in range(RESETS + 1):
         at = number * INTERVAL
-        script.send(at, "gateway.reset")
+        script.send(at, "gateway.reset", source=GATEWAY, gateway=GATEWAY)
         for tab in range(tabs):
-            script.send(at + 1, "player.connected", session_id=f"{number}-{tab}")
+            script.send(at + 1, "player.connected", source=GATEWAY, session_id=f"{number}-{tab}")
 
 
 def test_seat_keeps_only_the_sessions_of_the_latest_failures() -> None:
@@ -25,7 +26,7 @@ def test_seat_keeps_only_the_sessions_of_the_latest_failures() -> None:
 
 def test_player_who_has_not_returned_stays_disconnected() -> None:
     script = Script()
-    script.send(-1, "player.connected", player_id="absent", session_id="absent")
+    script.send(-1, "player.connected", source=GATEWAY, player_id="absent", session_id="absent")
     reconnect_repeatedly(script)
     script.start(END, player_id="absent")
     assert script.last_step.seat.presence() is Presence.DISCONNECTED
@@ -35,6 +36,6 @@ def test_repeated_connect_does_not_reopen_a_forgotten_session() -> None:
     script = Script()
     reconnect_repeatedly(script)
     script.start(END)
-    script.send(END + 1, "player.disconnected", session_id=f"{RESETS}-0")
-    script.send(1, "player.connected", session_id="0-0", arrives=END + 2)
+    script.send(END + 1, "player.disconnected", source=GATEWAY, session_id=f"{RESETS}-0")
+    script.send(1, "player.connected", source=GATEWAY, session_id="0-0", arrives=END + 2)
     assert script.decided_at() == [END + 20 + 3 + 15]
