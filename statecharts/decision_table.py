@@ -7,7 +7,7 @@ Clauses and assumptions are listed in `policies/adda52.md`.
 from dataclasses import dataclass
 
 from statecharts import guards as when
-from statecharts.model.entitlements import is_disconnected
+from statecharts.model.entitlements import is_certainly_disconnected, is_disconnected
 from statecharts.model.step import Step
 from statecharts.notation import Guard
 from statecharts.policies.policy import is_assumed
@@ -73,6 +73,8 @@ def find_basis(step: Step, row: DecisionRow) -> Basis:
         if not is_disconnected(step):
             return Basis.ASSUMED
         if turn.choice != turn.early_choice:
+            if not is_certainly_disconnected(step):
+                return Basis.ASSUMED
             keys += ("discard_choice",)
 
     # No room says what applies after the operator's failure.

@@ -7,7 +7,7 @@ clauses and assumptions are listed in `policies/adda52.md`.
 from statecharts.base.digests import digest64
 from statecharts.base.time import MILLISECOND, Instant, Reading, from_seconds
 from statecharts.model.clock import START, TurnClock
-from statecharts.model.presence import PING_INTERVAL, Presence, last_ended_session
+from statecharts.model.presence import LEFT, PING_INTERVAL, Presence, last_ended_session
 from statecharts.model.step import Step
 from statecharts.model.turn import Turn
 
@@ -34,6 +34,18 @@ def is_disconnected(step: Step) -> bool:
         and step.seat.presence() is Presence.DISCONNECTED
         and presence_at_end(step) is Presence.DISCONNECTED
     )
+
+
+def is_certainly_disconnected(step: Step) -> bool:
+    """Return `is_disconnected`, unless the connection may have outlasted the turn."""
+    if not is_disconnected(step):
+        return False
+    is_reported_in_turn = not step.turn.buffer
+    if is_reported_in_turn or disconnect_reason(step) == LEFT:
+        return True
+    # A player who watches the timer end at 10 s and then closes the app is reported with their last
+    # pong, at 9.6 s. That must not cost them the card that they had selected.
+    return step.seat.presence(turn_end_date(step.turn) - PING_INTERVAL) is Presence.DISCONNECTED
 
 
 def disconnect_reason(step: Step) -> str | None:
@@ -246,7 +258,7 @@ def _full_clock(step: Step) -> TurnClock:
 
 def needs_early_choice(step: Step) -> bool:
     """Return whether only a choice from before the discard timer counts (clauses D6a and D6b)."""
-    return step.turn.policy.discard_choice == "before_timer" and is_disconnected(step)
+    return step.turn.policy.discard_choice == "before_timer" and is_certainly_disconnected(step)
 
 
 def find_choice(step: Step) -> str | None:

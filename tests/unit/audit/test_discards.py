@@ -32,6 +32,7 @@ EARLY = choose(-4, "As")
 STARTED = TimedEvent("turn.started", 0, DISCARD)
 LATE = choose(2, "Kd")
 DROPPED = TimedEvent("player.disconnected", 5, SESSION)
+LEFT = replace(DROPPED, data={**SESSION, "reason": "left"})
 APPLIED = TimedEvent("turn.acted", 13.1, {**DECISION_APPLIED, "action": "discard"})
 FLAPS = [
     TimedEvent(name, 6 + index / 1000 + delay, {**SESSION, "session_id": f"f{index}"})
@@ -57,6 +58,8 @@ def summarize(driver: ShardDriver) -> tuple[str, str, bool]:
         ([EARLY, STARTED, LATE, DROPPED], "As"),
         ([EARLY, STARTED, choose(2, None), DROPPED], "As"),
         ([STARTED, LATE, replace(DROPPED, arrives=11)], "7c"),
+        ([STARTED, LATE, replace(DROPPED, seconds=9.6, arrives=9.9)], "7c"),
+        ([STARTED, LATE, replace(LEFT, seconds=9.6, arrives=10.3)], "7c"),
         ([choose(0.2, "Kd"), replace(STARTED, arrives=0.5), DROPPED], "7c"),
         ([STARTED, LATE, DROPPED, *FLAPS], "7c"),
         ([STARTED, DROPPED, *FLAPS[:20], choose(6.0099, "Kd"), *FLAPS[20:]], "7c"),
@@ -75,6 +78,8 @@ def test_player_is_told_why_a_selection_did_not_count(events: list[TimedEvent], 
         ([LATE], "Kd", "assumed"),
         ([LATE, DROPPED, TimedEvent("player.connected", 7, NEW_SESSION)], "Kd", "assumed"),
         ([LATE, replace(DROPPED, seconds=11)], "Kd", "assumed"),
+        # The socket closes after the timer, which its gateway dates at the last pong.
+        ([LATE, replace(DROPPED, seconds=9.6, arrives=10.3)], "Kd", "assumed"),
     ],
 )
 def test_selection_that_counted(events: list[TimedEvent], card: str, basis: str) -> None:
@@ -98,6 +103,11 @@ def test_selection_that_the_engine_applied_is_not_said_to_be_ignored(by: str) ->
     acted = replace(APPLIED, data={**APPLIED.data, "by": by, "card": "Kd"})
     *_, is_told = summarize(play(CONNECTED, STARTED, LATE, DROPPED, acted))
     assert not is_told
+
+
+def test_reply_says_which_of_two_choices_was_discarded() -> None:
+    data = play(CONNECTED, EARLY, STARTED, LATE, DROPPED, APPLIED).records[-1]["data"]
+    assert "the card that you had chosen before the timer" in describe_record(data)["reply"]
 
 
 def test_outage_keeps_the_latest_choice() -> None:

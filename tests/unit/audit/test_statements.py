@@ -217,6 +217,13 @@ def test_reply_gives_the_length_of_each_stop(events: list[TimedEvent], expected:
     assert expected in explain(start(), *events)["reply"]
 
 
+def test_reply_gives_no_length_for_pauses_if_the_decision_missed_one() -> None:
+    pauses = pause(3, 12) + pause(31.9, 40, arrives=32.5)
+    reply = explain(start(), *pauses, replace(APPLIED, seconds=42))["reply"]
+    assert "paused" in reply
+    assert "9 s" not in reply
+
+
 # -- Actions
 
 
