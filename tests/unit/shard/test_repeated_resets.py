@@ -39,3 +39,13 @@ def test_repeated_connect_does_not_reopen_a_forgotten_session() -> None:
     script.send(END + 1, "player.disconnected", source=GATEWAY, session_id=f"{RESETS}-0")
     script.send(1, "player.connected", source=GATEWAY, session_id="0-0", arrives=END + 2)
     assert script.decided_at() == [END + 20 + 3 + 15]
+
+
+def test_failures_of_other_gateways_do_not_count() -> None:
+    script = Script()
+    gateways = [f"/gateways/{number}" for number in range(2 * MAX_GATEWAY_FAILURES)]
+    for number, gateway in enumerate(gateways):
+        at = number * INTERVAL
+        script.send(at, "player.connected", source=gateway, session_id=str(number))
+        script.send(at + 1, "gateway.reset", source=gateway, gateway=gateway)
+    assert [item.source for item in script.last_step.seat.sessions] == gateways
