@@ -67,11 +67,13 @@ test-python: .venv/python-$(PYTHON)/ready ## Test the service and the client on 
 	$(OTHER) tests/system/chaos -m smoke
 
 # The service needs newer versions, so it runs from .venv, and the tests that import it are left out.
+# So are those of the FastAPI recipe, because FastAPI would bring a newer pydantic.
 test-oldest: .venv/oldest/ready ## Test the Python client with the oldest dependencies that it allows
 	@tests/setup.sh rabbitmq
 	PYTHONPATH="$(CURDIR)/deploy/clients/python" .venv/oldest/bin/pytest $(PARALLEL) -m "not slow" \
 		-o seatwarden_command=.venv/bin/seatwarden tests/integration/clients tests/unit/client \
-		$(patsubst %,--ignore-glob='*/test_%.py',arguments contract fixture package) $(ARGS)
+		$(patsubst %,--ignore-glob='*/test_%.py',arguments contract fixture package) \
+		-k "not fastapi_recipe" $(ARGS)
 
 clients: .venv/ready ## Test the Node.js client, the contract, the examples and the reference backend
 	@tests/setup.sh rabbitmq node go
