@@ -43,7 +43,7 @@ WHY = "only a selection from before"
 
 
 def summarize(driver: ShardDriver) -> tuple[str, str, bool]:
-    """Return the card, the basis, and whether a selection is said not to have counted."""
+    """Return the card, the basis, and whether the reply reports an uncounted selection."""
     data = driver.records[-1]["data"]
     [decision] = entries_of(data["entries"], "decision")
     page = describe_record(data)
@@ -66,7 +66,7 @@ def summarize(driver: ShardDriver) -> tuple[str, str, bool]:
         ([EARLY, STARTED, *(choose(1 + n / 100, "Kd") for n in range(200)), DROPPED], "As"),
     ],
 )
-def test_player_is_told_why_a_selection_did_not_count(events: list[TimedEvent], card: str) -> None:
+def test_reply_explains_why_a_selection_did_not_count(events: list[TimedEvent], card: str) -> None:
     assert summarize(play(CONNECTED, *events, APPLIED)) == (card, "published", True)
 
 
@@ -99,13 +99,13 @@ def test_key_affects_the_basis_only_after_a_choice_during_the_timer(
 
 
 @pytest.mark.parametrize("by", ["decision", "fallback"])
-def test_selection_that_the_engine_applied_is_not_said_to_be_ignored(by: str) -> None:
+def test_selection_that_the_engine_applied_is_not_reported_as_ignored(by: str) -> None:
     acted = replace(APPLIED, data={**APPLIED.data, "by": by, "card": "Kd"})
-    *_, is_told = summarize(play(CONNECTED, STARTED, LATE, DROPPED, acted))
-    assert not is_told
+    *_, reports_uncounted = summarize(play(CONNECTED, STARTED, LATE, DROPPED, acted))
+    assert not reports_uncounted
 
 
-def test_reply_says_which_of_two_choices_was_discarded() -> None:
+def test_reply_states_which_of_two_choices_was_discarded() -> None:
     data = play(CONNECTED, EARLY, STARTED, LATE, DROPPED, APPLIED).records[-1]["data"]
     assert "the card that you had chosen before the timer" in describe_record(data)["reply"]
 
@@ -119,8 +119,8 @@ def test_outage_keeps_the_latest_choice() -> None:
 def test_both_choices_survive_a_restore() -> None:
     for events, card in (([DROPPED], "As"), ([], "Kd")):
         driver = ShardDriver().send(CONNECTED, EARLY, STARTED, LATE).fail_over()
-        discarded, _, is_told = summarize(driver.send(*events, APPLIED))
-        assert (discarded, is_told) == (card, card == "As")
+        discarded, _, reports_uncounted = summarize(driver.send(*events, APPLIED))
+        assert (discarded, reports_uncounted) == (card, card == "As")
 
 
 def test_explanation_does_not_show_whether_a_card_is_held(tmp_path: Path) -> None:
