@@ -104,11 +104,21 @@ def _count_transitions(db: sa.Connection, period: queries.TurnFilter) -> dict[st
 def _find_moved_turns(
     db: sa.Connection, period: queries.TurnFilter
 ) -> Iterator[tuple[int, TurnKey]]:
-    for event in queries.find_moved_deadlines(db, period, MAX_MOVED):
-        data = event["data"]
-        if data["until"]:  # A paused turn has no deadline to move.
-            turn = (data["table_id"], data["seat"], data["turn_id"])
-            yield from_rfc3339(event["time"]), turn
+    """Yield the latest moved deadlines from their columns alone.
+
+    Each outage adds one per table, and every poll reads them all for an hour. Decoding `MAX_MOVED`
+    records would take over 60 MiB and several seconds each time.
+    """
+    column = records.c
+    moved = sa.select(column.time, column.table_id, column.seat, column.turn_id).where(
+        column.kind == Kind.MOVED_DEADLINE,
+        column.table_id.is_not(None),  # A forged row without one would break the list of tables.
+        queries.IS_LIVE,
+        *period.conditions(),
+    )
+    latest = moved.order_by(column.time.desc()).limit(MAX_MOVED)
+    for time, table_id, seat, turn_id in db.execute(latest):
+        yield time, (table_id, seat, turn_id)
 
 
 def transitions_taken(data: TurnData) -> Iterator[tuple[str, int | None]]:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import threading
+import tracemalloc
 from typing import Any
 
 import pytest
 
-from actors.audit.chain import append, scan
+from actors.audit.chain import Record, append, scan
 from actors.audit.database import Archive
 from actors.audit.queries import TurnFilter, coverage, find_turns
 from actors.audit.records import to_record
@@ -38,6 +39,53 @@ def test_statistics_cover_the_last_hour(archive_url: str) -> None:
     assert [*map(tuple, stats.decisions)] == [(now // MINUTE - 1, "r", 2, 1, 1_001)]
     assert (stats.since, stats.error, stale.since) == (now - HOUR, None, None)
     assert to_rfc3339(now) in str(stale.error)
+
+
+def moved_deadline(table_id: str, at: int) -> Record:
+    """Return the record of a deadline that an outage moved."""
+    ids = {"table_id": table_id, "seat": 1, "hand_id": "h1", "turn_id": "u1", "player_id": "p1"}
+    event = {
+        "id": f"{table_id}-{at}",
+        "type": "seatwarden.seat.changed.v1",
+        "time": to_rfc3339(at),
+        "data": {**ids, "trigger": "outage", "to": "acting", "until": to_rfc3339(at + MINUTE)},
+    }
+    record = to_record(event)
+    assert record is not None
+    return record
+
+
+def test_repeated_outages_add_little_memory_to_the_statistics(archive_url: str) -> None:
+    now = 500_000 * HOUR
+    outages = [now - age * MINUTE for age in range(20)]
+    rows = [moved_deadline(f"t{table}", at) for at in outages for table in range(100)]
+    with new_archive(archive_url) as archive, archive.write() as db:
+        db.execute(state.update().values(covered_since=1, covered_until=now))
+        read_statistics(db, now)  # The first call compiles the queries.
+        append(db, rows)
+        tracemalloc.start()
+        try:
+            statistics = read_statistics(db, now)
+            _, peak_bytes = tracemalloc.get_traced_memory()
+        finally:
+            tracemalloc.stop()
+    assert len(statistics.moved) == len(rows)
+    assert peak_bytes / len(rows) < 1_000
+
+
+def test_statistics_keep_the_latest_moved_deadlines_that_have_a_table(
+    archive_url: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("actors.console.archive.MAX_MOVED", 2)
+    now = 500_000 * HOUR
+    rows = [moved_deadline("t1", now - age) for age in (3, 1, 2)]
+    forged = {"id": "x", "kind": Kind.MOVED_DEADLINE, "time": now, "body": {}}
+    with new_archive(archive_url) as archive, archive.write() as db:
+        append(db, [*rows, forged])
+        db.execute(state.update().values(covered_since=1, covered_until=now))
+        statistics = read_statistics(db, now)
+    turn = ("t1", 1, "u1")
+    assert statistics.moved == [(now - 1, turn), (now - 2, turn)]
 
 
 @pytest.mark.parametrize("url", [None, "missing.db", "postgresql://u:secret@127.0.0.1:1/archive"])

@@ -167,6 +167,8 @@ async def test_outage_is_listed_for_an_hour(harness: WorkerHarness, console: Cli
     data = await console.wait_for(lambda view: is_loaded(view) and view["workers"])
     assert data["outages"] == []
     await harness.start_turn()
+    await harness.start_turn("u2", "t2/1")
+    await harness.publish("table.paused", {}, subject="t2")  # Its deadline does not move.
     await harness.advance(3)
     await harness.stop()
     harness.clock.advance(38_000_000)
