@@ -41,7 +41,7 @@ from actors.cli.settings import Settings, SettingsError, load_settings
 from actors.policy import PolicyError, load_for_service
 from actors.policy.scaling import scale_policies
 from actors.worker import layout
-from actors.worker.supervisor import REBALANCE_SECONDS
+from actors.worker.rebalancer import REBALANCE_SECONDS
 from actors.worker.tasks import run_unless_stopped, unwrap_group
 from actors.worker.telemetry.endpoint import can_serve_http
 from actors.worker.telemetry.logs import create_logger

@@ -1,4 +1,4 @@
-"""The roster: which workers are running, and which shards are live on each.
+"""The roster: which workers are running, and which shards each one owns or waits for.
 
 Every worker appends a report to one stream and reads everyone's. The broker's consumer counts
 would not do, because they include the workers of a lost node long after those have gone or moved.
@@ -8,6 +8,7 @@ No exchange is bound to the stream, so that a backend cannot pose as a worker.
 """
 
 import asyncio
+import itertools
 from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple
@@ -24,17 +25,26 @@ EXPIRY_REPORTS = 3
 
 
 class WorkerReport(msgspec.Struct, frozen=True):
-    """A worker's report of its live shards."""
+    """A worker's report of its shards. Those that it is failing to run are left out."""
 
     worker: str
     live: dict[int, int]
     """The `restore_offset` of each live shard's journal."""
+    acquiring: list[int] = []
+    """The shards that it is restoring, or whose backlog it is still clearing."""
+    stalled: list[int] = []
+    standby: dict[int, int] = {}
+    """The number of its subscription to each shard that it waits for."""
+
+    def owns(self, shard: int) -> bool:
+        """Return whether the worker is the shard's active consumer."""
+        return shard in self.live or shard in self.acquiring or shard in self.stalled
 
 
 class _Peer(NamedTuple):
     reported_at: float
     """When its last report was read, on the event loop's clock."""
-    live_shards: list[int]
+    report: WorkerReport
 
 
 class Roster:
@@ -47,7 +57,9 @@ class Roster:
     """
 
     def __init__(self, worker: str, clock: Clock, on_change: Callable[[], None]) -> None:
-        self._worker = worker
+        self.worker = worker
+        self.subscription_numbers = itertools.count(1)
+        """Numbers this worker's subscriptions, so that the others notice when it resubscribes."""
         self._stream = live_stream.LiveStream(ROSTER, clock, self._read)
         self._on_change = on_change
         self._latest: dict[str, _Peer] = {}
@@ -55,19 +67,32 @@ class Roster:
         """The last offset reported for each shard, which outlives its owner."""
 
     @property
-    def peers(self) -> list[list[int]]:
-        """The live shards of each other worker with a recent report."""
+    def peers(self) -> dict[str, WorkerReport]:
+        """The last report of each other worker, if it is recent."""
         oldest = asyncio.get_running_loop().time() - EXPIRY_REPORTS * live_stream.WRITE_SECONDS
         self._latest = {
             worker: peer for worker, peer in self._latest.items() if peer.reported_at > oldest
         }
-        return [peer.live_shards for peer in self._latest.values()]
+        return {worker: peer.report for worker, peer in self._latest.items()}
+
+    def have_all_reported(self, since: float) -> bool:
+        """Return whether each of the `peers` has reported since a time on the loop's clock."""
+        return all(self._latest[worker].reported_at >= since for worker in self.peers)
+
+    def forget_peers(self) -> None:
+        """Discard the reports after a lost connection, because the others may have lost theirs."""
+        self._latest.clear()
+
+    def standbys(self, shard: int) -> dict[str, int]:
+        """Return the subscription number of each other worker that waits for a shard."""
+        reports = self.peers.values()
+        return {each.worker: each.standby[shard] for each in reports if shard in each.standby}
 
     def is_live_elsewhere(self, shard: int) -> bool:
         """Return whether another worker reports that the shard is live."""
-        return any(shard in shards for shards in self.peers)
+        return any(shard in report.live for report in self.peers.values())
 
-    async def run(self, connection: Connection, live_shards: Callable[[], dict[int, int]]) -> None:
+    async def run(self, connection: Connection, create_report: Callable[[], WorkerReport]) -> None:
         """Publish reports and read the stream until cancelled.
 
         Raises:
@@ -75,17 +100,17 @@ class Roster:
             ConnectionLostError: If the connection closes.
         """
 
-        def report() -> bytes:
-            live = live_shards()
-            self.restore_offsets |= live
-            return msgspec.json.encode(WorkerReport(self._worker, live))
+        def encode_report() -> bytes:
+            report = create_report()
+            self.restore_offsets |= report.live
+            return msgspec.json.encode(report)
 
-        await self._stream.run(connection, report)
+        await self._stream.run(connection, encode_report)
 
     def _read(self, delivery: Delivery) -> None:
         with suppress(ValueError, RecursionError):  # Not a report.
             report = msgspec.json.decode(delivery.body, type=WorkerReport)
             self.restore_offsets |= report.live
             now = asyncio.get_running_loop().time()
-            self._latest[report.worker] = _Peer(now, list(report.live))
+            self._latest[report.worker] = _Peer(now, report)
         self._on_change()

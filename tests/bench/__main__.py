@@ -14,6 +14,7 @@ from rich.console import Console
 
 from actors.cli.interrupt import die_if_interrupted
 from seatwarden_client import ClientError
+from tests.bench.fleet import Model
 from tests.bench.parts import DISTURBED, PARTS, Benchmark, Results, Size
 from tests.bench.peers import task_queues
 from tests.bench.report import (
@@ -40,6 +41,7 @@ QUICK = Size(
     takeover_tables=2,
     takeover_age_seconds=1,
     sockets=20,
+    model=Model(tables=200, workers=2, shards=2, calm_seconds=1),
 )
 
 

@@ -9,7 +9,7 @@ import sys
 import tempfile
 import time
 from collections import defaultdict
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -94,15 +94,16 @@ class Service:
     node: Node
     url: str
     profiler: str | None
+    shards: int
     _cleanup: ExitStack
     _log: int
     worker: Worker | None = None
     _pid: int | None = None
 
-    def launch_worker(self, **settings: str) -> Worker:
+    def launch_worker(self, program: Sequence[str] = (EXECUTABLE,), /, **settings: str) -> Worker:
         """Start the worker without waiting for it. `settings` are environment variables."""
         address = f"127.0.0.1:{free_ports(1)[0]}"
-        command = EXECUTABLE, "run", "--amqp", self.url
+        command = *program, "run", "--amqp", self.url
         process = self._spawn(*command, SEATWARDEN_HEALTH=address, **settings)
         self.worker = Worker(process, address)
         return self.worker
@@ -110,7 +111,9 @@ class Service:
     async def start_worker(self) -> None:
         """Start the worker, and wait until it has every shard."""
         worker = self.launch_worker()
-        await wait_for(lambda: worker.metrics()["live_shards"] == SHARDS, "the worker to start")
+        await wait_for(
+            lambda: worker.metrics()["live_shards"] == self.shards, "the worker to start"
+        )
 
     async def start_relay(self) -> None:
         """Start the relay in place of a worker."""
@@ -185,7 +188,7 @@ class Service:
                 profiler.send_signal(signal.SIGINT)
 
     def _spawn(self, *command: str, **settings: str) -> subprocess.Popen[bytes]:
-        environment = _environment() | settings
+        environment = _environment(self.shards) | settings
         process = subprocess.Popen(command, env=environment, stdout=self._log, stderr=self._log)
         self._cleanup.enter_context(process)
         self._cleanup.callback(process.kill)
@@ -194,23 +197,23 @@ class Service:
 
 
 @contextmanager
-def open_service(node: Node, profiler: str | None) -> Iterator[Service]:
+def open_service(node: Node, profiler: str | None, shards: int = SHARDS) -> Iterator[Service]:
     """Create a service without a worker. A `BenchmarkError` is extended with the end of its log."""
     with node.vhost() as url, tempfile.TemporaryFile("a+") as log, ExitStack() as cleanup:
         command = [EXECUTABLE, "topology", "apply", "--amqp", url]
         applied = subprocess.run(
-            command, env=_environment(), capture_output=True, text=True, check=False
+            command, env=_environment(shards), capture_output=True, text=True, check=False
         )
         if applied.returncode:
             raise BenchmarkError(f"cannot create the topology: {applied.stderr}")
         try:
-            yield Service(node, url, profiler, cleanup, log.fileno())
+            yield Service(node, url, profiler, shards, cleanup, log.fileno())
         except BenchmarkError as error:
             log.seek(0)
             raise BenchmarkError(f"{error}\nWorker log:\n{log.read()[-2000:]}") from error
 
 
-def _environment() -> dict[str, str]:
+def _environment(shards: int) -> dict[str, str]:
     excluded = ("SEATWARDEN_", "PYTHONPATH")
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(excluded)}
-    return {**inherited, "SEATWARDEN_SHARDS": str(SHARDS)}
+    return {**inherited, "SEATWARDEN_SHARDS": str(shards)}

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple, TypeVar
 
 import uvloop
 
-from tests.bench import archive, baselines, mixed_storm, pings, room
+from tests.bench import archive, baselines, fleet, mixed_storm, pings, room
 from tests.bench.backend import EVENTS_PER_TURN, TURNS_AHEAD, Table, open_backend
 from tests.bench.harness import Counters, Service, open_service, wait_for
 from tests.bench.peers import task_queues
@@ -49,6 +49,7 @@ class Size:
     takeover_tables: int = 240
     takeover_age_seconds: float = 300
     sockets: int = 1000
+    model: fleet.Model = field(default_factory=fleet.Model)
 
 
 class Play(NamedTuple):
@@ -167,6 +168,11 @@ class Benchmark:
         aging = room.Timing(size.takeover_age_seconds, size.room_seconds, turn_interval)
         tables = size.takeover_tables
         yield from self._measure(partial(room.play_through_takeovers, tables=tables, timing=aging))
+
+    def fleet(self) -> Results:
+        model = self.size.model
+        with open_service(self.node, self.profiler, model.shards) as service:
+            yield from _run(fleet.play(service, model))
 
     def pings(self) -> Results:
         yield from self._measure(
@@ -322,6 +328,7 @@ PARTS = {
         Benchmark.latency,
         Benchmark.throughput,
         Benchmark.room,
+        Benchmark.fleet,
         Benchmark.pings,
         Benchmark.archive,
     )

@@ -116,6 +116,9 @@ def generate(seed: int, kinds: tuple[str, ...] = FAULT_KINDS) -> Plan:
     rng = random.Random(seed)
     shards = rng.choice((1, 1, 2, 3))
     workers = rng.choice((1, 2, 2, 3))
+    if has_group(seed):
+        shards = rng.choice((4, 7))
+        workers = 5
     prefetch = rng.choice((2, 3, 5, 10, 50))
     options = Options(
         commit_batch_size=rng.choice((1, 2, 5, 50)),
@@ -151,6 +154,11 @@ def generate(seed: int, kinds: tuple[str, ...] = FAULT_KINDS) -> Plan:
             if is_small and rng.random() < 0.6 and (fifo or name not in REQUIRES_FIFO)
         },
     )
+
+
+def has_group(seed: int) -> bool:
+    """Return whether a seed's plan has enough workers for the order of the standbys to matter."""
+    return seed % 20 == 17
 
 
 def _policies(rng: random.Random) -> Policies:

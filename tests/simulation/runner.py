@@ -7,7 +7,8 @@ import hashlib
 import random
 import uuid
 from collections import Counter
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from unittest import mock
 
@@ -22,7 +23,12 @@ from tests.simulation.world import BACKEND, World
 from tests.support.garbage import collecting_only_when_tuned
 
 MAX_STEPS = 600_000
-UUID_USERS = ("actors.broker.streams", "actors.worker.live_stream", "actors.worker.supervisor")
+UUID_USERS = (
+    "actors.broker.streams",
+    "actors.worker.live_stream",
+    "actors.worker.supervisor",
+    "actors.worker.worker",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,8 +43,9 @@ class Result:
     decisions: int
 
 
-def run(plan: Plan, *, verbose: bool = False) -> Result:
-    """Run a plan and check the outcome. The same plan always runs the same callbacks."""
+@contextmanager
+def open_world(plan: Plan, *, verbose: bool = False) -> Iterator[World]:
+    """Yield a world without workers, in which every random choice follows from the plan's seed."""
     ids = random.Random(f"ids {plan.seed}")
     loop = SimLoop(random.Random(f"loop {plan.seed}"), fifo=plan.fifo, max_steps=MAX_STEPS)
     with ExitStack() as stack:
@@ -56,12 +63,21 @@ def run(plan: Plan, *, verbose: bool = False) -> Result:
         stack.enter_context(collecting_only_when_tuned())
         world = World(plan, loop, stack.enter_context(record_leases()), verbose=verbose)
         try:
+            yield world
+        finally:
+            world.is_over = True
+            loop.cancel_all()
+
+
+def run(plan: Plan, *, verbose: bool = False) -> Result:
+    """Run a plan and check the outcome. The same plan always runs the same callbacks."""
+    with open_world(plan, verbose=verbose) as world:
+        loop = world.loop
+        try:
             loop.run_until_complete(_simulate(world))
         except StuckError as error:
             world.problems.append(f"{error}: {world.pending_work()}")
         problems, digest, steps = world.problems + loop.problems, _digest(world), loop.total
-        world.is_over = True
-        loop.cancel_all()
     failures = problems + Oracle(world).check()
     decisions = sum(
         entry.message.routing_key.startswith("decision.made.")

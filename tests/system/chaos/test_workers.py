@@ -3,14 +3,21 @@
 import asyncio
 import random
 import signal
+from collections import Counter
 from itertools import product
 
+import msgspec
 import pytest
 
+from actors.broker.rabbitmq import RabbitTransport
+from actors.broker.topology import ROSTER, is_probe
+from actors.broker.transport import Delivery
+from actors.worker.rebalancer import REVOKE_CHECKS
+from actors.worker.roster import WorkerReport
 from tests.support.service import Service
 from tests.system.chaos import crash_points
 from tests.system.chaos.crash_points import KINDS, CrashPoint
-from tests.system.chaos.harness import Harness
+from tests.system.chaos.harness import TIMEOUT_SECONDS, Harness
 from tests.system.chaos.plans import mixed_turns, single_turn, storm_turns
 
 
@@ -169,3 +176,45 @@ async def test_shards_are_rebalanced_as_workers_join_and_leave(harness: Harness)
         assert await third.stop() == 0
         await harness.wait_for_owners()
     await harness.verify()
+
+
+@pytest.mark.smoke
+async def test_broker_activates_standbys_in_the_order_of_their_last_subscription(
+    harness: Harness,
+) -> None:
+    """Without resubscribing, the oldest standby would get all of each killed worker's shards."""
+    harness.shards = 12
+    workers = [await harness.start_worker() for _ in range(4)]
+    async with harness.backend.playing(10, 2):
+        for share in (1, 2):
+            await harness.wait_for_owners(balanced=True)
+            await wait_until_roster_is_steady(harness.urls[0], len(workers))
+            victim = workers.pop(0)
+            before = [len(worker.logged("shard_acquired")) for worker in workers]
+            victim.kill()
+            await harness.wait_for_owners(balanced=True)
+            after = [len(worker.logged("shard_acquired")) for worker in workers]
+            assert after == [count + share for count in before]
+    await harness.verify()
+
+
+async def wait_until_roster_is_steady(url: str, workers: int) -> None:
+    """Wait until no worker has resubscribed for more reports than a rebalance takes."""
+    deliveries: asyncio.Queue[Delivery] = asyncio.Queue()
+    standbys: dict[str, dict[int, int]] = {}
+    repeats = Counter[str]()
+    connection = await RabbitTransport(url).connect()
+    try:
+        await connection.consume(ROSTER, deliveries.put_nowait, prefetch=65_535, since="next")
+        async with asyncio.timeout(TIMEOUT_SECONDS):
+            while len(repeats) < workers or min(repeats.values()) < 2 * REVOKE_CHECKS:
+                delivery = await deliveries.get()
+                if is_probe(delivery):
+                    continue
+                report = msgspec.json.decode(delivery.body, type=WorkerReport)
+                if standbys.get(report.worker) != report.standby:
+                    repeats.clear()
+                standbys[report.worker] = report.standby
+                repeats[report.worker] += 1
+    finally:
+        await connection.close()

@@ -66,7 +66,7 @@ async def test_connects_only_while_viewed_and_never_writes(
 async def test_seats_remain_visible_after_failover(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("actors.worker.supervisor.REBALANCE_SECONDS", 0.02)
+    monkeypatch.setattr("actors.worker.rebalancer.REBALANCE_SECONDS", 0.02)
     harness = WorkerHarness(shards=2)
     await harness.connect_backend()
     stop = asyncio.Event()

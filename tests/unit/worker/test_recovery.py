@@ -18,8 +18,9 @@ from actors.broker.transport import (
     UnavailableError,
 )
 from actors.worker.options import Options
+from actors.worker.rebalancer import REVOKE_CHECKS
 from actors.worker.roster import WorkerReport
-from actors.worker.supervisor import REBALANCE_CHECKS, OwnershipState
+from actors.worker.supervisor import OwnershipState
 from tests.support.broker import FaultyConnection
 from tests.support.clients import until
 from tests.support.telemetry import counts
@@ -73,16 +74,17 @@ def faults(monkeypatch: pytest.MonkeyPatch) -> Faults:
 
     monkeypatch.setattr("tests.support.broker.FaultyConnection", SlowConnection)
     monkeypatch.setattr("actors.worker.live_stream.WRITE_SECONDS", INTERVAL)
-    monkeypatch.setattr("actors.worker.supervisor.REBALANCE_SECONDS", INTERVAL)
+    monkeypatch.setattr("actors.worker.rebalancer.REBALANCE_SECONDS", INTERVAL)
     monkeypatch.setattr("actors.worker.worker.TOPOLOGY_CHECK_SECONDS", INTERVAL)
     return faults
 
 
 @asynccontextmanager
 async def other_worker(harness: WorkerHarness, *live: int) -> AsyncIterator[None]:
-    """Send the heartbeats of a worker that never subscribes to a shard."""
+    """Report a worker as the standby of all but its `live` shards. It never subscribes."""
     connection = await MemoryTransport(harness.broker).connect()
-    body = msgspec.json.encode(WorkerReport("other", dict.fromkeys(live, 0)))
+    standby = {shard: 1 for shard in range(harness.options.shards) if shard not in live}
+    body = msgspec.json.encode(WorkerReport("other", dict.fromkeys(live, 0), standby=standby))
 
     async def beat() -> None:
         while True:
@@ -100,7 +102,7 @@ def restores(harness: WorkerHarness) -> float:
 
 
 async def wait_for_rebalancing() -> None:
-    await asyncio.sleep(3 * REBALANCE_CHECKS * INTERVAL)
+    await asyncio.sleep(3 * REVOKE_CHECKS * INTERVAL)
 
 
 async def test_lease_outlasts_a_stream_election_but_is_not_ready(faults: Faults) -> None:
@@ -166,7 +168,7 @@ async def test_no_rebalancing_until_every_shard_has_one_owner() -> None:
 async def test_no_rebalancing_while_subscribing_is_slow(
     faults: Faults, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("actors.worker.supervisor.HANDOVER_SECONDS", INTERVAL)
+    monkeypatch.setattr("actors.worker.rebalancer.HANDOVER_SECONDS", INTERVAL)
     async with running_worker(shards=4) as harness:
         faults.subscribe_seconds = 2 * INTERVAL
         async with other_worker(harness):

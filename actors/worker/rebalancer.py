@@ -1,0 +1,171 @@
+"""Cooperative rebalancing: getting the broker to follow the `assignment`.
+
+A worker cannot choose who gets a shard. The broker activates the consumer that has waited longest,
+which would usually be the same worker's for every shard. So the workers keep each shard's consumers
+in order: the assignee, the successor, and then the rest.
+
+- A standby that may be ahead of its place resubscribes, which makes it the last.
+- An owner that is not the assignee then revokes the shard. Its other shards keep running.
+- A worker that reconnects gives those that belong ahead of it a head start.
+
+Each of these ends with the worker subscribed, whatever the roster contains. A wrong roster can
+therefore cost balance or a head start, but cannot leave a shard without an owner.
+"""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from actors.broker.topology import ROSTER
+from actors.broker.transport import Connection
+from actors.worker.assignment import Assignment, assign
+from actors.worker.roster import EXPIRY_REPORTS, Roster, WorkerReport
+from actors.worker.supervisor import ShardSupervisor, create_report
+
+REBALANCE_SECONDS = 1.0
+ORDER_CHECKS = 2
+"""Checks with the same plan before standbys resubscribe. One alone may catch a handover midway."""
+REVOKE_CHECKS = EXPIRY_REPORTS + 2
+"""Checks with the same plan before a shard is revoked, by when its standbys are in order."""
+HANDOVER_SECONDS = 2.5
+"""Nothing is revoked while subscribing takes longer, as it can for as long as a node is down."""
+HEAD_START_SECONDS = 2.5
+"""The longest wait for each worker that belongs ahead. It may have died in the same failure."""
+HEAD_START_POLL_SECONDS = 0.1
+
+
+@dataclass(frozen=True, slots=True)
+class _Plan:
+    """A shard's assignment, with the facts whose change restarts the count of checks."""
+
+    shard: int
+    assignment: Assignment
+    owner: str
+    members: frozenset[str]
+    subscription: int | None
+    """The assignee's subscription, if it is on standby and so can take the shard over."""
+
+
+@dataclass(slots=True)
+class _HeadStart:
+    """The worker that should subscribe to a shard before this one does."""
+
+    worker: str
+    seconds_left: float
+    """Kept across connections. If each one were cut after 2 s, the wait would never end."""
+
+
+class Rebalancer:
+    """One worker's part in rebalancing. It outlives the worker's connections."""
+
+    def __init__(self, roster: Roster) -> None:
+        self._roster = roster
+        self._head_starts: dict[int, _HeadStart] = {}
+
+    async def give_head_start(self, shard: int, stop: asyncio.Event) -> None:
+        """Wait until a new connection should subscribe to a shard, or until `stop` is set.
+
+        Otherwise the first worker to reconnect after an outage would take every shard.
+        """
+        head_start = self._head_starts.get(shard)
+        loop = asyncio.get_running_loop()
+        while head_start and head_start.seconds_left > 0 and not stop.is_set():
+            report = self._roster.peers.get(head_start.worker)
+            if report and (report.owns(shard) or shard in report.standby):
+                return
+            started = loop.time()
+            await asyncio.sleep(HEAD_START_POLL_SECONDS)
+            head_start.seconds_left -= loop.time() - started
+
+    async def run(self, connection: Connection, supervisors: Sequence[ShardSupervisor]) -> None:
+        """Keep this worker's standbys in order and revoke its surplus, until cancelled.
+
+        Raises:
+            ConnectionLostError: If the connection closes.
+        """
+        worker = self._roster.worker
+        checks: dict[_Plan, int] = {}
+        while True:
+            await self._wait_for_reports()
+            reports = {**self._roster.peers, worker: create_report(worker, supervisors)}
+            plans = _make_plans(reports, len(supervisors))
+            if plans is None:
+                continue
+            checks = {plan: checks.get(plan, 0) + 1 for plan in plans}
+
+            surplus = []
+            for plan, count in checks.items():
+                if count >= ORDER_CHECKS:
+                    self._keep_order(supervisors[plan.shard], plan.assignment)
+                if count >= REVOKE_CHECKS and plan.owner == worker and plan.subscription:
+                    surplus.append(plan)
+            if surplus and await _can_subscribe_quickly(connection):
+                for plan in surplus:
+                    supervisor = supervisors[plan.shard]
+                    if supervisor.lease:
+                        supervisor.release()
+                        del checks[plan]
+
+    async def _wait_for_reports(self) -> None:
+        """Wait for an interval, and until every peer has reported again or has expired.
+
+        A worker that has just gone silent is still on the roster. Counting checks meanwhile would
+        put the other standbys behind its consumers, and then hand it shards.
+        """
+        since = asyncio.get_running_loop().time()
+        while True:
+            await asyncio.sleep(REBALANCE_SECONDS)
+            if self._roster.have_all_reported(since):
+                return
+
+    def _keep_order(self, supervisor: ShardSupervisor, assignment: Assignment) -> None:
+        """Take this worker's place among a shard's consumers, now and after a reconnect."""
+        ahead = assignment.ahead_of(self._roster.worker)
+        if ahead:
+            supervisor.stay_behind(ahead)
+            seconds = HEAD_START_SECONDS * len(ahead)
+            self._head_starts[supervisor.shard] = _HeadStart(ahead[-1], seconds)
+        else:
+            self._head_starts.pop(supervisor.shard, None)
+
+
+def _make_plans(reports: Mapping[str, WorkerReport], shards: int) -> list[_Plan] | None:
+    """Return a plan for each shard that is working, or None if a worker may be gone."""
+    owners = _find_owners(reports, shards)
+    if owners is None:
+        return None
+    members = frozenset(reports)
+    plans = []
+    for shard, assignment in sorted(assign(owners, members).items()):
+        owner = owners[shard]
+        # Its queue may have no leader, and RabbitMQ closes a connection that subscribes to one.
+        if shard not in reports[owner].stalled:
+            subscription = reports[assignment.assignee].standby.get(shard)
+            plans.append(_Plan(shard, assignment, owner, members, subscription))
+    return plans
+
+
+def _find_owners(reports: Mapping[str, WorkerReport], shards: int) -> dict[int, str] | None:
+    """Return the owner of each shard that has one, or None if a worker may be gone.
+
+    If a shard has two owners, one report is outdated. If every member is its standby, the active
+    consumer is that of a worker which is not reporting, and a revoked shard could go there too.
+    A shard that the members are failing to run shows neither, and does not hold the others up.
+    """
+    owners = {}
+    for shard in range(shards):
+        claimants = [worker for worker, report in reports.items() if report.owns(shard)]
+        if len(claimants) > 1 or all(shard in report.standby for report in reports.values()):
+            return None
+        if claimants:
+            owners[shard] = claimants[0]
+    return owners
+
+
+async def _can_subscribe_quickly(connection: Connection) -> bool:
+    """Return whether a new owner could start reading a journal within `HANDOVER_SECONDS`."""
+    try:
+        async with asyncio.timeout(HANDOVER_SECONDS):
+            return await connection.has_replica(ROSTER)
+    except TimeoutError:
+        return False
