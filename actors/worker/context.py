@@ -42,3 +42,5 @@ class WorkerContext:
     storm: Storm
     poison_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Held while a shard processes suspected poison messages."""
+    releasing: set[int] = field(default_factory=set)
+    """The shards that are being handed over in a rebalance."""

@@ -5,30 +5,35 @@ which would usually be the same worker's for every shard. So the workers keep ea
 in order: the assignee, the successor, and then the rest.
 
 - A standby that may be ahead of its place resubscribes, which makes it the last.
-- An owner that is not the assignee then revokes the shard. Its other shards keep running.
+- An assignee on standby then requests the shard, and the owner revokes only that one.
 - A worker that reconnects gives those that belong ahead of it a head start.
 
 Each of these ends with the worker subscribed, whatever the roster contains. A wrong roster can
 therefore cost balance or a head start, but cannot leave a shard without an owner.
+
+The assignee decides when a handover is safe, because the owner may be too busy to tell. Behind a
+backlog, its event loop stalls for seconds, so its peers would seem gone and the broker slow.
 """
 
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from msgspec import structs
+
 from actors.broker.topology import ROSTER
 from actors.broker.transport import Connection
 from actors.worker.assignment import Assignment, assign
-from actors.worker.roster import EXPIRY_REPORTS, Roster, WorkerReport
+from actors.worker.roster import Roster, WorkerReport
 from actors.worker.supervisor import ShardSupervisor, create_report
 
 REBALANCE_SECONDS = 1.0
 ORDER_CHECKS = 2
 """Checks with the same plan before standbys resubscribe. One alone may catch a handover midway."""
-REVOKE_CHECKS = EXPIRY_REPORTS + 2
-"""Checks with the same plan before a shard is revoked, by when its standbys are in order."""
+REQUEST_CHECKS = ORDER_CHECKS + 2
+"""Checks with the same plan before a shard is requested, by when its standbys are in order."""
 HANDOVER_SECONDS = 2.5
-"""Nothing is revoked while subscribing takes longer, as it can for as long as a node is down."""
+"""Nothing is requested while subscribing takes longer, as it can for as long as a node is down."""
 HEAD_START_SECONDS = 2.5
 """The longest wait for each worker that belongs ahead. It may have died in the same failure."""
 HEAD_START_POLL_SECONDS = 0.1
@@ -43,7 +48,7 @@ class _Plan:
     owner: str
     members: frozenset[str]
     subscription: int | None
-    """The assignee's subscription, if it is on standby and so can take the shard over."""
+    """This worker's subscription, if it is the assignee and is on standby."""
 
 
 @dataclass(slots=True)
@@ -61,6 +66,20 @@ class Rebalancer:
     def __init__(self, roster: Roster) -> None:
         self._roster = roster
         self._head_starts: dict[int, _HeadStart] = {}
+        self._requests: dict[int, str] = {}
+
+    def next_report(self, supervisors: Sequence[ShardSupervisor]) -> WorkerReport:
+        """Return the report to publish. A request is repeated only if another check confirms it."""
+        report = create_report(self._roster.worker, supervisors)
+        requests = self._requests
+        self._requests = {}
+        return structs.replace(report, requests=requests)
+
+    def revoke(self, report: WorkerReport, supervisors: Sequence[ShardSupervisor]) -> None:
+        """Release the restored shards that a peer's new report requests from this worker."""
+        for supervisor in supervisors:
+            if supervisor.lease and report.requests.get(supervisor.shard) == self._roster.worker:
+                supervisor.release()
 
     async def give_head_start(self, shard: int, stop: asyncio.Event) -> None:
         """Wait until a new connection should subscribe to a shard, or until `stop` is set.
@@ -78,39 +97,36 @@ class Rebalancer:
             head_start.seconds_left -= loop.time() - started
 
     async def run(self, connection: Connection, supervisors: Sequence[ShardSupervisor]) -> None:
-        """Keep this worker's standbys in order and revoke its surplus, until cancelled.
+        """Keep this worker's standbys in order and request its shards, until cancelled.
 
         Raises:
             ConnectionLostError: If the connection closes.
         """
         worker = self._roster.worker
         checks: dict[_Plan, int] = {}
+        self._requests = {}
         while True:
             await self._wait_for_reports()
             reports = {**self._roster.peers, worker: create_report(worker, supervisors)}
-            plans = _make_plans(reports, len(supervisors))
+            plans = _make_plans(worker, reports, len(supervisors))
             if plans is None:
                 continue
             checks = {plan: checks.get(plan, 0) + 1 for plan in plans}
 
-            surplus = []
+            requests = {}
             for plan, count in checks.items():
                 if count >= ORDER_CHECKS:
                     self._keep_order(supervisors[plan.shard], plan.assignment)
-                if count >= REVOKE_CHECKS and plan.owner == worker and plan.subscription:
-                    surplus.append(plan)
-            if surplus and await _can_subscribe_quickly(connection):
-                for plan in surplus:
-                    supervisor = supervisors[plan.shard]
-                    if supervisor.lease:
-                        supervisor.release()
-                        del checks[plan]
+                if count >= REQUEST_CHECKS and plan.subscription:
+                    requests[plan.shard] = plan.owner
+            if requests and await _can_subscribe_quickly(connection):
+                self._requests = requests
 
     async def _wait_for_reports(self) -> None:
         """Wait for an interval, and until every peer has reported again or has expired.
 
         A worker that has just gone silent is still on the roster. Counting checks meanwhile would
-        put the other standbys behind its consumers, and then hand it shards.
+        put the other standbys behind its consumers, which would then get the revoked shards.
         """
         since = asyncio.get_running_loop().time()
         while True:
@@ -129,7 +145,9 @@ class Rebalancer:
             self._head_starts.pop(supervisor.shard, None)
 
 
-def _make_plans(reports: Mapping[str, WorkerReport], shards: int) -> list[_Plan] | None:
+def _make_plans(
+    worker: str, reports: Mapping[str, WorkerReport], shards: int
+) -> list[_Plan] | None:
     """Return a plan for each shard that is working, or None if a worker may be gone."""
     owners = _find_owners(reports, shards)
     if owners is None:
@@ -138,10 +156,11 @@ def _make_plans(reports: Mapping[str, WorkerReport], shards: int) -> list[_Plan]
     plans = []
     for shard, assignment in sorted(assign(owners, members).items()):
         owner = owners[shard]
-        # Its queue may have no leader, and RabbitMQ closes a connection that subscribes to one.
-        if shard not in reports[owner].stalled:
-            subscription = reports[assignment.assignee].standby.get(shard)
-            plans.append(_Plan(shard, assignment, owner, members, subscription))
+        if shard in reports[owner].stalled:
+            # Its queue may have no leader. RabbitMQ closes a connection that subscribes to one.
+            continue
+        subscription = reports[worker].standby.get(shard) if assignment.assignee == worker else None
+        plans.append(_Plan(shard, assignment, owner, members, subscription))
     return plans
 
 
@@ -163,7 +182,7 @@ def _find_owners(reports: Mapping[str, WorkerReport], shards: int) -> dict[int, 
 
 
 async def _can_subscribe_quickly(connection: Connection) -> bool:
-    """Return whether a new owner could start reading a journal within `HANDOVER_SECONDS`."""
+    """Return whether this worker could start reading a journal within `HANDOVER_SECONDS`."""
     try:
         async with asyncio.timeout(HANDOVER_SECONDS):
             return await connection.has_replica(ROSTER)

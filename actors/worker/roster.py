@@ -10,7 +10,6 @@ No exchange is bound to the stream, so that a backend cannot pose as a worker.
 import asyncio
 import itertools
 from collections.abc import Callable
-from contextlib import suppress
 from typing import NamedTuple
 
 import msgspec
@@ -35,6 +34,8 @@ class WorkerReport(msgspec.Struct, frozen=True):
     stalled: list[int] = []
     standby: dict[int, int] = {}
     """The number of its subscription to each shard that it waits for."""
+    requests: dict[int, str] = {}
+    """The shards that it is ready to take over, each with the owner that should revoke it."""
 
     def owns(self, shard: int) -> bool:
         """Return whether the worker is the shard's active consumer."""
@@ -53,15 +54,17 @@ class Roster:
     Args:
         worker: An id that is unique to this worker.
         clock: The worker's clock.
-        on_change: Called after each other worker's report.
+        on_report: Called with each other worker's report.
     """
 
-    def __init__(self, worker: str, clock: Clock, on_change: Callable[[], None]) -> None:
+    def __init__(
+        self, worker: str, clock: Clock, on_report: Callable[[WorkerReport], None]
+    ) -> None:
         self.worker = worker
         self.subscription_numbers = itertools.count(1)
         """Numbers this worker's subscriptions, so that the others notice when it resubscribes."""
         self._stream = live_stream.LiveStream(ROSTER, clock, self._read)
-        self._on_change = on_change
+        self._on_report = on_report
         self._latest: dict[str, _Peer] = {}
         self.restore_offsets: dict[int, int] = {}
         """The last offset reported for each shard, which outlives its owner."""
@@ -108,9 +111,11 @@ class Roster:
         await self._stream.run(connection, encode_report)
 
     def _read(self, delivery: Delivery) -> None:
-        with suppress(ValueError, RecursionError):  # Not a report.
+        try:
             report = msgspec.json.decode(delivery.body, type=WorkerReport)
-            self.restore_offsets |= report.live
-            now = asyncio.get_running_loop().time()
-            self._latest[report.worker] = _Peer(now, report)
-        self._on_change()
+        except (ValueError, RecursionError):
+            return  # Not a report.
+        self.restore_offsets |= report.live
+        now = asyncio.get_running_loop().time()
+        self._latest[report.worker] = _Peer(now, report)
+        self._on_report(report)

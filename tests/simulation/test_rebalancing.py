@@ -307,6 +307,29 @@ def test_backlog_is_shared_before_any_shard_is_live(monkeypatch: pytest.MonkeyPa
     run(scenario)
 
 
+@pytest.mark.parametrize("stall_seconds", [1, 3.2])
+def test_worker_whose_event_loop_keeps_stalling_is_relieved(stall_seconds: float) -> None:
+    async def scenario(group: Group) -> None:
+        busy, *others = group.members
+        for member in others:
+            group.crash(member)
+        await rest()
+        before = group.restores
+        await group.add(WORKERS - 1)
+        loop = group.world.loop
+        async with asyncio.timeout(4 * REST_SECONDS):
+            while len(shards_of(busy)) > max(BALANCED):
+                loop.freeze(busy.name)
+                await asyncio.sleep(stall_seconds)
+                loop.thaw(busy.name)
+                await asyncio.sleep(0.0003)  # Less than a round trip.
+        await rest()
+        assert group.counts == BALANCED
+        assert group.restores == before + SHARDS - max(BALANCED)
+
+    run(scenario)
+
+
 @pytest.mark.parametrize("batch_seconds", [0.5, 3])
 def test_workers_outlast_a_long_backlog(
     batch_seconds: float, monkeypatch: pytest.MonkeyPatch

@@ -12,7 +12,7 @@ import pytest
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import ROSTER, is_probe
 from actors.broker.transport import Delivery
-from actors.worker.rebalancer import REVOKE_CHECKS
+from actors.worker.rebalancer import REQUEST_CHECKS
 from actors.worker.roster import WorkerReport
 from tests.support.service import Service
 from tests.system.chaos import crash_points
@@ -207,7 +207,7 @@ async def wait_until_roster_is_steady(url: str, workers: int) -> None:
     try:
         await connection.consume(ROSTER, deliveries.put_nowait, prefetch=65_535, since="next")
         async with asyncio.timeout(TIMEOUT_SECONDS):
-            while len(repeats) < workers or min(repeats.values()) < 2 * REVOKE_CHECKS:
+            while len(repeats) < workers or min(repeats.values()) < 2 * REQUEST_CHECKS:
                 delivery = await deliveries.get()
                 if is_probe(delivery):
                     continue

@@ -4,6 +4,7 @@ import asyncio
 import gc
 import weakref
 from collections.abc import Awaitable, Callable
+from unittest import mock
 
 import pytest
 
@@ -79,6 +80,18 @@ async def test_lost_shard_is_freed_before_it_is_restored(lose: Loss) -> None:
                 while harness.worker.leases in ([], [lease()]):  # noqa: ASYNC110
                     await asyncio.sleep(0.01)
             assert shard() is None
+
+
+async def test_shards_that_are_released_together_are_freed_by_one_collection() -> None:
+    garbage_collector.tune()
+    async with running_worker(Options(lease_seconds=600), shards=8) as harness:
+        gc.collect()
+        leases = weakref.WeakSet(harness.worker.leases)
+        with mock.patch("gc.collect", wraps=gc.collect) as collect:
+            for supervisor in harness.worker.supervisors:
+                supervisor.release()
+            await until(lambda: not leases and len(harness.worker.leases) == 8)
+        assert collect.call_count == 1
 
 
 async def test_shard_is_freed_while_the_broker_is_down() -> None:

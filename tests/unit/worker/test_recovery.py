@@ -18,7 +18,7 @@ from actors.broker.transport import (
     UnavailableError,
 )
 from actors.worker.options import Options
-from actors.worker.rebalancer import REVOKE_CHECKS
+from actors.worker.rebalancer import REQUEST_CHECKS
 from actors.worker.roster import WorkerReport
 from actors.worker.supervisor import OwnershipState
 from tests.support.broker import FaultyConnection
@@ -81,10 +81,9 @@ def faults(monkeypatch: pytest.MonkeyPatch) -> Faults:
 
 @asynccontextmanager
 async def other_worker(harness: WorkerHarness, *live: int) -> AsyncIterator[None]:
-    """Report a worker as the standby of all but its `live` shards. It never subscribes."""
+    """Send the heartbeats of a worker that never subscribes to a shard."""
     connection = await MemoryTransport(harness.broker).connect()
-    standby = {shard: 1 for shard in range(harness.options.shards) if shard not in live}
-    body = msgspec.json.encode(WorkerReport("other", dict.fromkeys(live, 0), standby=standby))
+    body = msgspec.json.encode(WorkerReport("other", dict.fromkeys(live, 0)))
 
     async def beat() -> None:
         while True:
@@ -102,7 +101,7 @@ def restores(harness: WorkerHarness) -> float:
 
 
 async def wait_for_rebalancing() -> None:
-    await asyncio.sleep(3 * REVOKE_CHECKS * INTERVAL)
+    await asyncio.sleep(4 * REQUEST_CHECKS * INTERVAL)
 
 
 async def test_lease_outlasts_a_stream_election_but_is_not_ready(faults: Faults) -> None:
@@ -158,11 +157,13 @@ async def test_no_shard_is_released_to_a_worker_that_is_gone() -> None:
 
 async def test_no_rebalancing_until_every_shard_has_one_owner() -> None:
     async with running_worker(shards=4) as harness:
+        leases = harness.worker.leases
         async with other_worker(harness, 3):
+            stop_standby = harness.start_standby()
             await wait_for_rebalancing()
-            assert restores(harness) == 4
-        async with other_worker(harness):
-            await until(lambda: restores(harness) > 4)
+            assert harness.worker.leases == leases
+        await until(lambda: len(harness.worker.leases) == 2)
+        await stop_standby()
 
 
 async def test_no_rebalancing_while_subscribing_is_slow(
@@ -171,11 +172,13 @@ async def test_no_rebalancing_while_subscribing_is_slow(
     monkeypatch.setattr("actors.worker.rebalancer.HANDOVER_SECONDS", INTERVAL)
     async with running_worker(shards=4) as harness:
         faults.subscribe_seconds = 2 * INTERVAL
-        async with other_worker(harness):
-            await wait_for_rebalancing()
-            assert restores(harness) == 4
-            faults.subscribe_seconds = 0
-            await until(lambda: restores(harness) > 4)
+        leases = harness.worker.leases
+        stop_standby = harness.start_standby()
+        await wait_for_rebalancing()
+        assert harness.worker.leases == leases
+        faults.subscribe_seconds = 0
+        await until(lambda: len(harness.worker.leases) == 2)
+        await stop_standby()
 
 
 async def test_standby_is_ready_only_while_some_shard_is_live() -> None:
