@@ -22,7 +22,7 @@ WORKERS = "seatwarden.workers"
 HEARTBEATS = "seatwarden.heartbeats"
 """The stream of the gateways' heartbeats."""
 ROSTER = "seatwarden.roster"
-"""The stream of the workers' reports of their live shards."""
+"""The stream of the workers' reports of their shards."""
 SHARED_STREAMS = (AUDIT, HEARTBEATS, ROSTER)
 _JOURNAL_PREFIX = "seatwarden.journal."
 PROBE_TYPE = "seatwarden.probe"

@@ -132,7 +132,7 @@ class Settings(BaseSettings):
     all_changes: bool = False
     """Also publish `seat.changed` when an ordinary turn starts or ends, or a decided one closes."""
     reconnect_timeout_seconds: float = Field(300.0, ge=0, le=86_400)
-    """Exit after this long unready with no live shard. Once it has worked, outages do not count."""
+    """Exit after this long unready without progress. Once it has worked, outages do not count."""
     ready_file: Annotated[Path, checked_by(_check_creatable_file)] | None = None
     """A file that exists while the worker is ready."""
     health: Annotated[str, checked_by(parse_address)] | None = None
