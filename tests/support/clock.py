@@ -10,7 +10,7 @@ class VirtualClock(Clock):
 
     def __init__(self, now: int = 0) -> None:
         self._now = now
-        self._moved = asyncio.Event()
+        self._alarms: dict[asyncio.Event, int | None] = {}
 
     def now(self) -> int:
         return self._now
@@ -18,17 +18,24 @@ class VirtualClock(Clock):
     def advance(self, microseconds: int) -> None:
         """Move the clock forward and wake the tasks whose time has been reached."""
         self._now += microseconds
-        self._moved.set()
-        self._moved = asyncio.Event()
+        for alarm, until in self._alarms.items():
+            if self._has_reached(until):
+                alarm.set()
 
     async def wait(self, wakeup: asyncio.Event, until: int | None) -> None:
-        while not wakeup.is_set() and (until is None or self._now < until):
-            waits = [asyncio.ensure_future(event.wait()) for event in (wakeup, self._moved)]
+        while not wakeup.is_set() and not self._has_reached(until):
+            alarm = asyncio.Event()
+            self._alarms[alarm] = until
+            waits = [asyncio.ensure_future(event.wait()) for event in (wakeup, alarm)]
             try:
                 await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
             finally:
+                del self._alarms[alarm]
                 for wait in waits:
                     wait.cancel()
+
+    def _has_reached(self, until: int | None) -> bool:
+        return until is not None and self._now >= until
 
 
 class SkewedClock(Clock):
