@@ -61,6 +61,9 @@ TURN = {
 }  # fmt: skip
 """A `turn.started` payload, without `turn_id`, for a player who has contributed and faces a bet."""
 
+# The default formatter highlights each frame's source and variables, which can take seconds.
+structlog.dev.ConsoleRenderer.get_active().exception_formatter = structlog.dev.plain_traceback
+
 
 def encode_event(
     name: str,
