@@ -1,10 +1,17 @@
 """Run `seatwarden` commands inside the test process."""
 
+from functools import cache
+from unittest import mock
+
 from typer.testing import CliRunner, Result
+from typer.utils import get_params_from_function
 
 from actors.cli.app import build_app
 
 app = build_app()
+
+# Each invocation would evaluate the annotations of all the commands again.
+mock.patch("typer.main.get_params_from_function", cache(get_params_from_function)).start()
 
 
 def invoke(*arguments: str, stdin: str | None = None, **environment: str) -> Result:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import doctest
 import importlib
+import linecache
 import pkgutil
 
 import pytest
@@ -20,4 +21,5 @@ MODULES = [
 
 @pytest.mark.parametrize("name", MODULES)
 def test_docstring_examples(name: str) -> None:
+    linecache.clearcache()  # For each docstring, doctest would check every cached file on disk.
     assert doctest.testmod(importlib.import_module(name)).failed == 0
