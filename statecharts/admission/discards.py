@@ -4,8 +4,9 @@ A card can be chosen before its discard starts, so the seat stores all recent ch
 holds the one that applies. That is never a card that the player does not hold. Within a source the
 latest date wins; between sources, the latest arrival (assumption 7 in `policies/adda52.md`).
 
-The turn also holds the winner among the choices from before its timer. Which of the two counts is
-known only when the time runs out: see `entitlements.find_choice`.
+The turn also holds the winner among the choices from before its timer, which at a paused table
+starts with the resume. Which of the two counts is known only when the time runs out: see
+`entitlements.find_choice`.
 """
 
 from msgspec.structs import replace
@@ -15,8 +16,10 @@ from statecharts.base.digests import digest64
 from statecharts.base.states import (
     OPEN_STATES,
 )
+from statecharts.base.time import Instant
 from statecharts.messages import payloads
 from statecharts.messages.errors import RefusalCode
+from statecharts.model.clock import START
 from statecharts.model.seat import (
     MAX_CHOICES,
 )
@@ -44,7 +47,7 @@ def _apply_choice(step: Step, choice: CardChoice) -> None:
     if not later:
         turn.choice = choice
 
-    is_replaced = any(item.date <= turn.date or item == turn.early_choice for item in later)
+    is_replaced = any(_is_early(turn, item.date) or item == turn.early_choice for item in later)
     if precedes_timer(turn, step.source, step.event.timestamp, step.at) and not is_replaced:
         turn.early_choice = choice
 
@@ -54,8 +57,25 @@ def precedes_timer(turn: Turn, source: str, timestamp: int, arrival: int) -> boo
     # If the backend's clocks are ahead of the shard's, both events are dated at their arrival. Only
     # the timestamps then show that the choice came first.
     if source == turn.engine or timestamp > arrival:
-        return timestamp <= turn.date + turn.skew
-    return timestamp <= turn.date
+        timestamp -= turn.skew
+    return _is_early(turn, min(timestamp, arrival))
+
+
+def _is_early(turn: Turn, date: int) -> bool:
+    """Return whether the discard timer had not yet run at a date."""
+    return turn.clock.reading(Instant(date)) <= START
+
+
+def apply_paused_choices(step: Step) -> None:
+    """Count the choices from a discard's initial pause that overtook that pause or the start."""
+    turn = step.turn
+    since = max(turn.date, step.seat.choices_from)
+    early = [
+        item
+        for item in _valid_choices(step)
+        if item == turn.early_choice or (item.date > since and _is_early(turn, item.date))
+    ]
+    turn.early_choice = _find_latest(early)
 
 
 def _classify_choice(step: Step, chosen: payloads.CardChosen, choice: CardChoice) -> Admission:
@@ -109,6 +129,7 @@ def apply_initial_choice(step: Step, start: payloads.DiscardTurn) -> None:
     # Another source's date is no proof of a later choice, because the engine's clock may be behind.
     early = [item for item in candidates if item.source != turn.engine or item.date <= turn.date]
     turn.early_choice = _find_latest(early)
+    apply_paused_choices(step)
 
 
 def _find_latest(choices: list[CardChoice]) -> CardChoice | None:
@@ -136,11 +157,12 @@ def _store_choice(step: Step, choice: CardChoice) -> None:
 
 
 def _valid_choices(step: Step) -> list[CardChoice]:
-    """Return the stored choices that are for the open discard and its player's cards."""
+    """Return the choices for the open discard and its player's cards, in order of arrival."""
     turn = step.turn
+    evicted = [item for item in (turn.early_choice, turn.choice) if item not in step.seat.choices]
     return [
         choice
-        for choice in (*step.seat.choices, turn.choice, turn.early_choice)
+        for choice in (*evicted, *step.seat.choices)
         if choice is not None
         and choice.hand == digest64(turn.hand_id)
         and choice.turn in (None, digest64(turn.turn_id))

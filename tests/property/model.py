@@ -125,6 +125,7 @@ def uncovered_reason(policy: Mapping[str, Any], data: Mapping[str, Any]) -> str 
 class Turn:
     """One turn, given the payload of its `turn.started`.
 
+    `start` is when its timer starts, which at a paused table is the resume.
     A player who is connected at the end of the turn, or reconnects within it, must stay connected.
     """
 
@@ -161,12 +162,15 @@ class Turn:
     def is_connected(self, at: int) -> bool:
         return at < self.connection(at).closed
 
-    def play(self, acts: float, choices: Sequence[tuple[int, str | None]] = ()) -> Ending:
+    def play(
+        self, acts: float, choices: Sequence[tuple[int, str | None]] = (), paused: int = 0
+    ) -> Ending:
         """Return how the turn ends, and charge for it.
 
         Args:
             acts: When the player tries to act.
             choices: When they select each card, or withdraw their selection.
+            paused: For how long the turn had been open at a paused table when its timer started.
         """
         grace = None
         if self.is_connected(self.end):
@@ -186,17 +190,17 @@ class Turn:
         forced = FORCED_ACTIONS.get(self.data.get("kind", "betting"))
         card = None
         if "cards" in self.data:
-            chosen = self._chosen_card(choices)
+            chosen = self._chosen_card(choices, paused)
             card = chosen or self.data["cards"][-1]
             forced = ("discard", "chosen-card" if chosen else "rightmost-card")
         action, rule = forced or self._verdict(rule, ended)
         self.player.missed_hands.append((self.data["hand_id"], self.is_connected(ended)))
         return Ending(ended, bank_used, action, rule, card)
 
-    def _chosen_card(self, choices: Sequence[tuple[int, str | None]]) -> str | None:
+    def _chosen_card(self, choices: Sequence[tuple[int, str | None]], paused: int) -> str | None:
         cards = dict(choices)
         if "chosen" in self.data:
-            cards[self.start] = self.data["chosen"]
+            cards[self.start - paused] = self.data["chosen"]
         if self.policy["discard_choice"] == "before_timer" and not self.is_connected(self.end):
             cards = {at: card for at, card in cards.items() if at <= self.start}
         return cards[max(cards)] if cards else None

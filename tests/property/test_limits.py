@@ -65,6 +65,8 @@ class Script:
     then: tuple[str, ...] = ()
     choices: tuple[tuple[float, str | None], ...] = ()
     """The cards that the player selects, with times relative to the start of the turn."""
+    paused: float = 0
+    """How long a discard is open at a paused table. The other times count from the resume."""
 
 
 # The fractions keep events apart from deadlines. Scenarios cover the ties.
@@ -109,7 +111,8 @@ class Table:
             **script.payload,
             "turn_seconds": 10,
         }
-        self._add("turn.started", self.start, **data)
+        paused = seconds(script.paused)
+        self._start_turn(data, paused)
         if reason := uncovered_reason(self.player.policy, data):
             self._add("turn.acted", self.start + 200 * SECOND, **ids, by="engine")
             self._check_uncovered(self._deliver(), reason)
@@ -125,7 +128,7 @@ class Table:
             self._add("card.chosen", at, **ids, card=card)
 
         before = deepcopy(self.player)
-        expected = turn.play(acts, choices)
+        expected = turn.play(acts, choices, paused)
         if expected.at == acts:
             self._add("turn.acted", expected.at, **ids)
         else:
@@ -142,6 +145,12 @@ class Table:
         for index, name in enumerate(script.then):
             self._follow(name, self.start + (250 + index) * SECOND)
         self._deliver()
+
+    def _start_turn(self, data: dict[str, Any], paused: int) -> None:
+        if paused:
+            self._add("table.paused", self.start - paused - SECOND)
+            self._add("table.resumed", self.start)
+        self._add("turn.started", self.start - paused, **data)
 
     def _move_connections(self, script: Script, data: dict[str, Any]) -> Turn:
         if not self.is_seated or (
@@ -264,7 +273,8 @@ def test_turns_match_the_model(
 @given(script=SCRIPTS, payload=st.sampled_from([DISCARD, DISCARD | {"chosen": "As"}]))
 def test_discards_match_the_model(value: str, script: Script, payload: dict[str, Any]) -> None:
     policy = build_policies({"discard_choice": value}).default
-    check_turns(policy, [replace(script, payload=payload)])
+    for paused in (0, 2):
+        check_turns(policy, [replace(script, payload=payload, paused=paused)])
 
 
 @pytest.mark.parametrize("flaps", [(0.21,), (0.21, 0.21), (5.21,), (5.21, 0.21)])

@@ -10,6 +10,10 @@ x-values:
   - &ace [[20, discard, {rule: chosen-card, card: As}]]
   - &rightmost [[20, discard, {rule: rightmost-card, card: 7c}]]
   - &king [[23, discard, {rule: chosen-card, card: Kd}]]
+  - &pause [5, table.paused]
+  - &resume [30, table.resumed]
+  - &gone [35, player.disconnected]
+  - &kept [[40, discard, {rule: chosen-card, card: Kd}]]
 scenarios:
   - name: a choice during the timer does not count
     events: [*online, *start, *late, *drop]
@@ -89,3 +93,58 @@ scenarios:
   - name: a choice from before a restart counts
     events: [*online, [2, turn.started, {<<: *cards, turn_id: first}], *early, *start, *late, *drop]
     decisions: *ace
+
+  # At a paused table, the timer starts with the resume
+  - name: a choice counts if the table has been paused since the start
+    events: [*online, *pause, *early, *start, *late, *resume, [30.1, card.chosen, {card: As}], *gone]
+    decisions: *kept
+  - name: a withdrawal in that pause counts
+    events: [*online, *pause, *early, *start, [12, card.chosen, {card: null}], *resume, *gone]
+    decisions: [[40, discard, {card: 7c}]]
+  - name: a pause after the timer has begun changes nothing
+    events: [*online, *start, [11, table.paused], *late, *resume, *gone]
+    decisions: [[39, discard, {card: 7c}]]
+  - name: a choice in a second pause does not count
+    events: [*online, *pause, *start, *late, [14, table.resumed], [15, table.paused], [16, card.chosen, {card: As}], *resume, *gone]
+    decisions: [[39, discard, {card: Kd}]]
+  - name: choices in the pause may arrive after the resume, and out of order
+    events:
+      - *online
+      - *pause
+      - *start
+      - *resume
+      - [30.2, card.chosen, {card: 7c}]
+      - [29.8, card.chosen, {card: Kd, arrives: 30.5}]
+      - [29.6, card.chosen, {card: As, arrives: 30.7}]
+      - *gone
+    decisions: *kept
+  - name: a choice in the pause may overtake the start
+    events: [*online, *pause, [10.2, card.chosen, {card: Kd}], [10, turn.started, {<<: *cards, chosen: As, arrives: 10.5}], *resume, *gone]
+    decisions: *kept
+  - name: a choice may overtake the pause
+    events: [*online, *early, *start, [10.5, card.chosen, {card: Kd, source: /gw}], [9.9, table.paused, {arrives: 11}], *resume, *gone]
+    decisions: *kept
+  - name: a replaced choice in the pause does not beat another source's
+    events:
+      - *online
+      - *pause
+      - *start
+      - [11, card.chosen, {card: 7c, source: /gw}]
+      - *late
+      - *resume
+      - [10.5, card.chosen, {card: As, source: /gw, arrives: 31}]
+      - *gone
+    decisions: *kept
+  - name: only the choice in the pause counts although the engine's clock is ahead
+    events:
+      - *online
+      - [10, table.paused, {arrives: 5}]
+      - [15, turn.started, {<<: *cards, arrives: 10}]
+      - [35, table.resumed, {arrives: 30}]
+      - [34.8, card.chosen, {card: Kd, arrives: 30.2}]
+      - [35.5, card.chosen, {card: As, arrives: 30.5}]
+      - *gone
+    decisions: *kept
+  - name: a choice in the pause counts although the gateway's clock is ahead
+    events: [*online, *pause, *start, [60, card.chosen, {card: Kd, source: /gw, arrives: 12}], *resume, *gone]
+    decisions: *kept
