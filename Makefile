@@ -15,7 +15,7 @@ INSTALL := .venv/bin/uv pip install --quiet --python .venv
 COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
 	--no-emit-index-url --custom-compile-command "make lock"
 
-.PHONY: help demo dev reference test properties explore test-all test-python test-oldest clients deployment alerts browser chaos sim fuzz bench lint audit lock readme diagrams schemas clean
+.PHONY: help demo dev reference test extended properties explore test-all test-python test-oldest clients deployment alerts browser chaos sim fuzz bench lint audit lock readme diagrams schemas clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-11s %s\n", $$1, $$2 }' Makefile
@@ -35,7 +35,11 @@ reference: .venv/demo ## Run the reference backend, installing RabbitMQ and Node
 
 test: .venv/ready ## Run the fast tests, installing RabbitMQ, PostgreSQL and SQLite if necessary
 	@tests/setup.sh rabbitmq postgresql sqlite
-	$(PYTEST) -m "not slow" tests/integration tests/unit $(ARGS)
+	$(PYTEST) -m "not extended and not slow" tests/integration tests/unit $(ARGS)
+
+extended: .venv/ready ## Run the unit and integration tests that try many variants or start many processes
+	@tests/setup.sh rabbitmq postgresql sqlite
+	$(PYTEST) -m "extended and not slow" tests/integration tests/unit $(ARGS)
 
 properties: .venv/ready ## Run the property tests and the simulations; needs no servers
 	$(PYTEST) -m "not slow" tests/simulation tests/property $(ARGS)

@@ -172,6 +172,7 @@ def test_verify_sees_one_snapshot(archive: Archive) -> None:
         assert verify(db) == head
 
 
+@pytest.mark.extended
 def test_a_saved_head_is_checked_onward_with_progress(archive: Archive) -> None:
     saved = head_of(archive)
     append(archive, *map(turn, range(100, 100 + chain.BATCH_SIZE + 1)))
@@ -206,6 +207,7 @@ def rechain(stored: dict[int, dict[str, Any]], seq: int, **values: object) -> li
     return [*edits, state.update().values(head_hash=previous)]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_pruned", [False, True])
 @pytest.mark.parametrize("is_before_head", [False, True])
 def test_a_full_check_detects_tampering_on_either_side_of_the_head(

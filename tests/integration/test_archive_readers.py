@@ -234,6 +234,7 @@ def test_a_failed_stream_stops_the_command(monkeypatch: pytest.MonkeyPatch) -> N
         print_forever()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "rest",
     [

@@ -12,6 +12,7 @@ from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "fault", ["cut", *(pytest.param(name, marks=pytest.mark.slow) for name in ("closed", "silent"))]
 )

@@ -37,6 +37,8 @@ from tests.support.rabbitmq.proxy import Proxy
 from tests.support.rabbitmq.sockets import SILENT_ADDRESS, fake_name_server
 from tests.support.service import Service
 
+pytestmark = pytest.mark.extended
+
 Run = Callable[[Coroutine[Any, Any, None]], None]
 TOPOLOGY = Topology(queues=(Queue("work"),))
 

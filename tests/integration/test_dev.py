@@ -67,6 +67,7 @@ def test_explains_how_to_install_rabbitmq() -> None:
     assert "brew install rabbitmq" in result.stderr
 
 
+@pytest.mark.extended
 def test_busy_port_is_reported(broker: Broker, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", broker.node.installation.search_path)
     result = run_dev("--port", str(broker.node.port))
@@ -74,6 +75,7 @@ def test_busy_port_is_reported(broker: Broker, monkeypatch: pytest.MonkeyPatch) 
     assert f"port {broker.node.port}" in result.stderr
 
 
+@pytest.mark.extended
 def test_existing_broker_without_the_http_extra(broker: Broker) -> None:
     argv = command("--amqp", broker.url, "--json", patch="sys.modules['hypercorn'] = None")
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
@@ -86,6 +88,7 @@ def test_existing_broker_without_the_http_extra(broker: Broker) -> None:
     assert ready["amqp_url"] == broker.url.replace(":guest", ":***")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("options", [{"policy": "absent"}, {"time_scale": 0}])
 def test_invalid_line_lets_the_previous_worker_stop(
     broker: Broker, options: dict[str, object]

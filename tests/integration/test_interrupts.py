@@ -15,6 +15,8 @@ from actors.broker.node import LOCALHOST
 from tests.integration.test_archive_commands import append, turn
 from tests.support.archiver import new_archive
 
+pytestmark = pytest.mark.extended
+
 WAIT_SECONDS = 60
 WITH_DEFAULT_SIGINT = """
 import os, signal, sys

@@ -18,6 +18,8 @@ from tests.support.telemetry import http_request
 from tests.support.tools import require_linux
 from tests.support.workers import turn_started
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 def redirection(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:

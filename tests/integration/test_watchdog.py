@@ -11,6 +11,7 @@ from tests.support.service import TIMEOUT_SECONDS, Service
 from tests.support.tools import require_linux
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("command", ["run", "archive run", "console"])
 async def test_keep_alives_are_repeated(command: str, tmp_path: Path) -> None:
     require_linux("abstract sockets")

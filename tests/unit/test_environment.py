@@ -8,6 +8,8 @@ import pytest
 
 from tests.support.clients import run
 
+pytestmark = pytest.mark.extended
+
 
 def evaluate_after_conftest(expression: str) -> object:
     imports = "import tests.conftest, json, os, typer.rich_utils, urllib.request"

@@ -50,6 +50,7 @@ def test_commands_fail_instead_of_hanging_during_a_resource_alarm(broker: Broker
     assert all("memory or disk" in result.stderr for result in results)
 
 
+@pytest.mark.extended
 async def test_shards_and_recreate(
     broker: Broker,
 ) -> None:
@@ -102,6 +103,7 @@ def test_missing_topology_suggests_apply(broker: Broker) -> None:
     assert "seatwarden topology apply" in result.stderr
 
 
+@pytest.mark.extended
 async def test_forced_recreate_with_a_running_worker(broker: Broker) -> None:
     async with Service(broker.url, {"SEATWARDEN_SHARDS": "4"}) as service:
         await service.wait_for("ready")

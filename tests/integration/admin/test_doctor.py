@@ -123,6 +123,7 @@ async def test_unreachable_broker_ends_the_checks() -> None:
     assert levels(findings, "broker") == {Level.ERROR}
 
 
+@pytest.mark.extended
 async def test_silent_node_is_named_and_another_is_used(broker: Broker) -> None:
     await create_topology(broker)
     async with Proxy(broker.node.port) as proxy:
@@ -153,6 +154,7 @@ async def test_missing_virtual_host(broker: Broker) -> None:
     assert "rabbitmqctl add_vhost" in error.remedy
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("permissions", "missing"),
     [
@@ -175,6 +177,7 @@ async def test_missing_permission(
     assert set(findings) & set(doctor.CHECKS) == {"permissions"}
 
 
+@pytest.mark.extended
 async def test_permission_that_only_another_check_needs(broker: Broker) -> None:
     await create_topology(broker)
     set_permissions(broker, "^seatwarden.doctor", ".*", ".*")
@@ -209,6 +212,7 @@ async def test_altered_topology(broker: Broker) -> None:
     assert any("routing key 128-159" in finding.message for finding in findings)
 
 
+@pytest.mark.extended
 async def test_shard_count_mismatch_is_a_warning(broker: Broker) -> None:
     await create_topology(broker)
     [finding] = await check("topology", broker, Options(shards=8))
@@ -218,12 +222,14 @@ async def test_shard_count_mismatch_is_a_warning(broker: Broker) -> None:
     assert "SEATWARDEN_SHARDS=2" in warning.remedy
 
 
+@pytest.mark.extended
 async def test_audit_retention_mismatch_suggests_changing_the_settings(broker: Broker) -> None:
     await create_topology(broker)
     [error] = await check("topology", broker, Options(shards=2, audit=Retention(days=30)))
     assert "SEATWARDEN_AUDIT_DAYS" in error.remedy
 
 
+@pytest.mark.extended
 async def test_deleted_layout(
     broker: Broker,
 ) -> None:
@@ -235,6 +241,7 @@ async def test_deleted_layout(
     assert "topology apply" in error.remedy
 
 
+@pytest.mark.extended
 async def test_missing_journal(broker: Broker) -> None:
     await create_topology(broker)
     await delete_queue(broker, journal := Layout(2).journal(1))
@@ -277,6 +284,7 @@ async def test_dead_letters_are_counted(broker: Broker) -> None:
     assert "3 refused" in warning.message
 
 
+@pytest.mark.extended
 async def test_worker_count_and_clock(
     broker: Broker,
 ) -> None:
@@ -341,6 +349,7 @@ def test_text_and_json_output(broker: Broker) -> None:
     assert report["findings"][-1]["check"] == "virtual host"
 
 
+@pytest.mark.extended
 def test_ctrl_c_prints_no_traceback(broker: Broker) -> None:
     """It comes as one of the concurrent connections opens, so the others are at every stage."""
     program = """
@@ -381,6 +390,7 @@ def test_invalid_settings_or_policies_exit_with_status_2(broker: Broker, tmp_pat
     assert "ok       broker" in result.stdout, "the broker checks still run"
 
 
+@pytest.mark.extended
 async def test_channel_limit_that_stops_a_worker_is_named(broker: Broker) -> None:
     await create_topology(broker)
     needed = 30  # for two shards
@@ -397,6 +407,7 @@ async def test_channel_limit_that_stops_a_worker_is_named(broker: Broker) -> Non
     assert finding.level is Level.WARNING  # There is only one worker.
 
 
+@pytest.mark.extended
 async def test_accepted_channel_limit_is_enough_for_a_takeover(broker: Broker) -> None:
     shards = 8
     accepted = doctor.CHANNELS_PER_SHARD * shards + doctor.SHARED_CHANNELS

@@ -69,6 +69,7 @@ def test_documented_example_runs_in_isolation(run_pytest: Pytest, processes: int
     assert "3 passed in" in result.stdout, result.stdout
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("option", "hint"),
     [
@@ -83,6 +84,7 @@ def test_failure_names_the_cause(run_pytest: Pytest, option: str, hint: str) -> 
     assert hint in result.stdout
 
 
+@pytest.mark.extended
 def test_invalid_marker_after_a_passing_test_shows_only_its_error(run_pytest: Pytest) -> None:
     result = run_pytest(EXAMPLE + INVALID_MARKERS, "-rN")
     assert "2 passed, 2 errors in" in result.stdout, result.stdout

@@ -94,6 +94,7 @@ async def test_blocking_clients_close_at_exit(
         assert ((await engine.query("t1")).seats[0].state == "idle") != is_stalled
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "ending",
     [
@@ -125,6 +126,7 @@ async def test_exit_cancels_the_turns_and_resets_the_gateway(
             assert event["data"].get("reason") == "server-restart"
 
 
+@pytest.mark.extended
 def test_eventlet_is_refused() -> None:
     script = f"""
 import eventlet; eventlet.monkey_patch()

@@ -160,6 +160,7 @@ async def test_gateway_lifecycle(
     assert first.user_id == urlsplit(url).username
 
 
+@pytest.mark.extended
 async def test_heartbeats_wait_for_a_stuck_disconnect(url: str, channel: AbstractChannel) -> None:
     queue = await bound_queue(channel, "all")
     await queue.bind(GATEWAY_EVENTS, "heartbeat")

@@ -97,6 +97,7 @@ def site(request: pytest.FixtureRequest, tmp_path: Path) -> Site:
     return urls
 
 
+@pytest.mark.extended
 def test_every_column_must_follow_from_the_body(site: Site) -> None:
     chained = {"seq", "body", "prev_hash", "hash"}
     with Archive(site.writer, writable=True) as archive:
@@ -147,6 +148,7 @@ READERS = (
 )
 
 
+@pytest.mark.extended
 @on_postgresql
 @pytest.mark.parametrize("name", BAD_ROWS)
 def test_a_bad_row_fails_verification_and_changes_no_answer(site: Site, name: str) -> None:
@@ -163,6 +165,7 @@ def test_a_bad_row_fails_verification_and_changes_no_answer(site: Site, name: st
         assert "record_invalid" in result.stderr
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("body", [b"x", zlib.compress(b"{"), zlib.compress(b"NaN")], ids=len)
 def test_an_undecodable_row_is_reported_and_skipped(site: Site, body: bytes) -> None:
     explained = site.run(*EXPLAIN).stdout
@@ -194,6 +197,7 @@ def test_the_report_survives_rows_without_columns(site: Site) -> None:
     assert (result.exit_code, "record_invalid" in result.stderr) == (0, True)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("column", ["time", "started_at", "pruned_before", "extra_ms", "wait_ms"])
 def test_the_database_refuses_numbers_that_would_break_the_report(site: Site, column: str) -> None:
     for value in (2**63 - 1, -(2**63)):
@@ -280,6 +284,7 @@ def test_the_period_covered_cannot_reach_into_the_future(site: Site) -> None:
     assert site.failure() == "coverage_altered"
 
 
+@pytest.mark.extended
 @on_postgresql
 def test_the_recommended_check_detects_an_edit_of_an_old_record(site: Site, tmp_path: Path) -> None:
     guide = (Path(__file__).parents[3] / "deploy/README.md").read_text()

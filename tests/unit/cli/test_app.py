@@ -49,6 +49,7 @@ EVENT = (
 )
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("module", ["actors.cli.app", "actors.cli.admin"])
 @pytest.mark.parametrize(
     ("setup", "status"), [(DEFAULT_HANDLER, -signal.SIGINT), (IGNORE_SIGINT, 0)]
@@ -116,6 +117,7 @@ def run(arguments: list[str], out: int | IO[bytes], tmp_path: Path) -> tuple[int
     return result.returncode, result.stderr
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("arguments", COMMANDS, ids=" ".join)
 def test_full_disk_is_reported(arguments: list[str], tmp_path: Path) -> None:
     require_linux("/dev/full")
@@ -127,6 +129,7 @@ def test_full_disk_is_reported(arguments: list[str], tmp_path: Path) -> None:
     assert "Exception ignored" not in err
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("arguments", COMMANDS, ids=" ".join)
 def test_broken_pipe_exits_silently(arguments: list[str], tmp_path: Path) -> None:
     read_fd, write_fd = os.pipe()
@@ -137,6 +140,7 @@ def test_broken_pipe_exits_silently(arguments: list[str], tmp_path: Path) -> Non
         os.close(write_fd)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("arguments", [["schema", "--asyncapi"], ["--version"]], ids=" ".join)
 def test_closed_standard_output_is_reported(arguments: list[str]) -> None:
     argv = ["/bin/sh", "-c", 'exec "$@" >&-', "sh", sys.executable, "-m", "actors", *arguments]
@@ -145,6 +149,7 @@ def test_closed_standard_output_is_reported(arguments: list[str]) -> None:
     assert result.stderr.startswith("seatwarden: cannot write to standard output")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("arguments", "status"), [(["simulate"], 0), (["dev", "--stdin"], 2)])
 def test_closed_standard_input_is_empty(arguments: list[str], status: int) -> None:
     argv = ["/bin/sh", "-c", 'exec "$@" <&-', "sh", sys.executable, "-m", "actors", *arguments]

@@ -104,6 +104,7 @@ def test_demo_console_rejects_incompatible_options(option: str) -> None:
     assert "--console" in result.stderr
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("command", [("dev",), ("demo", "--console")])
 def test_busy_console_port_is_reported(command: tuple[str, ...]) -> None:
     with socket.create_server(("127.0.0.1", 0)) as busy:

@@ -40,6 +40,7 @@ def test_selects_the_policy(tmp_path: Path) -> None:
     assert "all-in-protected" in run("--all").stdout
 
 
+@pytest.mark.extended
 def test_diff_title_names_the_file(tmp_path: Path) -> None:
     file = tmp_path / "copy #2: R&D.yaml"
     file.write_text("name: adda52\ngrace: [{seconds: 42}]\n")

@@ -14,6 +14,8 @@ from tests.support.archiver import new_archive
 from tests.support.service import ROOT
 from tests.support.timelines import FOLDED, play
 
+pytestmark = pytest.mark.extended
+
 PLAYER = "राम"
 ESCAPED = PLAYER.encode("ascii", "backslashreplace")
 LATIN_1 = {"PYTHONIOENCODING": "latin-1"}

@@ -58,6 +58,7 @@ def run_backend(name: str, concurrency: str, *arguments: str) -> list[str]:
     return run(sys.executable, "-c", script, *arguments, cwd=CLIENTS.parents[1]).split()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("concurrency", PATCHES)
 @pytest.mark.parametrize(
     "how",
@@ -76,6 +77,7 @@ def test_close_waits_for_the_thread(concurrency: str, how: str) -> None:
     assert run_backend("closing_backend", concurrency, how) == ["stopping", "stopped", "closed"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("concurrency", PATCHES)
 @pytest.mark.parametrize("how", ["never", "in_background"])
 def test_exit_waits_for_the_thread(concurrency: str, how: str) -> None:
@@ -98,6 +100,7 @@ async def test_close_gives_up_on_a_stuck_thread(monkeypatch: pytest.MonkeyPatch)
         may_stop.set()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("concurrency", "where"),
     [("threads", "in_own_thread"), ("gevent", "in_own_thread"), ("gevent", "in_hub")],
@@ -118,6 +121,7 @@ def test_finalizer_works_or_is_refused(
     assert run_backend("finalizing_backend", concurrency, garbage, where) == [result]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("concurrency", PATCHES)
 @pytest.mark.parametrize(
     ("garbage", "result"), [("generator", "disconnected"), ("leaving_object", "left")]

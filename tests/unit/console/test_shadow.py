@@ -107,6 +107,7 @@ async def read_report(harness: WorkerHarness, console: Client) -> Any:
     return (await console.get("/api/report")).json
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("restart_at", [None, 11], ids=["steady", "restarted"])
 async def test_counts_equal_the_bots_record(
     harness: WorkerHarness, console: Client, restart_at: float | None

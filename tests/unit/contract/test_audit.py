@@ -63,6 +63,7 @@ def validate(records: Iterable[Any]) -> None:
         strict_validator(schema_name(record)).validate(record)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("file", SCENARIO_FILES, ids=lambda file: file.stem)
 def test_scenario_records_match_schemas(file: Path) -> None:
     policies, cases = scenarios.load(file)
@@ -75,6 +76,7 @@ def test_scenario_records_match_schemas(file: Path) -> None:
     validate(records)
 
 
+@pytest.mark.extended
 def test_demo_records_match_schemas(tmp_path: Path) -> None:
     events = tmp_path / "events.jsonl"
     assert invoke("demo", "--speed", "10000", "--record", str(events)).exit_code == 0

@@ -73,6 +73,7 @@ def test_bundled_files_are_up_to_date() -> None:
     assert (result.exit_code, result.stderr) == (0, "")
 
 
+@pytest.mark.extended
 def test_check_reports_outdated_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     folder = tmp_path / "files"
     shutil.copytree(files.FOLDER, folder)

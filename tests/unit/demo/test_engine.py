@@ -135,6 +135,7 @@ def test_examples_are_turns_of_the_run(default_run: RunRecorder) -> None:
     assert find_examples([], POLICIES) == []
 
 
+@pytest.mark.extended
 def test_no_event_is_refused() -> None:
     shard = Shard(POLICIES)
     recorder, _ = play(create_engine(7, game.deal_balanced(HANDS, 20)))
@@ -145,6 +146,7 @@ def test_no_event_is_refused() -> None:
             assert event.trigger in (Trigger.PLAYER_DISCONNECTED, Trigger.CARD_CHOSEN)
 
 
+@pytest.mark.extended
 def test_plans_lead_to_the_expected_rules(monkeypatch: pytest.MonkeyPatch) -> None:
     chosen: list[Plan] = []
     choose = script.choose_plan
@@ -172,6 +174,7 @@ def test_plans_lead_to_the_expected_rules(monkeypatch: pytest.MonkeyPatch) -> No
     assert {plan.name for plan in PLANS} == set(seen)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", [7, 8])
 def test_real_time_events_avoid_deadlines(seed: int) -> None:
     margin = 400 * MILLISECOND
@@ -204,6 +207,7 @@ def test_events_are_ordered_per_table(
         last[event.table_id] = event.arrival
 
 
+@pytest.mark.extended
 def test_every_turn_can_be_played_in_isolation() -> None:
     hands = [record for record in HANDS if record.variant != hand_history.CRAZY_PINEAPPLE]
     recorder, _ = play(create_engine(7, game.deal_single_turns(hands), script.REAL_TIME))
@@ -211,6 +215,7 @@ def test_every_turn_can_be_played_in_isolation() -> None:
     assert recorder.compare(POLICIES).differences == []
 
 
+@pytest.mark.extended
 def test_real_time_schedule_is_under_three_minutes() -> None:
     recorder, _ = play(create_engine(7, game.deal_balanced(HANDS, len(HANDS)), script.REAL_TIME))
     assert (max(event.arrival for event in recorder.events) - START) / SECOND < 180

@@ -63,6 +63,7 @@ def render(view: LiveView, width: int = 80, height: int = 24) -> str:
     return capture.get()
 
 
+@pytest.mark.extended
 def test_view_shows_all_states_and_rules_within_the_terminal() -> None:
     clock = VirtualClock(START)
     frames = play(LiveView("seed 7", clock, 564), clock=clock)
@@ -150,6 +151,7 @@ def test_views_show_any_rule(rule: Rule) -> None:
     assert rule[:14] in render(live)  # the column may be narrower than the rule
 
 
+@pytest.mark.extended
 def test_summary_and_recording_match_simulate(tmp_path: Path) -> None:
     file = tmp_path / "events"
     result = run_demo("--speed", "1000", "--record", str(file))

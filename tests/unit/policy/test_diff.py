@@ -67,6 +67,7 @@ def test_losses_come_first_and_rows_are_merged() -> None:
     ]
 
 
+@pytest.mark.extended
 def test_text_and_picture_carry_the_same_rows(tmp_path: Path) -> None:
     file = write(tmp_path / "house.yaml", HOUSE)
     text = invoke("policy", "diff", "adda52", file).stdout
@@ -78,6 +79,7 @@ def test_text_and_picture_carry_the_same_rows(tmp_path: Path) -> None:
     assert "(assumed)" not in text
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("old", "new", "circumstance"),
     [
@@ -114,6 +116,7 @@ def test_a_loss_that_needs_a_circumstance_is_listed(
     )
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("old", "verdict"),
     [
@@ -142,6 +145,7 @@ def test_identical_rules_have_no_table() -> None:
     assert len(invoke("policy", "diff", "relax", "relax").stdout.splitlines()) == 1
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("key", KEY_VALUES)
 def test_every_key_is_shown(key: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     # A key must show even if no situation differs.
@@ -185,12 +189,14 @@ def test_a_lost_hand_is_not_repeated_for_a_time_bank() -> None:
     assert not any(item.time_bank for row in rows if row.effect.harm[0] for item in row.situations)
 
 
+@pytest.mark.extended
 def test_one_pair_of_circumstances_is_enough_for_a_loss() -> None:
     for row in find_impacts(find("adda52", None).default, find("ggpoker", None).default):
         pots = [item.pot for item in row.situations if item.timeouts > 1 and item.reported_after]
         assert len(pots) == len(set(pots))
 
 
+@pytest.mark.extended
 def test_a_budget_runs_out_whether_or_not_timeouts_are_in_a_row() -> None:
     rows = impacts({}, {"budget": BUDGET, "advice": HOUSE["advice"]})
     assert {(row.effect.is_advice, "in a row" in row.text) for row in rows} == {
@@ -214,6 +220,7 @@ def test_the_keys_of_adda52s_assumptions_are_assumed() -> None:
     assert keys - {"covers_discards"} <= set(find("adda52", None).default.assumed)
 
 
+@pytest.mark.extended
 def test_repeated_advice_is_no_difference() -> None:
     def advice_rows(old: int, new: int) -> list[Impact]:
         keys = [{"advice": [{"advise": "sit_out", "after_decisions": n}]} for n in (old, new)]

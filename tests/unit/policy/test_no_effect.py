@@ -59,6 +59,7 @@ def is_refused(config: dict[str, Any], key: str, value: object) -> bool:
     return any(problem.path == path and "no effect" in problem.reason for problem in problems)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("config", CONFIGS, ids=str)
 def test_refused_key_has_no_effect(config: dict[str, Any]) -> None:
     refused = {

@@ -49,6 +49,7 @@ def test_diff_describes_the_buffer() -> None:
     assert [heading for heading, _, _ in describe_changes(old, new)] == ["Buffer"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("other", ["adda52", "gridpoker"])
 def test_diff_does_not_put_a_grace_period_after_the_buffer(other: str) -> None:
     note = tabulate_impacts(POLICIES.by_name[other], TIMER_ONLY).notes[0]

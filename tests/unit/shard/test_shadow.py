@@ -56,6 +56,7 @@ class Run:
         self.latest = {record["data"]["turn_id"]: record["data"] for record in self.records}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", POLICIES.by_name)
 def test_comparison_has_the_decision_of_a_turn_that_stays_open(name: str) -> None:
     game = POLICIES.by_name[name].covers_formats[0]

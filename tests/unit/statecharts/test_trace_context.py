@@ -95,6 +95,7 @@ def test_tracestate_is_kept_or_dropped_whole(value: object, expected: str) -> No
     assert traces.parse_trace_context(PARENT, value) == TraceContext(PARENT, expected)
 
 
+@pytest.mark.extended
 @given(st.text(), st.text())
 def test_parsing_is_idempotent(parent: str, state: str) -> None:
     context = traces.parse_trace_context(parent, state)

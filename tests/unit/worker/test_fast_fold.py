@@ -2,6 +2,8 @@
 
 from typing import NamedTuple
 
+import pytest
+
 from actors.console.projections.journal import ShardState
 from actors.worker.journal import records
 from statecharts.base.time import SECOND
@@ -53,6 +55,7 @@ async def play_period(harness: WorkerHarness, console: ShardState) -> Size:
     return Size(seats, len(console.tables), restore_bytes)
 
 
+@pytest.mark.extended
 async def test_state_and_journal_level_off() -> None:
     async with running_worker() as harness:
         console = ShardState(0, harness.policies)

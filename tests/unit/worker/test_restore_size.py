@@ -123,6 +123,7 @@ def build_seat(number: int, size: int) -> SnapshotEntry[Seat]:
     return SnapshotEntry(Seat("t", number, latest_starts=(("x" * (size - empty_size), 0),)), 0)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", WORKLOADS)
 async def test_restore_reads_at_most_six_times_the_state(name: str) -> None:
     broker = RecordingBroker()
