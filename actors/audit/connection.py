@@ -11,12 +11,13 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
-from actors.audit.ending import Ending, find_ending
+from actors.audit.ending import Ending, How, find_ending
 from actors.audit.entries import entry_time, find_decision, find_opening, select_events
 from actors.audit.facts import elapsed, find_earlier_disconnect, find_start, get_facts
 from actors.contract.audit import Entry, EventEntry, LateDisconnectEntry, TurnData
 from actors.timeline.seating import CLOCK_TOLERANCE
 from actors.timeline.timeline import PROTECTED_ENTRIES, session_digest
+from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339, to_rfc3339
@@ -123,19 +124,65 @@ def find_late_disconnect(data: TurnData, ending: Ending) -> LateDisconnectEntry 
     return None
 
 
+def find_last_contact(data: TurnData, date: str) -> str:
+    """Return the last contact before a player's return or their turn's end.
+
+    A gateway dates a disconnect at the last pong. A card that the player chose 0.8 s later is
+    contact too, and so is their action.
+
+    Args:
+        data: The `data` of the turn's audit record.
+        date: The date of the disconnect.
+    """
+    ending = find_ending(data["entries"])
+    end = _find_time_of_end(ending)
+    contacts = [
+        item["effective_time"] for item in select_events(data["entries"]) if _is_choice(item)
+    ]
+    changes = list(_find_changes(data))
+    reports = (item.entry for item in changes if item.entry and item.time == date)
+    # An action after the report is a return that no gateway reported. It must not hide the absence.
+    if ending.how is How.PLAYER and any(ending.at < entry_time(report) for report in reports):
+        contacts.append(ending.at)
+
+    connects = (item.time for item in changes if item.presence == Presence.CONNECTED)
+    returned_at = min((time for time in connects if time > date), default=None)
+    if returned_at:
+        contacts = [time for time in contacts if time < returned_at]
+    return max((time for time in contacts if date < time <= end), default=date)
+
+
+def with_last_contact(data: TurnData, late: LateDisconnectEntry) -> LateDisconnectEntry:
+    """Return a late report, dated at `find_last_contact` unless the player had left."""
+    if is_leave(late):
+        return late
+    contact = find_last_contact(data, late["disconnected_at"])
+    return {**late, "disconnected_at": min(contact, late["at"])}
+
+
+def _is_choice(event: EventEntry) -> bool:
+    is_new = event["transition_id"] not in (None, Admission.DUPLICATE.id)
+    return event["type"] == Trigger.CARD_CHOSEN and is_new
+
+
+def _find_time_of_end(ending: Ending) -> str:
+    decision = ending.awaited_decision
+    if decision and not ending.is_held:
+        return decision["deadline"]
+    return ending.at
+
+
 def find_uncertain_disconnect(data: TurnData, ending: Ending) -> UncertainDisconnect | None:
     """Return a disconnect that is dated before a turn's end, but may have followed it.
 
     A player who is folded at 48 s closes the app at 48.2 s. The gateway dates that at their last
     pong, at 47.4 s, just as if the connection had failed then.
     """
-    end = ending.at
-    if decision := ending.awaited_decision:
-        if not decision["connected"]:  # The report came before the decision, and so the action.
-            return None
-        if not ending.is_held:
-            end = decision["deadline"]
+    decision = ending.awaited_decision
+    if decision and not decision["connected"]:  # The report preceded it, and so the action.
+        return None
 
+    end = _find_time_of_end(ending)
     loss = _find_change_before(data, end)
     if loss is None or loss.presence != Presence.DISCONNECTED:
         return None
@@ -143,7 +190,7 @@ def find_uncertain_disconnect(data: TurnData, ending: Ending) -> UncertainDiscon
     until = min(reported_at, to_rfc3339(from_rfc3339(loss.time) + _MAX_PONG_GAP))
     if until <= end:
         return None
-    return UncertainDisconnect(loss.time, until, _is_by_operator(loss))
+    return UncertainDisconnect(find_last_contact(data, loss.time), until, _is_by_operator(loss))
 
 
 def _find_change_before(data: TurnData, time: str) -> _Change | None:
@@ -211,7 +258,8 @@ def _is_by_operator(loss: _Change) -> bool:
 def find_periods(data: TurnData) -> list[Period]:
     """Return the player's presence from a turn's start for as long as its record covers."""
     entries = data["entries"]
-    changes = sorted(_find_changes(data), key=lambda change: change.time)
+    changes = [_move_to_last_contact(data, change) for change in _find_changes(data)]
+    changes.sort(key=lambda change: change.time)
     change_times = [change.time for change in changes]
     start = find_start(data)
     end = max(change_times[-1], _find_end(entries))
@@ -240,6 +288,16 @@ def find_periods(data: TurnData) -> list[Period]:
         else:
             periods.append(Period(presence, since, until))
     return periods
+
+
+def _move_to_last_contact(data: TurnData, change: _Change) -> _Change:
+    """Move a disconnect to the last contact, unless that came after the gateway's report."""
+    if change.presence != Presence.DISCONNECTED or change.entry is None:
+        return change
+    contact = find_last_contact(data, change.time)
+    if contact > entry_time(change.entry):
+        return change
+    return change._replace(time=contact)
 
 
 def _is_within(time: str, intervals: list[tuple[str, str]]) -> bool:

@@ -14,7 +14,7 @@ from statecharts.base.formatting import process_name
 from statecharts.base.states import GRACE_STATES, OPEN_STATES, Trigger
 from statecharts.base.time import MILLISECOND, from_rfc3339
 from statecharts.model.presence import Presence
-from statecharts.policies.rules import Action
+from statecharts.policies.rules import Action, Rule
 
 Event = Mapping[str, Any]
 """An output, or a record of any type, as JSON types."""
@@ -43,6 +43,21 @@ class Decision(NamedTuple):
     def is_unapplied(self) -> bool:
         """Whether the engine should have responded with an action, and has reported none."""
         return not (self.ending.is_action or self.ending.is_shadow)
+
+
+class LateChoice(NamedTuple):
+    """A disconnected player's choice during the discard timer (clause D6b)."""
+
+    time: str
+    is_hidden: bool
+    """Whether its card is hidden. Stating if it was discarded would then confirm a guess."""
+    is_discarded: bool
+    """Whether its card is known to have been discarded anyway."""
+
+    @property
+    def verdict(self) -> str:
+        """What became of a choice whose card is not known to have been discarded."""
+        return "came after the timer had started" if self.is_hidden else "did not count"
 
 
 def elapsed(start: str, end: str) -> int:
@@ -99,14 +114,21 @@ def is_outdated(data: TurnData) -> bool:
     return Admission.MISSED_BY_DECISION.id in admissions
 
 
-def find_uncounted_choice(data: TurnData, ending: Ending) -> str | None:
-    """Return when the player last changed their selection, if that did not count at the table."""
+def find_late_choice(data: TurnData, ending: Ending) -> LateChoice | None:
+    """Return the last change of the selection, if the discard at the table ignored it."""
+    decision = ending.awaited_decision
     is_overruled = ending.has_other_card or (ending.is_action and ending.how is not How.APPLIED)
-    if ending.awaited_decision is None or is_overruled:
+    if decision is None or is_overruled:
         return None
     for event in select_events(data["entries"]):
-        if event["transition_id"] == CHOICE_NOT_COUNTED:
-            return event["effective_time"]
+        if event["transition_id"] != CHOICE_NOT_COUNTED:
+            continue
+        card = event["payload"].get("card", "")
+        if card is None and decision["rule"] == Rule.RIGHTMOST_CARD:  # They ended with no choice.
+            return None
+        is_hidden = card == HIDDEN_CARD
+        is_discarded = not is_hidden and card == decision.get("card")
+        return LateChoice(event["effective_time"], is_hidden, is_discarded)
     return None
 
 

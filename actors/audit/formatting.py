@@ -21,7 +21,7 @@ from actors.audit.answer import (
     format_interval,
     session_name,
 )
-from actors.audit.connection import is_leave
+from actors.audit.connection import is_leave, with_last_contact
 from actors.audit.ending import Ending, How, find_ending
 from actors.audit.entries import entry_time, list_deadlines, select_events
 from actors.audit.facts import Decision, Event, elapsed, find_start, find_time, is_foreign
@@ -249,7 +249,7 @@ def _build_row(entry: Entry, data: TurnData) -> _Row | None:
             row = _Row("Left to engine", UNCOVERED_REASONS.get(entry["reason"], entry["reason"]))
         case "late_disconnect":
             label = "Player left" if is_leave(entry) else "Late disconnect"
-            row = _Row(label, describe_late_disconnect(entry), "yellow")
+            row = _Row(label, describe_late_disconnect(with_last_contact(data, entry)), "yellow")
         case "late_reconnect":
             row = _Row("Late reconnect", describe_late_reconnect(entry), "yellow")
     return row
@@ -322,7 +322,7 @@ def _format_choice(event: EventEntry) -> str:
         return "in advance"  # Its card is not recorded, whether or not the player holds it.
     text = event["payload"].get("card", "not a card of this discard") or "choice withdrawn"
     if event["transition_id"] == CHOICE_NOT_COUNTED:
-        return f"{text}, not counted by the decision"
+        return f"{text}, after the timer had started"
     return text
 
 

@@ -14,6 +14,7 @@ from typing import Any, Concatenate, NamedTuple, ParamSpec, TypeVar
 
 import sqlalchemy as sa
 
+from actors.audit.connection import with_last_contact
 from actors.audit.database import skipped_records
 from actors.audit.ending import ACKNOWLEDGED, find_ending
 from actors.audit.entries import find_decision
@@ -249,6 +250,8 @@ def find_decisions(
             entries = turn["data"]["entries"]
         hide_cards(db, event["data"])
         late = next((entry for entry in entries if entry["kind"] == "late_disconnect"), None)
+        if turn and late:
+            late = with_last_contact(turn["data"], late)
         decisions.append(Decision(event, find_ending(entries), late))
     return decisions
 

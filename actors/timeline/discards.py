@@ -26,16 +26,29 @@ def mark_uncounted_choice(timeline: Timeline, outcome: Outcome) -> Timeline:
 
     entries = list(timeline.entries)
     # Any card qualifies. Otherwise the mark would show during the hand that the player holds it.
-    late = [index for index, entry in enumerate(entries) if _is_late_choice(entry, turn)]
-    if late:
-        entries[late[-1]] = replace(entries[late[-1]], transition=CHOICE_NOT_COUNTED)
+    last = _find_last_late_choice(entries, turn)
+    if last is not None:
+        entries[last] = replace(entries[last], transition=CHOICE_NOT_COUNTED)
     elif turn.choice and turn.choice != turn.early_choice and turn.choice.date > turn.date:
         _insert_choice(entries, turn.choice)
     return replace(timeline, entries=tuple(entries))
 
 
-def _is_late_choice(entry: Entry, turn: Turn) -> bool:
-    if not isinstance(entry, EventEntry) or entry.transition != Admission.CARD_CHOSEN.id:
+def _find_last_late_choice(entries: list[Entry], turn: Turn) -> int | None:
+    """Return its index. As for the seat, the latest date wins within a source."""
+    last = None
+    latest_dates: dict[str, int] = {}
+    for index, entry in enumerate(entries):
+        if not isinstance(entry, EventEntry) or not _is_late_choice(entry, turn):
+            continue
+        if entry.effective_time >= latest_dates.get(entry.source, 0):
+            latest_dates[entry.source] = entry.effective_time
+            last = index
+    return last
+
+
+def _is_late_choice(entry: EventEntry, turn: Turn) -> bool:
+    if entry.transition != Admission.CARD_CHOSEN.id:
         return False
     return not precedes_timer(turn, entry.source, entry.timestamp or entry.arrival, entry.arrival)
 

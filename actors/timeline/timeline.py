@@ -53,7 +53,7 @@ _REASONS = {
     ABANDONED: "the service gave up the turn",
     LEFT_TO_ENGINE: "only recorded, because the turn is left to the engine",
     ALREADY_PAUSED: "the table was already paused when the turn's start arrived",
-    CHOICE_NOT_COUNTED: "it did not count, because the discard timer had already started",
+    CHOICE_NOT_COUNTED: "the discard timer had already started",
     ALREADY_LEFT: "the player had already left the table when the turn's start arrived",
     **{admission.id: admission.description for admission in Admission},
     **{transition.id: transition.branches[-1].description for transition in TRANSITIONS},

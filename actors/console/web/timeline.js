@@ -27,7 +27,7 @@ export function renderTimeline(entries, connection, start) {
   observeWidth(container, (width) =>
     setChildren(container, draw(model, Math.max(MIN_WIDTH, width))),
   );
-  const caption = "Dot: event time, or a disconnect's last contact · Numbered circle: arrival time";
+  const caption = "Dot: event time, or a disconnect's last pong · Numbered circle: arrival time";
   return el("figure", {}, container, el("figcaption", { class: "muted" }, caption));
 }
 

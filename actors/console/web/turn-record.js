@@ -176,7 +176,7 @@ function describeEvent(event) {
   const verdict = event.verdict === "refused" ? "refused" : printable(event.verdict);
   const isLoss = event.type === "player.disconnected" && !isLeave(event);
   const name = event.type ? renderId(event.type) : "Malformed message";
-  const timeLabel = isLoss ? "Last contact" : "Event time";
+  const timeLabel = isLoss ? "Last pong" : "Event time";
   return {
     title: [
       isLeave(event) ? "Player left the table" : name,
@@ -219,10 +219,10 @@ function describeDecision(decision) {
   };
 }
 
-function describeLateDisconnect({ disconnected_at: lastContact, ...fields }) {
+function describeLateDisconnect({ disconnected_at: time, ...fields }) {
   return {
     title: isLeave(fields) ? "Player left the table, reported late" : "Disconnect reported late",
-    properties: { "Last contact": formatPreciseTime(lastContact), ...formatValues(fields) },
+    properties: { "Event time": formatPreciseTime(time), ...formatValues(fields) },
   };
 }
 

@@ -21,6 +21,7 @@ from tests.support.timelines import (
     play_with_policy,
 )
 from tests.unit.audit.test_endings import search
+from tests.unit.audit.test_statements import explain, pause
 
 
 def choose(at: float, card: str | None) -> TimedEvent:
@@ -61,6 +62,7 @@ def summarize(driver: ShardDriver) -> tuple[str, str, bool]:
         ([STARTED, LATE, replace(DROPPED, seconds=9.6, arrives=9.9)], "7c"),
         ([STARTED, LATE, replace(LEFT, seconds=9.6, arrives=10.3)], "7c"),
         ([choose(0.2, "Kd"), replace(STARTED, arrives=0.5), DROPPED], "7c"),
+        ([STARTED, LATE, replace(choose(1, "7c"), arrives=3), DROPPED], "7c"),
         ([STARTED, LATE, DROPPED, *FLAPS], "7c"),
         ([STARTED, DROPPED, *FLAPS[:20], choose(6.0099, "Kd"), *FLAPS[20:]], "7c"),
         ([EARLY, STARTED, *(choose(1 + n / 100, "Kd") for n in range(200)), DROPPED], "As"),
@@ -125,9 +127,34 @@ def test_both_choices_survive_a_restore() -> None:
 
 def test_explanation_does_not_show_whether_a_card_is_held(tmp_path: Path) -> None:
     pages: list[Any] = []
-    for card in ("Kd", "2h"):
+    for card in ("Kd", "2h", "7c"):
         guess = replace(choose(2, card), source="/gateway", role=Role.GATEWAY)
         [[page]] = search(tmp_path / card, play(CONNECTED, STARTED, guess, DROPPED, APPLIED), 0)
         assert card not in str(page)
         pages.append((page["reply"], page["explanation"]))
-    assert pages[0] == pages[1]
+    assert pages[0] == pages[1] == pages[2]
+    assert "not count" not in str(pages)
+
+
+def test_choice_at_a_table_that_was_paused_from_the_start() -> None:
+    paused, resumed = pause(-1, 3)
+    driver = ShardDriver().send(CONNECTED, paused, STARTED, LATE).fail_over()
+    assert summarize(driver.send(resumed, DROPPED, APPLIED)) == ("Kd", "published", False)
+
+
+@pytest.mark.parametrize(
+    "choices",
+    [
+        [choose(2, "7c")],
+        [EARLY, choose(2, "As")],
+        [LATE, choose(3, "7c")],
+        [replace(LATE, arrives=4), choose(3, "7c")],
+        [LATE, choose(3, None)],
+    ],
+)
+def test_choice_of_the_card_that_goes_anyway(choices: list[TimedEvent]) -> None:
+    page = explain(STARTED, *choices, replace(DROPPED, source="/gw"), APPLIED)
+    assert "not count" not in str(page)
+    assert WHY not in page["reply"]
+    for text in (page["reply"], page["explanation"][0]):
+        assert ("no card" in text) == (choices[-1].data["card"] is None)

@@ -15,6 +15,7 @@ from statecharts.base.time import SECOND, from_rfc3339
 from tests.support.schemas import strict_validator
 from tests.support.timelines import (
     DECISION_APPLIED,
+    DISCARD,
     NEW_SESSION,
     SESSION,
     START,
@@ -179,6 +180,49 @@ def test_restart_at_about_the_time_of_the_fold_is_admitted(turn: str) -> None:
     assert "our fault" in reply
 
 
+# -- Contact after the last pong
+
+CHOSEN = TimedEvent("card.chosen", 5.3, {"hand_id": "h77", "card": "Kd"})
+
+
+@pytest.mark.parametrize("turn", ["grace", "fallback", "uncovered", "discard"])
+@pytest.mark.parametrize("arrives", [5.2, 5.4, 49])
+def test_choice_is_contact(turn: str, arrives: float) -> None:
+    events = TURNS.get(turn, [TimedEvent("turn.started", 0, DISCARD)])
+    page = explain(*events, replace(CHOSEN, arrives=5.5), close(4.5, arrives))
+    assert "20:15:04" not in page["reply"]
+    assert "20:15:05" in page["reply"]
+    text = " ".join(page["text"].split())
+    assert set(re.findall(r"last contact at ([\d:]+\.\d+)", text)) == {"20:15:05.300"}
+    assert "reported -" not in text
+    if arrives > CHOSEN.seconds:
+        assert "20:15:05.3" in page["connection"][0]["until"]
+
+
+def test_choice_just_before_an_uncertain_disconnect_is_contact() -> None:
+    page = explain(*TURNS["fallback"], replace(CHOSEN, seconds=47.6), close(46.8, 48.2))
+    assert "last contact with you was at 20:15:47." in page["reply"]
+
+
+def test_own_action_is_contact() -> None:
+    acted = TimedEvent("turn.acted", 5.3, {**DECISION_APPLIED, "by": "player"}, 5.5)
+    page = explain(start(format="tournament"), acted, close(4.5, 5.4))
+    assert "last contact at 20:15:05.300" in " ".join(page["explanation"])
+
+
+@pytest.mark.parametrize(
+    "later",
+    [
+        [replace(CHOSEN, seconds=48.005)],
+        [replace(join(40, NEW_SESSION), arrives=49), replace(CHOSEN, seconds=41)],
+    ],
+    ids=["after the deadline", "after a return"],
+)
+def test_later_choice_does_not_move_a_disconnect(later: list[TimedEvent]) -> None:
+    page = explain(*TURNS["grace"], close(4.5), *later)
+    assert "last contact with you at 20:15:04." in page["reply"]
+
+
 # -- Times
 
 DELAYS = {
@@ -208,13 +252,32 @@ def test_times_in_the_reply_add_up(names: tuple[str, ...]) -> None:
         ([outage(4, 31)], "An outage on our side stopped your clock for 27 s,"),
         ([outage(4, 9), outage(4, 12), outage(15, 16)], "stopped your clock for 9 s in all,"),
         ([outage(4, 31), *pause(12, 35)], "paused, so another 4 s did not count"),
-        ([outage(4, 31), *pause(2, 33)], "paused, so another 31 s did not count"),
+        ([outage(4, 31), *pause(2, 33)], "paused, so another 4 s did not count"),
         ([close(-6, reason="server-restart")], "for 9 s from 20:15:00"),
         ([outage(9, 4)], "set back by 5 s"),
+        ([outage(9, 4), *pause(2, 12)], "set back by 5 s"),
     ],
 )
 def test_reply_gives_the_length_of_each_stop(events: list[TimedEvent], expected: str) -> None:
     assert expected in explain(start(), *events)["reply"]
+
+
+@pytest.mark.parametrize("paused_at", [-2, 1])
+@pytest.mark.parametrize("resumed_at", [7, 30])
+def test_outage_in_a_pause_is_named(paused_at: int, resumed_at: int) -> None:
+    page = explain(start(), *pause(paused_at, resumed_at), outage(4, 26), outage(4, 26))
+    assert "An outage on our side stopped your clock for 22 s," in page["reply"]
+    assert "delay" not in page["reply"]
+    assert " ".join(page["explanation"]).count("outage") == 1
+
+
+@pytest.mark.parametrize(("outages", "delay"), [([], 19), ([outage(10, 20)], 9)])
+def test_late_resume_is_not_blamed_on_the_pause(outages: list[TimedEvent], delay: int) -> None:
+    paused, resumed = pause(1, 7)
+    page = explain(start(), paused, replace(resumed, arrives=26), *outages)
+    assert f"A delay on our side stopped your clock for {delay} s," in page["reply"]
+    assert "paused, so another 6 s" in page["reply"]
+    assert "resumed at 20:15:07.000" in " ".join(page["explanation"])
 
 
 def test_reply_gives_no_length_for_pauses_if_the_decision_missed_one() -> None:
