@@ -7,16 +7,19 @@ in order: the assignee, the successor, and then the rest.
 - A standby that may be ahead of its place resubscribes, which makes it the last.
 - An assignee on standby then requests the shard, and the owner revokes only that one.
 - A worker that reconnects gives those that belong ahead of it a head start.
+- A worker that stops first gives a rebalance in progress time to finish.
 
-Each of these ends with the worker subscribed, whatever the roster contains. A wrong roster can
-therefore cost balance or a head start, but cannot leave a shard without an owner.
+Whatever the roster contains, every running worker soon subscribes to every shard again. A wrong
+roster can therefore cost only balance, a head start, or the broker's timeout for a silent consumer.
 
 The assignee decides when a handover is safe, because the owner may be too busy to tell. Behind a
 backlog, its event loop stalls for seconds, so its peers would seem gone and the broker slow.
 """
 
 import asyncio
+from collections import Counter
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 from msgspec import structs
@@ -32,11 +35,15 @@ ORDER_CHECKS = 2
 """Checks with the same plan before standbys resubscribe. One alone may catch a handover midway."""
 REQUEST_CHECKS = ORDER_CHECKS + 2
 """Checks with the same plan before a shard is requested, by when its standbys are in order."""
+RETRY_CHECKS = 60
+"""The same for a shard that has failed on this worker. Each attempt interrupts its decisions."""
 HANDOVER_SECONDS = 2.5
 """Nothing is requested while subscribing takes longer, as it can for as long as a node is down."""
 HEAD_START_SECONDS = 2.5
-"""The longest wait for each worker that belongs ahead. It may have died in the same failure."""
-HEAD_START_POLL_SECONDS = 0.1
+"""How long to wait for a worker to reconnect. It may have died in the same failure."""
+LEAVE_SECONDS = 5.0
+"""The longest that a stopping worker waits for a rebalance."""
+POLL_SECONDS = 0.1
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +63,7 @@ class _HeadStart:
     """The worker that should subscribe to a shard before this one does."""
 
     worker: str
-    seconds_left: float
+    seconds_waited: float = 0.0
     """Kept across connections. If each one were cut after 2 s, the wait would never end."""
 
 
@@ -66,6 +73,8 @@ class Rebalancer:
     def __init__(self, roster: Roster) -> None:
         self._roster = roster
         self._head_starts: dict[int, _HeadStart] = {}
+        self._checks = Counter[_Plan]()
+        """The number of checks in a row that have resulted in each plan."""
         self._requests: dict[int, str] = {}
 
     def next_report(self, supervisors: Sequence[ShardSupervisor]) -> WorkerReport:
@@ -88,13 +97,37 @@ class Rebalancer:
         """
         head_start = self._head_starts.get(shard)
         loop = asyncio.get_running_loop()
-        while head_start and head_start.seconds_left > 0 and not stop.is_set():
+        while head_start and not stop.is_set():
             report = self._roster.peers.get(head_start.worker)
             if report and (report.owns(shard) or shard in report.standby):
                 return
+            # A successor that is back may itself be waiting for an assignee that is not.
+            limit = 2 * HEAD_START_SECONDS if report else HEAD_START_SECONDS
+            if head_start.seconds_waited >= limit:
+                return
             started = loop.time()
-            await asyncio.sleep(HEAD_START_POLL_SECONDS)
-            head_start.seconds_left -= loop.time() - started
+            await asyncio.sleep(POLL_SECONDS)
+            head_start.seconds_waited += loop.time() - started
+
+    async def prepare_to_leave(self, supervisors: Sequence[ShardSupervisor]) -> None:
+        """Wait until no handover is due, and this worker's shards would go to their successors.
+
+        If workers are restarted seconds apart, the standbys are otherwise never in order. Each
+        worker's shards would then go to the next one, until the last had them all.
+        """
+        with suppress(TimeoutError):
+            async with asyncio.timeout(LEAVE_SECONDS):
+                while not self._can_leave(supervisors):  # noqa: ASYNC110 - peers expire
+                    await asyncio.sleep(POLL_SECONDS)
+
+    def _can_leave(self, supervisors: Sequence[ShardSupervisor]) -> bool:
+        if len(self._roster.peers) <= 1:
+            return True  # There is no choice of successor.
+        plans = _make_plans(self._roster, supervisors)
+        if plans is None or any(plan.owner != plan.assignment.assignee for plan in plans):
+            return False
+        own = [plan for plan in plans if plan.owner == self._roster.worker]
+        return all(self._checks[plan] > ORDER_CHECKS for plan in own)
 
     async def run(self, connection: Connection, supervisors: Sequence[ShardSupervisor]) -> None:
         """Keep this worker's standbys in order and request its shards, until cancelled.
@@ -102,22 +135,22 @@ class Rebalancer:
         Raises:
             ConnectionLostError: If the connection closes.
         """
-        worker = self._roster.worker
-        checks: dict[_Plan, int] = {}
+        self._checks.clear()
         self._requests = {}
         while True:
             await self._wait_for_reports()
-            reports = {**self._roster.peers, worker: create_report(worker, supervisors)}
-            plans = _make_plans(worker, reports, len(supervisors))
+            plans = _make_plans(self._roster, supervisors)
             if plans is None:
                 continue
-            checks = {plan: checks.get(plan, 0) + 1 for plan in plans}
+            self._checks = Counter({plan: self._checks[plan] + 1 for plan in plans})
 
             requests = {}
-            for plan, count in checks.items():
-                if count >= ORDER_CHECKS:
-                    self._keep_order(supervisors[plan.shard], plan.assignment)
-                if count >= REQUEST_CHECKS and plan.subscription:
+            for plan, checks in self._checks.items():
+                supervisor = supervisors[plan.shard]
+                if checks >= ORDER_CHECKS:
+                    self._keep_order(supervisor, plan.assignment)
+                required = RETRY_CHECKS if supervisor.error else REQUEST_CHECKS
+                if plan.subscription and checks >= required:
                     requests[plan.shard] = plan.owner
             if requests and await _can_subscribe_quickly(connection):
                 self._requests = requests
@@ -139,17 +172,16 @@ class Rebalancer:
         ahead = assignment.ahead_of(self._roster.worker)
         if ahead:
             supervisor.stay_behind(ahead)
-            seconds = HEAD_START_SECONDS * len(ahead)
-            self._head_starts[supervisor.shard] = _HeadStart(ahead[-1], seconds)
+            self._head_starts[supervisor.shard] = _HeadStart(ahead[-1])
         else:
             self._head_starts.pop(supervisor.shard, None)
 
 
-def _make_plans(
-    worker: str, reports: Mapping[str, WorkerReport], shards: int
-) -> list[_Plan] | None:
+def _make_plans(roster: Roster, supervisors: Sequence[ShardSupervisor]) -> list[_Plan] | None:
     """Return a plan for each shard that is working, or None if a worker may be gone."""
-    owners = _find_owners(reports, shards)
+    worker = roster.worker
+    reports = {**roster.peers, worker: create_report(worker, supervisors)}
+    owners = _find_owners(reports, len(supervisors))
     if owners is None:
         return None
     members = frozenset(reports)
@@ -157,8 +189,7 @@ def _make_plans(
     for shard, assignment in sorted(assign(owners, members).items()):
         owner = owners[shard]
         if shard in reports[owner].stalled:
-            # Its queue may have no leader. RabbitMQ closes a connection that subscribes to one.
-            continue
+            continue  # No other worker could commit either.
         subscription = reports[worker].standby.get(shard) if assignment.assignee == worker else None
         plans.append(_Plan(shard, assignment, owner, members, subscription))
     return plans

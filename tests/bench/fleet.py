@@ -27,6 +27,7 @@ TABLES_OPENED_PER_SECOND = 12
 NORMAL_BACKLOG = 8
 """The most waiting messages per shard, on average, in a room that has caught up."""
 RECOVERY_SECONDS = 240
+METRICS = ("shards", "backlog_messages", "restore_seconds_count")
 
 
 class Model(NamedTuple):
@@ -132,14 +133,14 @@ class Fleet:
         scraped = []
         async with self._scraping:
             for worker in self._workers:
-                metrics = await asyncio.to_thread(worker.metrics)
+                metrics = await asyncio.to_thread(worker.metrics, *METRICS)
                 self._restores[worker.process.pid] = metrics["restore_seconds_count"]
                 scraped.append(metrics)
         return scraped
 
     async def _add_ready_worker(self) -> None:
         worker = self._launch()
-        await wait_for(lambda: worker.metrics()["ready"] == 1, "a new worker to be ready")
+        await wait_for(lambda: worker.metrics("ready")["ready"] == 1, "a new worker to be ready")
         self._workers.append(worker)
 
     def _launch(self) -> Worker:

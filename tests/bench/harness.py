@@ -59,10 +59,18 @@ class Worker:
     process: subprocess.Popen[bytes]
     address: str
 
-    def metrics(self) -> Counters:
-        """Read the metrics. `<state>_shards`, `play_events` and `queries` select by label."""
+    def metrics(self, *prefixes: str) -> Counters:
+        """Read all metrics, or those with these prefixes, which takes far less of the clients' CPU.
+
+        `<state>_shards`, `play_events` and `queries` select by label.
+        """
+        lines = self._scrape().splitlines()
+        if prefixes:
+            lines = [
+                each for each in lines if each.removeprefix("seatwarden_").startswith(prefixes)
+            ]
         totals = Counters(float)
-        for family in text_string_to_metric_families(self._scrape()):
+        for family in text_string_to_metric_families("\n".join(lines)):
             for name, labels, value, *_ in family.samples:
                 totals[name.removeprefix("seatwarden_")] += value
                 if name == "seatwarden_shards":

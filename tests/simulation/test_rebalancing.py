@@ -5,12 +5,13 @@ import math
 import random
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
 from actors.broker.slots import routing_key
 from actors.broker.topology import ENGINE_EVENTS, ROSTER
-from actors.broker.transport import Message
+from actors.broker.transport import Message, NoReplicaError
 from actors.worker.lease import Lease
 from actors.worker.options import Options
 from tests.simulation import plan
@@ -160,6 +161,22 @@ def test_rolling_deploy_moves_only_the_shards_of_the_worker_that_joins_or_leaves
     run(scenario, seed)
 
 
+@pytest.mark.parametrize("start_seconds", [1, 2])
+def test_restarts_that_wait_only_for_readiness_overload_no_worker(start_seconds: int) -> None:
+    async def scenario(group: Group) -> None:
+        for old in list(group.members):
+            group.stop(old)
+            assert old.task is not None
+            await old.task
+            await asyncio.sleep(start_seconds)
+            assert sum(group.counts) == SHARDS
+            assert max(group.counts) <= max(BALANCED_WITHOUT_ONE)
+            await group.add()
+            await group.members[-1].worker.ready.wait()
+
+    run(scenario, seed=start_seconds)
+
+
 @pytest.mark.parametrize("leave", [Group.stop, Group.crash])
 def test_shards_of_each_worker_that_leaves_are_spread(leave: Departure) -> None:
     async def scenario(group: Group) -> None:
@@ -214,6 +231,39 @@ def test_unavailable_journal_neither_stops_rebalancing_nor_keeps_it_going(fault:
         before = group.restores
         await rest()
         assert group.restores == before
+
+    run(scenario)
+
+
+def test_standbys_do_not_resubscribe_to_a_queue_without_a_leader() -> None:
+    async def scenario(group: Group) -> None:
+        broker = group.world.broker
+        queues = [group.world.layout.queue(shard) for shard in range(SHARDS)]
+        await group.add()
+        await asyncio.sleep(0.5)
+        standbys = {queue: list(broker.stores[queue].channels)[1:] for queue in queues}
+        for queue in queues:
+            broker.lose_leader(queue)
+        await rest()
+        for queue, consumers in standbys.items():
+            assert all(each in broker.stores[queue].channels for each in consumers), queue
+
+    run(scenario)
+
+
+def test_worker_that_cannot_restore_a_shard_does_not_soon_request_it_again(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async def scenario(group: Group) -> None:
+        await group.add()
+        await group.members[-1].worker.ready.wait()
+        attempts = []
+        for supervisor in group.members[-1].worker.supervisors:
+            restore = Mock(side_effect=NoReplicaError("journal"))
+            monkeypatch.setattr(supervisor, "_restore", restore)
+            attempts.append(restore)
+        await asyncio.sleep(3 * REST_SECONDS)
+        assert max(restore.call_count for restore in attempts) == 1
 
     run(scenario)
 
@@ -289,6 +339,17 @@ def test_workers_get_their_own_shards_back_after_each_outage(seed: int, seconds:
             assert group.restores == before + SHARDS
 
     run(scenario, seed)
+
+
+def test_shards_of_several_workers_that_die_in_an_outage_wait_for_one_head_start() -> None:
+    async def scenario(group: Group) -> None:
+        await group.restart_broker(seconds=0)
+        for member in group.members[2:]:
+            group.crash(member)
+        await asyncio.sleep(3)
+        assert sum(group.counts) == SHARDS
+
+    run(scenario)
 
 
 # -- Backlogs
