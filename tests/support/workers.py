@@ -60,6 +60,11 @@ TURN = {
     "to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100,
 }  # fmt: skip
 """A `turn.started` payload, without `turn_id`, for a player who has contributed and faces a bet."""
+DEFAULT_OPTIONS = Options(lease_seconds=600)
+"""A lease runs in real time, but the ticks that renew it follow the virtual clock.
+
+The usual lease would expire whenever a test took 5 s between two calls of `advance`.
+"""
 
 # The default formatter highlights each frame's source and variables, which can take seconds.
 structlog.dev.ConsoleRenderer.get_active().exception_formatter = structlog.dev.plain_traceback
@@ -113,7 +118,7 @@ class WorkerHarness:
         self.worker_clock = SkewedClock(self.clock)
         """The workers' clock, which is correct until a test changes it."""
         self.broker = FaultyBroker(self.clock)
-        self.options = replace(options or Options(), shards=shards)
+        self.options = replace(options or DEFAULT_OPTIONS, shards=shards)
         self.policies = policy_set or policies.load_bundled()
         """The policies for workers created from now on."""
         self.log = structlog.wrap_logger(structlog.ReturnLogger())

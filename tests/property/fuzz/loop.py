@@ -16,7 +16,6 @@ from actors.broker.memory import MemoryTransport
 from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import ENGINE_EVENTS, GATEWAY_EVENTS
 from actors.broker.transport import Connection, Message, PublishResult
-from actors.worker.options import Options
 from actors.worker.telemetry.metrics import SkipReason
 from actors.worker.ticks import TICK_TYPE
 from statecharts.base.time import to_rfc3339
@@ -133,7 +132,7 @@ class WorkerTarget:
             return self._harness
         await self.close()
         # A lease runs in real time, and must not expire because the machine is busy.
-        harness = self._harness = WorkerHarness(Options(lease_seconds=600))
+        harness = self._harness = WorkerHarness()
         await harness.connect_backend()
         for user in USERS:
             self._senders[user] = await MemoryTransport(harness.broker, user=user).connect()

@@ -1,7 +1,6 @@
 """Cards stay secret from gateways, and from staff until the hand has ended."""
 
 import re
-from collections.abc import AsyncIterator
 from itertools import product
 from typing import Any
 
@@ -9,7 +8,6 @@ import pytest
 
 from actors.audit.facts import HIDDEN_CARD
 from actors.console.dead_letters import WITHHELD
-from actors.worker.options import Options
 from tests.support.cli import invoke
 from tests.support.console.client import Client
 from tests.support.publishers import DISCARD, Backend
@@ -18,13 +16,6 @@ from tests.support.workers import WorkerHarness, running_worker
 
 DECK = ["".join(card) for card in product("23456789TJQKA", "cdhs")]
 HAND = ["As", "Kh", "Qs"]
-
-
-@pytest.fixture
-async def harness() -> AsyncIterator[WorkerHarness]:
-    # The commands block the event loop, on a slow machine for longer than the default lease.
-    async with running_worker(Options(lease_seconds=600)) as running:
-        yield running
 
 
 async def probe(cards: list[str], guesses: list[str], *, in_advance: bool) -> list[Any]:

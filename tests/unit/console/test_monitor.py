@@ -30,6 +30,7 @@ from actors.worker.journal import records
 from actors.worker.journal.records import RECORD
 from statecharts.base.time import SECOND
 from tests.support.console.client import Client, in_state, is_loaded, running_console
+from tests.support.telemetry import counts
 from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, settle, yield_to_loop
 
 
@@ -85,6 +86,7 @@ async def test_seats_remain_visible_after_failover(
             lambda view: in_state("buffer", 4)(view) and view["workers"] == 2
         )
         assert {item["shard"] for item in data["seats"]} == {0, 1}
+        assert {item["owner"] for item in data["shards"]} == {"a", "b"}
         running["a"].cancel()
         await asyncio.gather(running["a"], return_exceptions=True)
         await harness.advance(4)
@@ -95,6 +97,8 @@ async def test_seats_remain_visible_after_failover(
             lambda view: in_state("auto_action", 4)(view) and view["workers"] == 1
         )
         assert len(harness.decisions()) == 4
+        for worker in workers.values():
+            assert "expired" not in counts(worker.metrics.leases_lost)
         stop.set()
         await running["b"]
 

@@ -227,7 +227,7 @@ async def test_poison_batch_is_split(
 ) -> None:
     crash_on_event(monkeypatch, "poison")
     poison = encode_event("seat.vacated", "poison", {"player_id": "p9"})
-    async with running_worker(shards=5) as harness:
+    async with running_worker(Options(), shards=5) as harness:  # The lease limits retry delays.
         await harness.advance(1)
         await harness.publish_raw(
             batch([turn_started("u1"), poison, turn_started("u2", "t5/2")]), GROUP_KEY
@@ -255,7 +255,7 @@ async def test_unsplittable_poison_batch_is_dead_lettered_whole(
     message = batch(
         [turn_started("u1"), encode_event("seat.vacated", "poison", {"player_id": "p9"})]
     )
-    async with running_worker() as harness:
+    async with running_worker(Options()) as harness:  # The lease limits retry delays.
         with monkeypatch.context() as patch:
             crash_on_event(patch, "poison")
             patch.setattr("actors.worker.processor.split", poison)

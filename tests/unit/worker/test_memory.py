@@ -84,7 +84,7 @@ async def test_lost_shard_is_freed_before_it_is_restored(lose: Loss) -> None:
 
 async def test_shards_that_are_released_together_are_freed_by_one_collection() -> None:
     garbage_collector.tune()
-    async with running_worker(Options(lease_seconds=600), shards=8) as harness:
+    async with running_worker(shards=8) as harness:
         gc.collect()
         leases = weakref.WeakSet(harness.worker.leases)
         with mock.patch("gc.collect", wraps=gc.collect) as collect:
@@ -96,7 +96,7 @@ async def test_shards_that_are_released_together_are_freed_by_one_collection() -
 
 async def test_shard_is_freed_while_the_broker_is_down() -> None:
     garbage_collector.tune()
-    async with running_worker(Options(lease_seconds=600)) as harness:
+    async with running_worker() as harness:
         await harness.start_turn()
         shard = watch_shard(harness)
         harness.broker.stop()

@@ -16,6 +16,7 @@ from actors.broker.slots import BROADCAST_KEY, HEARTBEAT_KEY
 from actors.broker.topology import HEARTBEATS, is_probe
 from actors.broker.transport import ConnectionLostError, Delivery
 from actors.worker import health
+from actors.worker.options import Options
 from statecharts.base.time import SECOND
 from tests.simulation.loop import SimLoop
 from tests.support.workers import WorkerHarness, running_worker, settle
@@ -60,7 +61,7 @@ class World:
         """Run a script on an event loop with virtual time, on which the worker's probes run."""
 
         async def run() -> None:
-            async with running_worker() as self.harness:
+            async with running_worker(Options()) as self.harness:
                 await self.heartbeat(BROADCAST_KEY)
                 await self.connect("s1")
                 await script()
