@@ -85,20 +85,6 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
     assert.equal(player.countdowns.filter((it) => it.turn_id === turn_id).length, 1);
   });
 
-  test('a player who comes back in the grace period sees its countdown and can act', async (t) => {
-    const { port } = serve(t);
-    const first = sit(t, port, 'returning', 0);
-    await first.next('countdown');
-    first.socket.io.engine.close();
-    await sleep((TURN + BUFFER + 1) * 1000);
-    const player = sit(t, port, 'returning', 0);
-    const { turn_id } = await player.next('countdown');
-    assert.ok(Math.abs(player.countdowns[0].ends - first.countdowns[0].ends - BUFFER - GRACE) < 3);
-    player.socket.emit('act', turn_id, 'call');
-    const { action, by } = await player.next('action');
-    assert.deepEqual([action, by], ['call', 'player']);
-  });
-
   test("a frozen copy of the guide's player gets the whole grace period", async (t) => {
     const { port } = serve(t);
     const player = spawn('node', ['player.mjs', port], { cwd: PROJECT });
@@ -162,6 +148,23 @@ describe('processes that share one URL', { concurrency: true, timeout: 110_000 }
     assert.deepEqual([Math.round(seconds), outcome.by], [TURN, 'decision']);
     assert.ok(outcome.at - at >= TURN);
   });
+});
+
+// This runs alone, because it times its first countdown. On a slow machine, starting the players
+// above stalls every process for seconds.
+test('a player who comes back in the grace period sees its countdown and can act', { timeout: 110_000 }, async (t) => {
+  const { port } = serve(t);
+  const first = sit(t, port, 'returning', 0);
+  await first.next('countdown');
+  first.socket.io.engine.close();
+  await sleep((TURN + BUFFER + 1) * 1000);
+  const player = sit(t, port, 'returning', 0);
+  const { turn_id } = await player.next('countdown');
+  const added = player.countdowns[0].ends - first.countdowns[0].ends;
+  assert.ok(Math.abs(added - BUFFER - GRACE) < 3, `${added} s were added`);
+  player.socket.emit('act', turn_id, 'call');
+  const { action, by } = await player.next('action');
+  assert.deepEqual([action, by], ['call', 'player']);
 });
 
 // These run after the turns, which a flood would stall too.
