@@ -61,6 +61,7 @@ class World:
         """Run a script on an event loop with virtual time, on which the worker's probes run."""
 
         async def run() -> None:
+            # The lease runs in virtual time too, so it can have its shipped length.
             async with running_worker(Options()) as self.harness:
                 await self.heartbeat(BROADCAST_KEY)
                 await self.connect("s1")
