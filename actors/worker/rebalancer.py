@@ -41,8 +41,11 @@ HANDOVER_SECONDS = 2.5
 """Nothing is requested while subscribing takes longer, as it can for as long as a node is down."""
 HEAD_START_SECONDS = 2.5
 """How long to wait for a worker to reconnect. It may have died in the same failure."""
-LEAVE_SECONDS = 5.0
-"""The longest that a stopping worker waits for a rebalance."""
+LEAVE_SECONDS = 12.0
+"""The longest that a stopping worker waits for a rebalance.
+
+One takes 5 or 6 s, and `REQUEST_CHECKS` more checks if a change of plan restarts their count.
+"""
 POLL_SECONDS = 0.1
 
 

@@ -161,8 +161,10 @@ def test_rolling_deploy_moves_only_the_shards_of_the_worker_that_joins_or_leaves
     run(scenario, seed)
 
 
-@pytest.mark.parametrize("start_seconds", [1, 2])
-def test_restarts_that_wait_only_for_readiness_overload_no_worker(start_seconds: int) -> None:
+@pytest.mark.parametrize(("seed", "start_seconds"), [(1, 1), (2, 2), (4, 0.5)])
+def test_restarts_that_wait_only_for_readiness_overload_no_worker(
+    seed: int, start_seconds: float
+) -> None:
     async def scenario(group: Group) -> None:
         for old in list(group.members):
             group.stop(old)
@@ -174,7 +176,7 @@ def test_restarts_that_wait_only_for_readiness_overload_no_worker(start_seconds:
             await group.add()
             await group.members[-1].worker.ready.wait()
 
-    run(scenario, seed=start_seconds)
+    run(scenario, seed)
 
 
 @pytest.mark.parametrize("leave", [Group.stop, Group.crash])
