@@ -5,7 +5,7 @@ import math
 import random
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
-from unittest.mock import Mock
+from unittest.mock import Mock, create_autospec
 
 import pytest
 
@@ -414,10 +414,17 @@ def test_workers_outlast_a_long_backlog(
 def test_workers_exit_if_they_cannot_get_through_a_backlog(
     obstacle: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    # Patched before the simulation wraps it. Undoing a later patch would bring the wrapper back.
+    send_tick = create_autospec(Lease._send_tick, side_effect=Lease._send_tick)
+    monkeypatch.setattr(Lease, "_send_tick", send_tick)
+
+    async def hang(_: Lease) -> None:
+        await asyncio.Event().wait()
+
     async def scenario(group: Group) -> None:
         slow_down_batches(monkeypatch, 1000 if obstacle == "batches" else 0.5)
         if obstacle == "ticks":
-            monkeypatch.setattr(Lease, "_send_tick", lambda _: asyncio.Event().wait())
+            send_tick.side_effect = hang
         await group.replace_all_behind_a_backlog(events_per_shard=6 * EXIT_SECONDS)
         await rest()
         if obstacle == "commits":
