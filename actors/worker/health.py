@@ -203,6 +203,10 @@ def _collect(worker: Worker) -> CollectorRegistry:
     shards = Counter(supervisor.state for supervisor in worker.supervisors)
     for ownership in OwnershipState:
         metrics.shards.labels(ownership).set(shards[ownership])
+    metrics.clock_stopped.clear()
+    for supervisor in worker.supervisors:
+        if supervisor.lease:
+            metrics.clock_stopped.labels(supervisor.shard).set(supervisor.lease.stopped_ratio)
     metrics.unconfirmed.set(sum(lease.unconfirmed for lease in leases))
     _set_by_process(metrics.stalled, (lease.stalled for lease in leases))
     _set_by_process(metrics.without_heartbeats, (lease.without_heartbeats for lease in leases))

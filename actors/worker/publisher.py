@@ -41,8 +41,16 @@ class OutputPublisher:
         self._log = log
         self._connection: Connection | None = None
         self._connected_at = 0
+        self._connect_error = ""
         self._is_requested = asyncio.Event()
         self._has_connected = asyncio.Event()
+
+    @property
+    def problem(self) -> str:
+        """Why no output can be published, or an empty string while the connection is open."""
+        if self._connection is not None and not self._connection.lost.done():
+            return ""
+        return f"the output connection is not open: {self._connect_error or 'connecting'}"
 
     def connect(self, *, renew: bool = False) -> None:
         """Open a connection in the background, unless there is one.
@@ -53,7 +61,7 @@ class OutputPublisher:
                 and the channel would then stay unusable.
         """
         is_due = renew and abs(self._clock.now() - self._connected_at) > RENEW_AFTER
-        if is_due or self._connection is None or self._connection.lost.done():
+        if is_due or self.problem:
             self._is_requested.set()
 
     async def publish(self, message: Message) -> PublishResult:
@@ -75,6 +83,7 @@ class OutputPublisher:
                     connection = await self._transport.connect()
                     await self._replace(connection)
                 except ConnectError as error:
+                    self._connect_error = str(error)
                     self._log.warning("output_connect_failed", reason=str(error))
                     await self._clock.wait(asyncio.Event(), self._clock.now() + RETRY_AFTER)
                     self._is_requested.clear()
@@ -86,6 +95,7 @@ class OutputPublisher:
         old = self._connection
         self._connection = new
         self._connected_at = self._clock.now()
+        self._connect_error = ""
         self.answered.clear()
         self._is_requested.clear()
         self._has_connected.set()  # Wakes those that wait now. Later ones wait for the next.

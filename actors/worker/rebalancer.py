@@ -27,6 +27,7 @@ from msgspec import structs
 from actors.broker.topology import ROSTER
 from actors.broker.transport import Connection
 from actors.worker.assignment import Assignment, assign
+from actors.worker.publisher import OutputPublisher
 from actors.worker.roster import Roster, WorkerReport
 from actors.worker.supervisor import ShardSupervisor, create_report
 
@@ -73,8 +74,9 @@ class _HeadStart:
 class Rebalancer:
     """One worker's part in rebalancing. It outlives the worker's connections."""
 
-    def __init__(self, roster: Roster) -> None:
+    def __init__(self, roster: Roster, outputs: OutputPublisher) -> None:
         self._roster = roster
+        self._outputs = outputs
         self._head_starts: dict[int, _HeadStart] = {}
         self._checks = Counter[_Plan]()
         """The number of checks in a row that have resulted in each plan."""
@@ -155,6 +157,8 @@ class Rebalancer:
                 required = RETRY_CHECKS if supervisor.error else REQUEST_CHECKS
                 if plan.subscription and checks >= required:
                     requests[plan.shard] = plan.owner
+            if self._outputs.problem:
+                continue  # It would take a working shard, and publish none of its decisions.
             if requests and await _can_subscribe_quickly(connection):
                 self._requests = requests
 

@@ -24,6 +24,15 @@ groups:
           summary: Some shards have no active worker, so their tables get no decisions.
           runbook: deploy/runbooks.md#shardsunowned
 
+      # The ratio passes a half 30s after the stalls begin, and drops below it 30s after they end.
+      - alert: ShardClockStopped
+        expr: max by (shard) (seatwarden_clock_stopped_ratio) > 0.5
+        for: 90s
+        labels: {severity: page}
+        annotations:
+          summary: "The clock of shard {{ $labels.shard }} has mostly been stopped for two minutes, so its tables wait."
+          runbook: deploy/runbooks.md#shardclockstopped
+
       - alert: WorkerNotReady
         expr: seatwarden_ready == 0 or up{job="seatwarden"} == 0
         for: 2m

@@ -17,6 +17,7 @@ from seatwarden_client import ClientError
 from tests.bench.fleet import Model
 from tests.bench.parts import DISTURBED, PARTS, Benchmark, Results, Size
 from tests.bench.peers import task_queues
+from tests.bench.recovery import Plan
 from tests.bench.report import (
     BenchmarkError,
     Figure,
@@ -42,6 +43,7 @@ QUICK = Size(
     takeover_age_seconds=1,
     sockets=20,
     model=Model(tables=200, workers=2, shards=2, calm_seconds=1),
+    busy_room=Plan(turn_interval=0.2, most_tables=10, sample_seconds=0.5, calm_seconds=1),
 )
 
 

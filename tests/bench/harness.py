@@ -3,6 +3,7 @@
 import asyncio
 import os
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
@@ -19,6 +20,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from actors.broker.node import free_ports
 from tests.bench.report import BenchmarkError
+from tests.support.clients import CLIENTS
 from tests.support.rabbitmq.nodes import Node
 
 EXECUTABLE = str(Path(sys.executable).with_name("seatwarden"))
@@ -52,6 +54,17 @@ def peak_memory(pid: int) -> int:
     return int(kib) << 10
 
 
+def install_node_program(program: Path, directory: Path) -> Path:
+    """Copy a program to where it can import the Node.js client, and return its new path."""
+    package = directory / "node"
+    shutil.copytree(CLIENTS / "node", package, ignore=shutil.ignore_patterns("node_modules"))
+    command = ["npm", "ci", "--no-audit", "--no-fund", "--prefer-offline"]
+    installed = subprocess.run(command, cwd=package, capture_output=True, text=True, check=False)
+    if installed.returncode:
+        raise BenchmarkError(f"cannot install the Node.js client: {installed.stderr}")
+    return Path(shutil.copy(program, package))
+
+
 @dataclass
 class Worker:
     """A running `seatwarden run`."""
@@ -62,7 +75,7 @@ class Worker:
     def metrics(self, *prefixes: str) -> Counters:
         """Read all metrics, or those with these prefixes, which takes far less of the clients' CPU.
 
-        `<state>_shards`, `play_events` and `queries` select by label.
+        `<state>_shards`, `play_events`, `queries` and `resets` select by label.
         """
         lines = self._scrape().splitlines()
         if prefixes:
@@ -80,6 +93,8 @@ class Worker:
                         totals["play_events"] += value
                     elif labels["type"] == "table.query":
                         totals["queries"] += value
+                    elif (labels["type"], labels["verdict"]) == ("gateway.reset", "applied"):
+                        totals["resets"] += value
         return totals
 
     def _scrape(self) -> str:

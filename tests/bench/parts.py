@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import math
+import shutil
 import time
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
@@ -14,10 +15,11 @@ from typing import Any, NamedTuple, TypeVar
 
 import uvloop
 
-from tests.bench import archive, baselines, fleet, mixed_storm, pings, room
+from tests.bench import archive, baselines, fleet, mixed_storm, pings, recovery, room
 from tests.bench.backend import EVENTS_PER_TURN, TURNS_AHEAD, Table, open_backend
 from tests.bench.harness import Counters, Service, open_service, wait_for
 from tests.bench.peers import task_queues
+from tests.bench.recovery import OpenBackend
 from tests.bench.report import Arrival, BenchmarkError, Figure, Result, percentile, show_progress
 from tests.support.rabbitmq.nodes import Node, find
 
@@ -50,6 +52,7 @@ class Size:
     takeover_age_seconds: float = 300
     sockets: int = 1000
     model: fleet.Model = field(default_factory=fleet.Model)
+    busy_room: recovery.Plan = field(default_factory=recovery.Plan)
 
 
 class Play(NamedTuple):
@@ -173,6 +176,18 @@ class Benchmark:
         model = self.size.model
         with open_service(self.node, self.profiler, model.shards) as service:
             yield from _run(fleet.play(service, model))
+
+    def recovery(self) -> Results:
+        yield from self._recover("Python", recovery.open_python_backend)
+        if shutil.which("npm"):
+            yield from self._recover("Node.js", recovery.open_node_backend)
+        else:
+            show_progress("  skipping Node.js, which is not installed; run `tests/setup.sh node`")
+
+    def _recover(self, name: str, open_backend: OpenBackend) -> list[Result]:
+        """Unlike the other parts, leave the garbage collector on: its pauses can cause faults."""
+        with open_service(self.node, self.profiler) as service:
+            return uvloop.run(recovery.play(service, self.size.busy_room, name, open_backend))
 
     def pings(self) -> Results:
         yield from self._measure(
@@ -329,6 +344,7 @@ PARTS = {
         Benchmark.throughput,
         Benchmark.room,
         Benchmark.fleet,
+        Benchmark.recovery,
         Benchmark.pings,
         Benchmark.archive,
     )

@@ -17,9 +17,8 @@ from pathlib import Path
 from websockets.asyncio.client import connect
 
 from actors.broker.node import free_ports
-from tests.bench.harness import Service, cpu_seconds
+from tests.bench.harness import Service, cpu_seconds, install_node_program
 from tests.bench.report import BenchmarkError, Result, show_progress
-from tests.support.clients import CLIENTS
 
 GATEWAYS = Path(__file__).with_name("gateways")
 WARM_UP_SECONDS = 2
@@ -34,7 +33,8 @@ async def measure(service: Service, sockets: int, seconds: float) -> list[Result
     with tempfile.TemporaryDirectory() as directory:
         commands = {"Python": [sys.executable, str(GATEWAYS / "gateway.py")]}
         if shutil.which("npm"):
-            commands["Node.js"] = ["node", str(_install_node_gateway(Path(directory)))]
+            program = install_node_program(GATEWAYS / "gateway.mjs", Path(directory))
+            commands["Node.js"] = ["node", str(program)]
         else:
             show_progress("  skipping Node.js, which is not installed; run `tests/setup.sh node`")
         for client, command in commands.items():
@@ -43,16 +43,6 @@ async def measure(service: Service, sockets: int, seconds: float) -> list[Result
             results.append(Result(f"{name}: CPU", 100 * cores * 1000 / sockets, "% of a core"))
             results.append(Result(f"{name}: memory", memory * 1000 / sockets / (1 << 20), "MiB"))
     return results
-
-
-def _install_node_gateway(directory: Path) -> Path:
-    package = directory / "node"
-    shutil.copytree(CLIENTS / "node", package, ignore=shutil.ignore_patterns("node_modules"))
-    command = ["npm", "ci", "--no-audit", "--no-fund", "--prefer-offline"]
-    installed = subprocess.run(command, cwd=package, capture_output=True, text=True, check=False)
-    if installed.returncode:
-        raise BenchmarkError(f"cannot install the Node.js client: {installed.stderr}")
-    return Path(shutil.copy(GATEWAYS / "gateway.mjs", package))
 
 
 async def _measure_gateway(command: list[str], sockets: int, seconds: float) -> tuple[float, int]:

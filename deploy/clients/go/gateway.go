@@ -10,6 +10,9 @@ const (
 	ttl      = 2500 * time.Millisecond
 )
 
+// maxGap is the longest silence after which a heartbeat alone resumes the sessions (duty 16).
+var maxGap = time.Minute
+
 // gateway reports sessions, and sends heartbeats on the same connection.
 type gateway struct {
 	*client
@@ -137,9 +140,10 @@ func (g *gateway) sendHeartbeats() {
 	var confirmedAt, savedAt time.Time
 	key := "all"
 	for ticker := time.NewTicker(interval); ; <-ticker.C {
+		startedAt := time.Now()
 		<-g.flushed()
 		l := g.link.Load()
-		if l != nil && (l != statedOn || time.Since(confirmedAt) > ttl) {
+		if l != nil && (l != statedOn || time.Since(confirmedAt) > maxGap) {
 			g.restate()
 			<-g.flushed()
 			statedOn, confirmedAt, key = l, time.Now(), "all"
@@ -148,8 +152,8 @@ func (g *gateway) sendHeartbeats() {
 		if !g.prune(savedAt) { // After encode, or a heartbeat could be dated after the last reset.
 			return
 		}
-		if g.send(l, key, heartbeat) && time.Since(confirmedAt) <= ttl {
-			confirmedAt, savedAt, key = time.Now(), time.Now(), "heartbeat"
+		if g.send(l, key, heartbeat) && time.Since(confirmedAt) <= maxGap {
+			confirmedAt, savedAt, key = time.Now(), startedAt, "heartbeat"
 		}
 		if l != nil {
 			g.endStartup()

@@ -84,12 +84,6 @@ async def assert_complete_and_ordered(queue: AbstractQueue, ids: list[str]) -> N
         assert received == ids[index :: len(TABLES)]
 
 
-@pytest.fixture(autouse=True)
-def _tolerate_stalls(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Keep a busy machine from making a gateway restate its sessions."""
-    monkeypatch.setattr("seatwarden_client.gateway.LATE_SECONDS", 600)
-
-
 @pytest.mark.parametrize("failure", ["reconnect", "gap"])
 async def test_gateway_restates_its_sessions(
     url: str, proxy: Proxy, queue: AbstractQueue, monkeypatch: pytest.MonkeyPatch, failure: str
@@ -114,7 +108,7 @@ async def test_gateway_restates_its_sessions(
         if failure == "reconnect":
             proxy.cut()
         else:
-            monkeypatch.setattr("seatwarden_client.gateway.LATE_SECONDS", 0.5)
+            monkeypatch.setattr("seatwarden_client.gateway.GAP_SECONDS", 0.7)
             await queue.unbind(GATEWAY_EVENTS, "#")
             await asyncio.sleep(1)
             await queue.bind(GATEWAY_EVENTS, "#")

@@ -323,7 +323,8 @@ export class Client {
 
   /** Send a query after the table's earlier events, and repeat it, because a reply can be lost. */
   async #ask(table_id, correlationId) {
-    const lastEvent = this.#outgoing.get(groupKey(table_id))?.at(-1);
+    // A busy backend's slot group is never empty, so only the table's own events are awaited.
+    const lastEvent = this.#outgoing.get(groupKey(table_id))?.findLast((event) => event.tableId === table_id);
     await lastEvent?.settled;
 
     let delay = QUERY_RETRY_MS;

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import amqp from 'amqplib';
-import { ClientError, deferred, withTimeout } from './errors.js';
+import { ClientError, deferred, withBrokerTimeout, withTimeout } from './errors.js';
 import { tokenOf } from './messages.js';
 import { refuse } from './validation.js';
 
@@ -146,7 +146,7 @@ export class Connection {
 
   /** End the connection if the broker does not answer in time. */
   #guard(promise, name) {
-    return withTimeout(promise, this.#options.timeoutMs, () => {
+    return withBrokerTimeout(promise, this.#options.timeoutMs, () => {
       this.destroy(new Error(`The ${name} timed out`));
       return this.#abort.signal.reason;
     });

@@ -1,3 +1,5 @@
+const TIMEOUT_STEP_MS = 100;
+
 /** An error with a stable `code`. index.d.ts lists the codes. */
 export class ClientError extends Error {
   name = 'ClientError';
@@ -32,6 +34,28 @@ export function withTimeout(promise, milliseconds, makeError) {
   let timer;
   const timeout = new Promise((_, reject) => {
     timer = setTimeout(() => reject(makeError()), milliseconds);
+  });
+  return Promise.race([promise, timeout]).finally(() => clearTimeout(timer));
+}
+
+/**
+ * Like `withTimeout`, but without counting this process's own lag. An answer takes several passes of the event
+ * loop, each of which is long while the backend catches up. If it reconnected for that, its gateway would restate
+ * every session, and it would fall further behind. So the time is counted in steps, and a late step counts as a
+ * punctual one.
+ */
+export function withBrokerTimeout(promise, milliseconds, makeError) {
+  let timer;
+  const timeout = new Promise((_, reject) => {
+    const countDown = (left) => {
+      if (left <= 0) {
+        reject(makeError());
+        return;
+      }
+      const step = Math.min(left, TIMEOUT_STEP_MS);
+      timer = setTimeout(countDown, step, left - step);
+    };
+    countDown(milliseconds);
   });
   return Promise.race([promise, timeout]).finally(() => clearTimeout(timer));
 }

@@ -5,6 +5,9 @@ import { checkCall } from './validation.js';
 // See "Timing limits" in the protocol reference.
 const INTERVAL_MS = 1000;
 const TTL_INTERVALS = 2.5;
+// After this long without a confirmed heartbeat, the sessions are restated. The service ends them after 300 s of
+// silence. Restating them takes seconds, so doing it for one late heartbeat would make the next one late.
+const GAP_MS = 60_000;
 const SYNC_MS = 60_000; // A broker has written to disk what it confirmed this long ago.
 const NO_PONGS =
   'No session has ever received a pong, so every player counts as disconnected. If you passed a ' +
@@ -43,9 +46,12 @@ export class Gateway extends Client {
     let previousConnection;
     let confirmedAt;
     let routingKey;
-    const hasGap = () => performance.now() - confirmedAt > ttlMs;
+    const hasGap = () => performance.now() - confirmedAt > GAP_MS;
 
     while (true) {
+      // The interval includes the waits below, which would add to a busy backend's silence.
+      const startedAt = performance.now();
+
       // A heartbeat keeps sessions open. If it overtook a disconnect, that player would be folded as connected.
       await this._flush();
       const connection = await this._connected();
@@ -61,14 +67,14 @@ export class Gateway extends Client {
         routingKey = 'all';
       }
 
-      const sentAt = performance.now();
       const isConfirmed = await this._publishOnce('gateway.heartbeat', { ttl_seconds: ttlMs / 1000 }, { routingKey });
       if (isConfirmed && !hasGap()) {
         confirmedAt = performance.now();
         routingKey = 'heartbeat';
-        this.#forgetSessionsClosedBefore(confirmedAt - SYNC_MS);
+        // Not from the confirm, which a stalled process may read long after a power cut.
+        this.#forgetSessionsClosedBefore(startedAt - SYNC_MS);
       }
-      await this._sleep(sentAt + this.#intervalMs - performance.now());
+      await this._sleep(startedAt + this.#intervalMs - performance.now());
     }
   }
 
@@ -78,7 +84,7 @@ export class Gateway extends Client {
     this.#reset();
   }
 
-  /** After any gap, the broker may have lost events, or the service may have ended the sessions. */
+  /** After a gap, the broker may have lost events, or the service may have ended the sessions. */
   async #restate() {
     this.#reset();
     for (const session of this.#sessions) session._restate();

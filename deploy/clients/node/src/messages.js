@@ -59,7 +59,7 @@ export function encode({ source }, type, { table_id, seat, ...data }, { time, tr
   const group = table_id ? groupKey(table_id) : 'all';
   const body = Buffer.from(JSON.stringify(event));
   if (body.length > MAX_BYTES) refuse(type, `the event has ${body.length} bytes, but the limit is ${MAX_BYTES}`);
-  return { id: event.id, routingKey, group, body, count: 1 };
+  return { id: event.id, tableId: table_id, routingKey, group, body, count: 1 };
 }
 
 /** Return one message with as many of a slot group's oldest events as fit. */

@@ -7,8 +7,8 @@ from collections.abc import Awaitable, Callable
 from hashlib import sha256
 from time import time_ns
 
-from aio_pika.abc import AbstractIncomingMessage
 from aio_pika.exceptions import CONNECTION_EXCEPTIONS
+from aiormq.abc import DeliveredMessage
 from pydantic import ValidationError
 
 from seatwarden_client._connection import (
@@ -17,6 +17,7 @@ from seatwarden_client._connection import (
     Connector,
     Link,
     Tasks,
+    broker_timeout,
     describe,
     log,
     open_link,
@@ -90,7 +91,7 @@ class Consumer:
         while True:
             try:
                 async with open_link(url, f"{source} outputs", self._connector.resolver) as link:
-                    async with asyncio.timeout(2 * CONNECT_TIMEOUT_SECONDS):  # It may be electing.
+                    async with broker_timeout(2 * CONNECT_TIMEOUT_SECONDS):  # It may be electing.
                         await self._subscribe(link, self._role, source)
                     backoff.reset()
                     last_error = None
@@ -116,8 +117,10 @@ class Consumer:
 
     async def _subscribe(self, link: Link, role: Role, source: str) -> None:
         """Subscribe to the queue. It may have expired during an outage, so declare it each time."""
+        channel = link.channel
+        unacknowledged: list[int] = []
 
-        async def deliver(message: AbstractIncomingMessage) -> None:
+        async def deliver(message: DeliveredMessage) -> None:
             if link.failed:  # It would overtake messages that are waiting for redelivery.
                 return
             # Over AMQP 1.0, RabbitMQ lets any backend reach this queue from an exchange of its own,
@@ -126,28 +129,38 @@ class Consumer:
                 self._receive(message.body)
             else:
                 log.error("discarding a forged message from the exchange %r", message.exchange)
+            unacknowledged.append(message.delivery_tag or 0)
+            if len(unacknowledged) == 1:
+                await acknowledge()
+
+        async def acknowledge() -> None:
+            # One covers all the messages that were read together. In a backlog, acknowledging each
+            # would take the time that the backend and the broker need to clear it.
+            await asyncio.sleep(0)
+            latest = unacknowledged[-1]
+            unacknowledged.clear()
             try:
-                await message.ack()
+                await channel.basic_ack(latest, multiple=True)
             except CONNECTION_EXCEPTIONS as error:
                 link.fail(error)
 
-        channel = link.channel
-        await channel.set_qos(prefetch_count=PREFETCH)
-        queue = await channel.declare_queue(
-            f"{role}.{source}",
+        queue = f"{role}.{source}"
+        await channel.basic_qos(prefetch_count=PREFETCH)
+        await channel.queue_declare(
+            queue,
             durable=True,
             arguments={"x-queue-type": "quorum", "x-expires": EXPIRES_MS},
         )
         prefix = "*.*.*.*" if role == "engine" else "gateway"
-        await queue.bind(EXCHANGE, f"{prefix}.{token(source)}")
+        await channel.queue_bind(queue, EXCHANGE, f"{prefix}.{token(source)}")
         self._was_bound = True
 
-        underlay = await channel.get_underlay_channel()
-        underlay.on_consumer_cancel_callbacks.add(
+        channel.on_consumer_cancel_callbacks.add(
             lambda _: link.fail(ConnectionError("the broker cancelled the consumer"))
         )
         # A lost node keeps its consumers until it times out, so the newest one must outrank them.
-        await queue.consume(deliver, arguments={"x-priority": time_ns() // 1_000_000})
+        priority = time_ns() // 1_000_000
+        await channel.basic_consume(queue, deliver, arguments={"x-priority": priority})
 
     def start(self) -> None:
         """Start calling the handler."""

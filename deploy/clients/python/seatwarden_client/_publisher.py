@@ -12,8 +12,8 @@ from uuid import uuid4
 from zlib import crc32
 
 from aio_pika import DeliveryMode, Message
-from aio_pika.abc import AbstractIncomingMessage
 from aio_pika.exceptions import DeliveryError, PublishError
+from aiormq.abc import DeliveredMessage
 
 from seatwarden_client._connection import (
     START_A_WORKER,
@@ -21,6 +21,7 @@ from seatwarden_client._connection import (
     Connector,
     Link,
     Tasks,
+    broker_timeout,
     log,
     raise_if_cancelled,
 )
@@ -157,8 +158,7 @@ class Publisher:
 
     async def attach(self, link: Link) -> None:
         """Start sending on a new link."""
-        replies = await link.channel.get_queue(REPLY_QUEUE, ensure=False)
-        await replies.consume(self._receive_reply, no_ack=True)
+        await link.channel.basic_consume(REPLY_QUEUE, self._receive_reply, no_ack=True)
         self._link = link
         self._attached.set()
         for group in list(self._buffers):
@@ -247,8 +247,11 @@ class Publisher:
 
     async def request(self, query: TableQuery) -> OutputEvent:
         """Send a query after its table's queued events, and repeat it until there is a reply."""
-        if buffer := self._buffers.get(group_key(query.table_id)):
-            await buffer[-1].settled.wait()
+        # A busy backend's slot group is never empty, so only the table's own events are awaited.
+        for event in reversed(self._buffers.get(group_key(query.table_id), ())):
+            if event.table_id == query.table_id:
+                await event.settled.wait()
+                break
 
         correlation_id = uuid4().hex
         replies: asyncio.Queue[OutputEvent] = asyncio.Queue()
@@ -266,10 +269,10 @@ class Publisher:
         finally:
             del self._replies[correlation_id]
 
-    async def _receive_reply(self, message: AbstractIncomingMessage) -> None:
+    async def _receive_reply(self, message: DeliveredMessage) -> None:
         reply = decode(message.body)
         self._on_reply(reply)
-        if replies := self._replies.get(message.correlation_id or ""):
+        if replies := self._replies.get(message.header.properties.correlation_id or ""):
             replies.put_nowait(reply)
 
     def now(self) -> datetime:
@@ -330,10 +333,19 @@ class Publisher:
         """Return whether the broker accepted a message. Connection and channel errors propagate."""
         message.delivery_mode = DeliveryMode.PERSISTENT
         message.user_id = self._user_id or link.user
-        exchange = await link.channel.get_exchange(self._exchange, ensure=False)
         try:
-            async with asyncio.timeout(self._confirm_seconds):
-                await exchange.publish(message, key, mandatory=True)
+            async with broker_timeout(self._confirm_seconds):
+                # Waiting for the socket to drain holds the channel for two passes of the event
+                # loop. A busy backend's slot groups would take turns, and its heartbeats, which
+                # wait for all of them, would be seconds apart.
+                await link.channel.basic_publish(
+                    message.body,
+                    exchange=self._exchange,
+                    routing_key=key,
+                    properties=message.properties,
+                    mandatory=True,
+                    wait=False,
+                )
         except TimeoutError:
             # A partitioned node keeps its connections open but confirms nothing.
             raise ConnectionError(f"no confirm within {self._confirm_seconds} seconds") from None
