@@ -33,7 +33,7 @@ spec:
       serviceAccountName: seatwarden
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # A worker needs up to about 20 seconds to shut down.
+      # A worker needs up to 28 seconds to shut down during a broker alarm.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true

@@ -22,7 +22,7 @@ from tests.bench.room import TURN_INTERVAL, Room, Timing, open_room
 
 WORKERS = 2
 STALL_SECONDS = 3
-TARGET_IDLE = 0.13
+TARGET_IDLE = 0.14
 """The room grows until the machine is at most this idle, which leaves it at 10 to 15%."""
 FRESH_SECONDS = 1
 RECOVERY_SECONDS = 240
@@ -33,7 +33,7 @@ class Plan(NamedTuple):
 
     turn_interval: float = TURN_INTERVAL
     most_tables: int = 5000
-    sample_seconds: float = 5
+    sample_seconds: float = 8
     """The period over which the machine's idle time is measured."""
     calm_seconds: float = 10
     """How long the outputs must stay fresh."""
@@ -155,7 +155,8 @@ async def play(service: Service, plan: Plan, name: str, open_backend: OpenBacken
         "the workers to share the shards",
     )
     async with open_backend(service, plan) as backend:
-        results = [Result(f"{name}: room", await _fill_machine(backend, plan), "tables")]
+        results = []
+        tables = 0
         faults: dict[str, Callable[[], Awaitable[None]]] = {
             "broker stalls": stall_broker,
             "backend stalls": backend.stall,
@@ -164,13 +165,14 @@ async def play(service: Service, plan: Plan, name: str, open_backend: OpenBacken
         for fault, cause in faults.items():
             title = f"{name}, {fault}"
             show_progress(f"  {title}")
-            idle = await _measure_idle(plan.sample_seconds)
+            tables, idle = await _fill_machine(backend, plan, tables)
             resets = await _count_resets(workers)
             before = await backend.status()
             await cause()
             seconds, after = await _wait_for_recovery(backend, plan)
             resets = await _count_resets(workers) - resets
             results += [
+                Result(f"{title}: room", tables, "tables"),
                 Result(f"{title}: idle before", 100 * idle, "%"),
                 Result(f"{title}: resets", resets / service.shards),
                 Result(f"{title}: timeouts", after.timeouts - before.timeouts),
@@ -180,16 +182,15 @@ async def play(service: Service, plan: Plan, name: str, open_backend: OpenBacken
     return results
 
 
-async def _fill_machine(backend: Backend, plan: Plan) -> int:
-    """Open tables until the machine is nearly full, and return their number."""
-    tables = 0
-    idle = 1.0
+async def _fill_machine(backend: Backend, plan: Plan, tables: int) -> tuple[int, float]:
+    """Open more tables until the machine is nearly full. Return their number and its idle share."""
+    idle = await _measure_idle(plan.sample_seconds)
     while idle > TARGET_IDLE and tables < plan.most_tables:
         step = max(100, round(1000 * (idle - TARGET_IDLE)))
         tables = min(tables + step, plan.most_tables)
         await backend.grow(tables)
         idle = await _measure_idle(plan.sample_seconds)
-    return tables
+    return tables, idle
 
 
 async def _wait_for_recovery(backend: Backend, plan: Plan) -> tuple[float, Status]:

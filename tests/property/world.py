@@ -33,6 +33,7 @@ INTERVAL = 1000
 """Between pings, heartbeats and ticks."""
 TTL = 2500
 """After a last heartbeat or pong, how long it takes to notice that there is no other."""
+MAX_GAP = 60_000
 TRANSIT = 10
 OUTAGE_THRESHOLD = 3000
 ENGINE, GATEWAY, OTHER_GATEWAY = "/engine", "/gateways/a", "/gateways/b"
@@ -84,6 +85,13 @@ class Failure(NamedTuple):
     kind: Kind
     start: int
     end: int
+    keeps_connection: bool = False
+    """Whether a gateway's connection to the broker outlasts a stall or an outage."""
+
+    @property
+    def leaves_gap(self) -> bool:
+        """Whether a gateway restates its sessions after a stall or an outage (duty 16)."""
+        return not self.keeps_connection or self.end - self.start > MAX_GAP
 
     def delay(self, kinds: tuple[Kind, ...], time: int) -> int:
         """Return when a message sent at this time gets past a failure of one of these kinds."""
@@ -225,6 +233,8 @@ class World:
             if failure.kind in GATEWAY_STOPS:
                 yield Message(failure.start, GATEWAY, "gateway.reset", {"gateway": GATEWAY})
             yield from _gateway(OTHER_GATEWAY, self.sockets, failure.end, until)
+        elif failure.kind in (*GATEWAY_STALLS, Kind.OUTAGE) and not failure.leaves_gap:
+            yield from _resuming_gateway(self.sockets, failure, until)
         elif failure.kind in (*GATEWAY_STALLS, Kind.OUTAGE):
             # Events wait in the client, but heartbeats do not. It then restates its sessions.
             for message in _gateway(GATEWAY, self.sockets, BEGINNING, failure.end):
@@ -241,6 +251,25 @@ def _close_for_restart(sockets: list[Socket], at: int) -> Iterator[Message]:
         if socket.opened < at < socket.died:
             data = {"player_id": "p", "session_id": f"s{socket.opened}", "reason": "server-restart"}
             yield Message(at, GATEWAY, "player.disconnected", data)
+
+
+def _resuming_gateway(sockets: list[Socket], failure: Failure, end: int) -> list[Message]:
+    """Return the messages of a gateway whose heartbeats resume after a failure, without a reset."""
+    is_frozen = failure.kind is Kind.GATEWAY_FREEZE
+    messages = []
+    for message in _gateway(GATEWAY, sockets, BEGINNING, end):
+        is_affected = message.sent >= failure.start
+        if message.type == "gateway.heartbeat" and is_affected:
+            continue
+        if is_frozen and is_affected and message.dated is not None and message.dated < failure.end:
+            # It sent no pings, so it notices a dead socket only when a later one is unanswered.
+            is_closed = message.sent - message.dated < INTERVAL
+            noticed = failure.end if is_closed else failure.end + TTL - INTERVAL
+            messages.append(message._replace(sent=max(message.sent, noticed)))
+        else:
+            messages.append(message)
+    later = _gateway(GATEWAY, [], failure.end, end)
+    return sorted([*messages, *later], key=lambda item: item.sent)
 
 
 def _gateway(source: str, sockets: list[Socket], start: int, end: int) -> list[Message]:
@@ -299,7 +328,7 @@ class _Run:
 
     def advance(self, now: int) -> None:
         """Fire the deadlines before a time, none of which fires while the service is down."""
-        kind, start, end = self._failure
+        kind, start, end, _ = self._failure
         if kind in SERVICE_FAILURES and now >= end and not self._has_recovered:
             self._has_recovered = True
             self._outputs += self._shard.fire(_instant(start)).outputs

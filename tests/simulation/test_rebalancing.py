@@ -5,15 +5,17 @@ import math
 import random
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
-from unittest.mock import Mock, create_autospec
+from unittest.mock import AsyncMock, Mock, create_autospec
 
 import pytest
 
 from actors.broker.slots import routing_key
 from actors.broker.topology import ENGINE_EVENTS, ROSTER
-from actors.broker.transport import Message, NoReplicaError
+from actors.broker.transport import ConnectError, Message, NoReplicaError
 from actors.worker.lease import Lease
 from actors.worker.options import Options
+from actors.worker.supervisor import STABLE_SECONDS
+from statecharts.base.time import SECOND
 from tests.simulation import plan
 from tests.simulation.runner import open_world
 from tests.simulation.world import Process, World
@@ -266,6 +268,75 @@ def test_worker_that_cannot_restore_a_shard_does_not_soon_request_it_again(
             attempts.append(restore)
         await asyncio.sleep(3 * REST_SECONDS)
         assert max(restore.call_count for restore in attempts) == 1
+
+    run(scenario)
+
+
+# -- Sick workers
+
+
+def test_worker_without_an_output_connection_is_not_ready_and_requests_no_shard(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async def scenario(group: Group) -> None:
+        await group.add()
+        member = group.members[-1]
+        outputs = member.worker._outputs
+        with monkeypatch.context() as patch:
+            refusing = Mock(connect=AsyncMock(side_effect=ConnectError("too many connections")))
+            patch.setattr(outputs, "_transport", refusing)
+            await rest()
+            assert shards_of(member) == set()
+            assert not member.worker.ready.is_set()
+            assert "too many connections" in member.worker.readiness.reason
+        await rest()
+        assert member.worker.ready.is_set()
+        assert len(shards_of(member)) == 2
+
+    run(scenario)
+
+
+def slow_down_worker(
+    monkeypatch: pytest.MonkeyPatch, member: Process, after_seconds: float
+) -> None:
+    """Make a worker's batches outlast its leases, once those are this old."""
+    process = Lease._process_next_batch
+
+    async def process_slowly(lease: Lease) -> None:
+        age = lease._context.clock.now() - lease._owner.since
+        if lease._context.name == member.name and age >= after_seconds * SECOND:
+            await asyncio.sleep(1000)
+        await process(lease)
+
+    monkeypatch.setattr(Lease, "_process_next_batch", process_slowly)
+
+
+@pytest.mark.parametrize("live_seconds", [0, 3])
+def test_worker_whose_leases_keep_expiring_does_not_soon_request_the_shard_again(
+    live_seconds: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def scenario(group: Group) -> None:
+        await group.add()
+        member = group.members[-1]
+        slow_down_worker(monkeypatch, member, live_seconds)
+        await asyncio.sleep(5 * REST_SECONDS)
+        leases = group.world.recording.leases.values()
+        assert max(sum(owner == member.name for _, owner in each) for each in leases) == 2
+
+    run(scenario)
+
+
+def test_occasional_expiry_does_not_delay_rebalancing(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def scenario(group: Group) -> None:
+        member = group.members[0]
+        for _ in range(2):
+            await asyncio.sleep(STABLE_SECONDS)
+            with monkeypatch.context() as patch:
+                slow_down_worker(patch, member, 0)
+                while shards_of(member):  # noqa: ASYNC110 - there is no event to wait for
+                    await asyncio.sleep(0.1)
+            await rest()
+            assert group.counts == BALANCED
 
     run(scenario)
 

@@ -3,6 +3,7 @@
 # A turn of 20 seconds that faces a bet starts at 0, and the service does not answer queries. Each
 # step is [second, kind, name, data]. `publish` is an event of the engine and `receive` an output.
 # `state` answers all later queries with these fields of the seat. Times in data are in seconds.
+# `reply` is such an answer that arrives after its query has timed out.
 # `stall` blocks the event loop for `seconds`, in as many consecutive `passes`. A message's `time` and
 # a decision's `deadline` default to its arrival. The broker confirms only events with `confirmed`.
 # The client has learned the allowances unless `learned` is false: 28 seconds for the default policy.
@@ -100,6 +101,19 @@
 - name: a lost decision
   steps: [[0, state, "", {decision: true}]]
   ends: [20.5, decision, fold]
+- name: a decision in a late reply
+  steps: [[25, reply, "", {decision: true}]]
+  ends: [25, decision, fold]
+- name: a deadline in a late reply postpones the fallback, but is not shown
+  steps: [[25, reply, "", {until: 80, act_by: 80}]]
+  shows: [[0, 20], [21.5, null]]
+  ends: [96.5, fallback, fold]
+- name: a late reply about another hand
+  steps: [[25, reply, "", {decision: true, hand_id: other}]]
+  ends: [49.5, fallback, fold]
+- name: a refused turn ignores the reply to another seat's query
+  steps: [[0.1, receive, event.refused, {}], [25, reply, "", {decision: true}]]
+  ends: [48, fallback, fold]
 - name: an announced deadline
   steps: [[21, receive, seat.changed, {until: 70, act_by: 90}]]
   ends: [106.5, fallback, fold]

@@ -1,12 +1,14 @@
 """The client's presence defaults against a running service."""
 
 import asyncio
+import time
 from datetime import datetime, timedelta
 from urllib.parse import urlsplit
 
 import pytest
 
 from seatwarden_client import Engine, Gateway
+from seatwarden_client.outputs import SeatState
 from seatwarden_client.testing import Seatwarden
 from tests.support.clients import betting_turn, until, watch
 from tests.support.rabbitmq.proxy import Proxy
@@ -91,3 +93,32 @@ async def test_server_restart_gives_time_to_return(seatwarden: Seatwarden) -> No
         before = await read_deadline()
         session.close("server-restart")
         assert await read_deadline() - before >= timedelta(seconds=15)
+
+
+@pytest.mark.seatwarden(time_scale=1)
+async def test_stall_stops_the_clock_and_hides_no_dead_socket(seatwarden: Seatwarden) -> None:
+    async def read_seat() -> SeatState:
+        (seat,) = (await engine.query("t1")).seats
+        return seat
+
+    def answer() -> None:
+        if is_reachable:
+            session.pong()
+
+    is_reachable = True
+    async with Engine(seatwarden.amqp_url) as engine, Gateway(seatwarden.amqp_url) as gateway:
+        session = gateway.watch("p1", answer)
+        session.join("t1", 1)
+        await gateway.flush()
+        engine.start_turn(betting_turn(turn_seconds=600))
+        before = await read_seat()
+
+        is_reachable = False
+        time.sleep(3)  # noqa: ASYNC251 - blocking is the fault
+        await until(lambda: not session.is_alive)
+        await gateway.flush()
+        after = await read_seat()
+    assert not after.connected
+    assert before.until
+    assert after.until
+    assert after.until - before.until >= timedelta(seconds=15)

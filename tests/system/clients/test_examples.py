@@ -1,7 +1,9 @@
 """The Python and Go examples, against the real service."""
 
 import asyncio
+import json
 import re
+import signal
 import subprocess
 import sys
 import time
@@ -9,9 +11,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 
+import aio_pika
 import pytest
 
 from actors.broker.node import Installation
+from actors.broker.topology import GATEWAY_EVENTS
 from seatwarden_client.testing import Seatwarden
 from statecharts.base.time import SECOND
 from statecharts.policies.policy import CUT_OFF_STOP
@@ -132,6 +136,39 @@ async def test_go_engine_applies_a_decision_that_overrules_its_choice(
         await backend.do("choose", "gone", card="Kd")
         outcome = await backend.outcome("gone")
     assert (outcome["rule"], outcome["card"]) == ("rightmost-card", "2c")
+
+
+@pytest.mark.usefixtures("worker")
+@pytest.mark.parametrize(("max_gap", "restates"), [("default", False), ("2.5s", True)])
+async def test_go_gateway_restates_its_sessions_only_after_a_long_silence(
+    go_driver: Path,
+    deployed_node: DeployedBroker,
+    monkeypatch: pytest.MonkeyPatch,
+    max_gap: str,
+    restates: bool,
+) -> None:
+    async def count_resets(heartbeats: int) -> int:
+        """Read the gateway's events up to this many more heartbeats."""
+        types: list[str] = []
+        while types.count("seatwarden.gateway.heartbeat.v1") < heartbeats:
+            body = (await anext(events)).body
+            if body:  # The workers' probes are empty.
+                types.append(json.loads(body)["type"])
+        return types.count("seatwarden.gateway.reset.v1")
+
+    monkeypatch.setenv("MAX_GAP", max_gap)
+    urls = [deployed_node.url(user) for user in ("engine", "gateway")]
+    connection = await aio_pika.connect(deployed_node.url("seatwarden"))
+    async with connection, go_backend(go_driver, urls, "t1") as backend:
+        channel = await connection.channel()
+        tap = await channel.declare_queue("seatwarden.tap", exclusive=True)
+        await tap.bind(GATEWAY_EVENTS, "*")
+        async with tap.iterator(no_ack=True) as events:
+            await count_resets(heartbeats=1)
+            backend.process.send_signal(signal.SIGSTOP)
+            await asyncio.sleep(3)
+            backend.process.send_signal(signal.SIGCONT)
+            assert bool(await count_resets(heartbeats=3)) == restates
 
 
 @asynccontextmanager

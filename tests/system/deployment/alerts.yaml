@@ -14,6 +14,7 @@ tests:
       - {series: 'seatwarden_shards{instance="w2", state="live"}', values: 0x30}
       - {series: 'seatwarden_shards{instance="w2", state="standby"}', values: 8x30}
       - {series: 'seatwarden_backlog_messages{instance="w1", shard="0"}', values: 12x30}
+      - {series: 'seatwarden_clock_stopped_ratio{instance="w1", shard="0"}', values: 0.4x30}
       - {series: 'process_resident_memory_bytes{job="seatwarden", instance="w1"}', values: 280000000x30}
       - {series: 'process_resident_memory_bytes{job="prometheus", instance="p"}', values: 900000000x30}
       - {series: 'seatwarden_unroutable_decisions_total{instance="w1"}', values: 0x30}
@@ -38,6 +39,7 @@ tests:
       - {eval_time: 20m, alertname: NoLiveShards}
       - {eval_time: 20m, alertname: WorkerNotReady}
       - {eval_time: 20m, alertname: ShardsUnowned}
+      - {eval_time: 20m, alertname: ShardClockStopped}
       - {eval_time: 20m, alertname: PolicyReloadFailed}
       - {eval_time: 20m, alertname: DecisionsUnroutable}
       - {eval_time: 20m, alertname: DecisionsUnapplied}
@@ -418,3 +420,14 @@ tests:
       - {eval_time: 222m, alertname: ArchiveBehind}
       - {eval_time: 222m, alertname: ArchiveGap}
       - {eval_time: 222m, alertname: ArchiveRecordsUnreadable}
+
+  - name: a worker that keeps stalling
+    interval: 1m
+    input_series:
+      - {series: 'seatwarden_clock_stopped_ratio{instance="w1", shard="0"}', values: 0x5}
+      - {series: 'seatwarden_clock_stopped_ratio{instance="w2", shard="1"}', values: 0 0.9x4}
+    promql_expr_test:
+      - expr: ALERTS{alertname="ShardClockStopped", alertstate="firing"}
+        eval_time: 3m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="ShardClockStopped", alertstate="firing", severity="page", shard="1"}', value: 1}

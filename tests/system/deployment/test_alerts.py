@@ -215,3 +215,13 @@ def test_rolling_restart_leaves_no_shard_unowned(prometheus: Prometheus) -> None
 def test_unowned_shard_pages(prometheus: Prometheus) -> None:
     series = shards("w1", lambda _: 4) | shards("w2", lambda time: 4 if time < HOUR else 3)
     prometheus.check("ShardsUnowned", series, fires=True)
+
+
+@pytest.mark.parametrize(("seconds", "fires"), [(60, False), (240, True)])
+def test_only_a_clock_that_stays_stopped_pages(
+    seconds: int, fires: bool, prometheus: Prometheus
+) -> None:
+    """After one outage, however long, the ratio is above a half for less than a minute."""
+    name = 'seatwarden_clock_stopped_ratio{instance="w1", shard="3"}'
+    series = {name: lambda time: float(HOUR <= time < HOUR + seconds)}
+    prometheus.check("ShardClockStopped", series, fires=fires)

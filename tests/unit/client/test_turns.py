@@ -5,7 +5,6 @@ import random
 from collections.abc import Iterator
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
-from functools import partial
 from itertools import chain, count
 from typing import Any
 from unittest.mock import Mock
@@ -102,15 +101,29 @@ def check_charge(case: dict[str, Any], second: float, used_ms: float) -> None:
     assert max(0, expected_ms - 102 * stalls) <= used_ms <= expected_ms + stalls
 
 
-async def answer(seat: dict[str, Any], _: str, timeout_seconds: float) -> Any:
+def reply(turns: _turns.OpenTurns, seat: dict[str, Any], table_id: str = "t1") -> Any:
+    """Pass a reply to the turns, as the engine does with each one, and return it."""
+    decision = output("decision.made") if "decision" in seat else None
+    defaults = {**IDS, "state": "acting", "seq": 0, "until": None, "act_by": None}
+    state = Mock(**defaults | with_dates(seat) | {"decision": decision})
+    table = output("table.state", table_id=table_id, paused="paused" in seat, seats=[state])
+    turns.observe_reply(table)
+    return table
+
+
+async def answer(turns: _turns.OpenTurns, seat: dict[str, Any], timeout_seconds: float) -> Any:
     if not seat:
         await asyncio.sleep(timeout_seconds)
         raise UnavailableError
     await asyncio.sleep(0.01)
-    decision = output("decision.made") if "decision" in seat else None
-    defaults = {**IDS, "state": "acting", "seq": 0, "until": None}
-    state = Mock(**defaults | with_dates(seat) | {"decision": decision})
-    return output("table.state", paused="paused" in seat, seats=[state])
+    return reply(turns, seat)
+
+
+def receive(turns: _turns.OpenTurns, name: str, data: dict[str, Any]) -> None:
+    if name == "table.state":
+        turns.learn_allowances(output(name))
+    else:
+        turns.observe_output(output(name, **data))
 
 
 def start_turn(turns: _turns.OpenTurns, case: dict[str, Any]) -> _turns.OpenTurn:
@@ -135,9 +148,9 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
     async def show(deadline: datetime | None) -> None:
         shown.extend([now(), deadline and (deadline - START).total_seconds()])
 
-    turns = _turns.OpenTurns(
+    turns: _turns.OpenTurns = _turns.OpenTurns(
         publisher,
-        partial(answer, seat),
+        lambda _, timeout_seconds: answer(turns, seat, timeout_seconds),
         lambda: case.get("answering", True),
         allowance_seconds=300,
         shadow="shadow" in case,
@@ -153,6 +166,8 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
             await asyncio.sleep(second - now())
         if kind == "state":
             seat.update(data)
+        elif kind == "reply":
+            reply(turns, data)
         elif kind == "stall":
             await stall(**data)
         elif kind == "act":
@@ -162,10 +177,8 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
             assert turns.end(turn, outcome) == was_open
         elif kind == "publish":
             publish(turns, name, with_dates(data))
-        elif name == "table.state":
-            turns.learn_allowances(output(name))
         else:
-            turns.observe_output(output(name, **data))
+            receive(turns, name, data)
     await asyncio.sleep(1000)
     await following
     assert asyncio.all_tasks() == {asyncio.current_task()}
@@ -213,11 +226,11 @@ def test_busy_service_gets_few_queries_until_the_fallbacks(loop: SimLoop) -> Non
 
 
 def test_many_lost_decisions_are_recovered_promptly(loop: SimLoop) -> None:
-    async def query(_: str, timeout_seconds: float) -> Any:
-        await asyncio.sleep(timeout_seconds / 10)
-        return output("table.state", seats=[Mock(**IDS, decision=output("decision.made"))])
-
     async def play_turns() -> list[Outcome]:
+        async def query(table_id: str, timeout_seconds: float) -> Any:
+            await asyncio.sleep(timeout_seconds / 10)
+            return reply(turns, {"decision": True}, table_id)
+
         turns = _turns.OpenTurns(Mock(), query, lambda: True, allowance_seconds=30, shadow=False)
         tables: Any = ({**IDS, **AMOUNTS, "table_id": f"t{number}"} for number in range(100))
         started = (events.BettingTurn(**each, format="cash", turn_seconds=20) for each in tables)

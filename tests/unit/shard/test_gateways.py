@@ -11,7 +11,7 @@ from actors.policy.scenarios import START, encode_event
 from actors.shard.result import Disposition, GatewayExpiry, Result
 from actors.shard.shard import Shard
 from statecharts.base.states import Impairment
-from statecharts.base.time import SECOND
+from statecharts.base.time import SECOND, from_seconds
 from statecharts.machine import Outcome
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade
@@ -153,3 +153,44 @@ def test_later_date_of_a_reset_costs_the_player_nothing(policy: str, rule: str) 
     apply(shard, 28, "gateway.reset", gateway="/scenario")
     outputs = shard.fire(START + 200 * SECOND).outputs
     assert [output.rule for output in outputs if isinstance(output, DecisionMade)] == [rule]
+
+
+def late_heartbeat(shard: Shard, sent: float, arrives: float) -> Result:
+    """Apply a heartbeat with no tick before it."""
+    at = START + from_seconds(sent)
+    event = decode(encode_event(f"h-{sent}", at, "gateway.heartbeat", {"ttl_seconds": 2.5}))
+    return shard.apply(event, START + from_seconds(arrives))
+
+
+def test_socket_that_dies_in_a_stall_gets_grace_although_no_tick_saw_the_stall(
+    shard: Shard,
+) -> None:
+    """The buffer would end at 23 s, before the gateway has missed a pong."""
+    late_heartbeat(shard, 19.6, 19.6)
+    shard.fire(START + 22 * SECOND)
+    result = late_heartbeat(shard, 22.9, 22.9)
+    impairments = [step.impairment for step in result.steps if isinstance(step, Outcome)]
+    assert Impairment.GATEWAY_SILENT in impairments
+    assert shard.gateways.silent == set()
+    assert shard.deadlines.next() == (START + 38 * SECOND, ("t1", 1))
+
+
+@pytest.mark.parametrize(("sent", "arrives"), [(1, 10), (10, 2)], ids=["backlog", "clock step"])
+def test_heartbeat_that_only_seems_late_causes_no_expiry(
+    shard: Shard, sent: int, arrives: int
+) -> None:
+    heartbeat(shard, 0)
+    assert late_heartbeat(shard, sent, arrives).steps == []
+
+
+def test_heartbeat_that_waited_for_an_outage_causes_no_expiry(shard: Shard) -> None:
+    heartbeat(shard, 0)
+    shard.apply_outage(Outage(START + SECOND, START + 7 * SECOND), START + 4 * SECOND)
+    assert late_heartbeat(shard, 4, 4).steps == []
+
+
+def test_crash_just_after_a_restatement_is_noticed(shard: Shard) -> None:
+    heartbeat(shard, 0)
+    apply(shard, 1, "gateway.reset", gateway="/scenario")
+    apply(shard, 2, "player.connected", session_id="restated")
+    assert decided_as_connected(shard) == [False]

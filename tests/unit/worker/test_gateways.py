@@ -151,6 +151,9 @@ async def test_delayed_heartbeats_do_not_hide_a_crash(monkeypatch: pytest.Monkey
         await until(lambda: len(stream.delayed) >= 2)
         await send_heartbeats(harness, 1)
         await harness.advance(18)
+        # The worker measures the delay by its own messages, which it writes in real time.
+        for _ in range(2):
+            await wait_for_worker_heartbeat(harness)
         stream.resume()
         await harness.advance(20)
         assert harness.worker.counts["gateway_expiries"] == 1
@@ -306,3 +309,18 @@ async def test_reply_does_not_date_a_crash_in_an_outage() -> None:
     *_, turn = audit_records(harness.broker.messages(AUDIT), timeline.TYPE)
     reply = write_reply(turn["data"]) or ""
     assert "We lost contact with you some time after 12:00:0" in reply
+
+
+async def test_stall_without_a_reset_stops_the_clock_and_makes_the_turn_free() -> None:
+    async with running_worker() as harness:
+        await harness.publish("gateway.heartbeat", TTL, key=BROADCAST_KEY, attributes=GATEWAY)
+        await harness.publish("player.connected", SESSION, attributes=GATEWAY)
+        await harness.start_turn(turn_seconds=5, time_bank_seconds=10)
+        await send_heartbeats(harness, 2)
+        await harness.advance(2)
+        await send_heartbeats(harness, 45)
+        [decision] = harness.payloads("decision.made")
+        # The turn, the stop, the time bank, the buffer and the grace period.
+        assert harness.decisions() == [("u1", "fold", "turn-timeout", 5 + 15 + 10 + 3 + 15)]
+        assert decision["connected"]
+        assert decision["time_bank_used_ms"] == 0

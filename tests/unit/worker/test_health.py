@@ -161,3 +161,19 @@ async def test_incomplete_request_times_out(
                     writer.write(drip)
                     with suppress(TimeoutError):
                         await asyncio.wait_for(reader.read(), 0.05)
+
+
+async def test_share_of_stopped_time_is_reported_by_shard() -> None:
+    async def read_ratio() -> float | None:
+        metrics = await http_request(port, "/metrics")
+        return metrics.value("seatwarden_clock_stopped_ratio", shard="0")
+
+    async with running_worker() as harness, health_server(harness.worker) as port:
+        await harness.advance(2)
+        assert await read_ratio() == 0
+        for _ in range(9):
+            harness.clock.advance(3_500_000)
+            await harness.advance(1.5)
+        assert await read_ratio() == pytest.approx(45 / 60, abs=0.05)
+        await harness.advance(35)
+        assert await read_ratio() == pytest.approx(28 / 60, abs=0.05)

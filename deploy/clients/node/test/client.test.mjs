@@ -426,8 +426,61 @@ test('an outage skips heartbeats, but keeps disconnects even with a full buffer'
   assert.equal(sent('player.connected').length, 1);
 });
 
-for (const gap of ['reconnect', 'stall']) {
-  test(`a gateway restates its sessions after a ${gap}`, async () => {
+async function awaitHeartbeats(more) {
+  const expected = sent('gateway.heartbeat').length + more;
+  await until(() => sent('gateway.heartbeat').length >= expected);
+}
+
+for (const stalled of ['broker', 'backend']) {
+  test(`a heartbeat that a stalled ${stalled} makes late causes no reset`, async () => {
+    const proxy = await startProxy(`${GATEWAY_URL}?heartbeat=600`);
+    const gateway = await startGateway({ url: proxy.url, timeoutMs: 600_000 });
+    watch(gateway, 'p1').join(table_id, 1);
+    await awaitHeartbeats(1);
+    if (stalled === 'broker') {
+      proxy.pause();
+      await sleep(3000);
+      proxy.resume();
+    } else {
+      stall(3000);
+    }
+    await awaitHeartbeats(2);
+    assert.equal(sent('gateway.reset').length, 1); // The one at start-up.
+    assert.equal(sent('player.connected').length, 1);
+  });
+}
+
+test('the lag of its own process does not make a client reconnect', async () => {
+  const proxy = await startProxy(`${GATEWAY_URL}?heartbeat=600`);
+  const gateway = await startGateway({ url: proxy.url, timeoutMs: 4000 });
+  await awaitHeartbeats(1);
+  const confirmed = gateway.publish('card.chosen', { table_id, seat: 1, hand_id: 'h1', card: null });
+  // The message is written, but the proxy forwards it only after the stall.
+  await new Promise(setImmediate);
+  stall(4500);
+  await confirmed;
+  await awaitHeartbeats(1);
+  assert.deepEqual(logged, []);
+  assert.equal(sent('gateway.reset').length, 1);
+});
+
+test('a query waits only for the events of its table', async () => {
+  const proxy = await startProxy(ENGINE_URL);
+  const engine = await startEngine({ url: proxy.url });
+  // The tables t1 and t5 share a slot group. With a key that is not bound, t5's event is stuck.
+  proxy.edit = [`events.engine\x02${slotOf('t5')}`, 'events.engine\x02x.'];
+  const confirmed = engine.publish('table.closed', { table_id: 't5' });
+  await until(() => logged.some((line) => line.includes('Unroutable')));
+  try {
+    assert.equal((await engine.query('t1')).table_id, 't1');
+  } finally {
+    proxy.edit = ['', ''];
+  }
+  await confirmed;
+});
+
+for (const gap of ['reconnect', 'long silence']) {
+  test(`a gateway restates its sessions after a ${gap}`, async ({ mock }) => {
     const proxy = await startProxy(GATEWAY_URL);
     const gateway = await startGateway({ url: proxy.url });
     await until(() => keys.includes('heartbeat'));
@@ -438,8 +491,12 @@ for (const gap of ['reconnect', 'stall']) {
     await until(() => sent('player.disconnected').length === 2 && keys.at(-1) === 'heartbeat');
     const [[connect], [disconnect]] = [sent('player.connected'), sent('player.disconnected')];
     [published, keys] = [[], []];
-    if (gap === 'stall') stall(3000);
-    else proxy.cut();
+    if (gap === 'reconnect') {
+      proxy.cut();
+    } else {
+      const now = performance.now.bind(performance);
+      mock.method(performance, 'now', () => now() + 61_000);
+    }
 
     const names = () => published.map(({ type }) => type.split('.')[2]);
     const since = () => names().slice(names().indexOf('reset'));
@@ -500,9 +557,8 @@ async function halfOpen(connect) {
   await ping();
   stall(3000);
   await pong();
-  await until(() => sent('player.connected').length === 4); // The stall causes a restatement.
+  await awaitHeartbeats(1);
   assert.deepEqual(sent('player.disconnected'), []);
-  published = published.slice(published.indexOf(sent('player.connected')[2]));
   const before = Date.now();
   await pong();
   const after = Date.now();

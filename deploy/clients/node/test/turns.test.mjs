@@ -18,7 +18,15 @@ function withDates(data) {
 function output(type, data = {}) {
   const defaults = { to: 'buffer', action: 'fold', reason: 'format', refused_id: 'start', default_policy: 'house' };
   const { time = new Date(), ...fields } = withDates(data);
-  return { type, time, data: { ...IDS, ...defaults, allowances, seq: 0, deadline: time, ...fields } };
+  return { type, time, data: { ...IDS, ...defaults, allowances, seats: [], seq: 0, deadline: time, ...fields } };
+}
+
+/** Pass a reply to the turns, as the engine does with each one, and return it. */
+function reply(turns, seat, table_id = 't1') {
+  const state = { ...IDS, state: 'acting', seq: 0, ...withDates(seat), decision: seat.decision && output('decision.made') };
+  const table = output('table.state', { table_id, paused: seat.paused, seats: [state] });
+  turns.observeOutput(table);
+  return table;
 }
 
 /** Advance the clock in one step, so that every timer is late. */
@@ -49,8 +57,8 @@ for (const { name, turn: fields, steps = [], ends, shows, charges, ...options } 
       _queue: (_, { by, action, card }) => reported.push([by, action, card].filter(Boolean)),
       async _query(_, timeoutMs) {
         if (!seat) return new Promise((_, reject) => setTimeout(reject, timeoutMs));
-        const state = { ...IDS, state: 'acting', seq: 0, ...withDates(seat), decision: seat.decision && output('decision.made') };
-        return output('table.state', { paused: seat.paused, seats: [state] });
+        await undefined; // No reply arrives within the call.
+        return reply(turns, seat);
       },
     };
     const turns = new OpenTurns(client);
@@ -72,6 +80,7 @@ for (const { name, turn: fields, steps = [], ends, shows, charges, ...options } 
         const [, kind, type, data] = steps.shift();
         const { time, confirmed, ...published } = withDates(data);
         if (kind === 'state') seat = data;
+        if (kind === 'reply') reply(turns, data);
         if (data.after_stall) block(mock, data.after_stall);
         if (kind === 'act') assert.equal(turns.end(turn, { by: 'player', action: type, ...data }), !ended);
         if (kind === 'stall') await stall(mock, data);
@@ -120,8 +129,10 @@ test('a busy service gets few queries until the fallbacks', async ({ mock }) => 
 test('many lost decisions are recovered promptly', async ({ mock }) => {
   mock.timers.enable({ apis: ['setTimeout', 'Date'] });
   mock.method(performance, 'now', () => Date.now());
-  const reply = output('table.state', { seats: [{ ...IDS, decision: output('decision.made') }] });
-  const _query = () => new Promise((resolve) => setTimeout(resolve, 100, reply));
+  const _query = async (table_id) => {
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    return reply(turns, { decision: true }, table_id);
+  };
   const reported = [];
   const _queue = (_, { by }) => reported.push(by);
   const turns = new OpenTurns({ _log() {}, _queue, _query, _options: { allowanceSeconds: 30 } });

@@ -22,6 +22,9 @@ func emit(line fields) {
 }
 
 func main() {
+	if gap, err := time.ParseDuration(os.Getenv("MAX_GAP")); err == nil {
+		maxGap = gap
+	}
 	e, g := startEngine(os.Args[1], "go"), startGateway(os.Args[2], "go")
 	defer e.stop()
 	defer g.stop()
