@@ -127,7 +127,10 @@ async def test_gateway_survives_an_outage_and_expires_when_it_dies(
         await harness.kill()
         await (send_heartbeats if has_backlog else harness.advance)(seconds)
         harness.start()
-        await harness.advance(0 if has_backlog else 5)  # The client's longest reconnect delay.
+        if not has_backlog:
+            await harness.advance(5)  # The client's longest reconnect delay. It then restates.
+            await harness.publish("gateway.reset", {"gateway": "/engine"}, key="all")
+            await harness.publish("player.connected", {"player_id": "p1", "session_id": "s2"})
         await send_heartbeats(2)
         assert harness.worker.counts["gateway_expiries"] == 0
         await harness.kill()

@@ -8,13 +8,13 @@ from hashlib import sha256
 from time import time_ns
 
 from aio_pika.exceptions import CONNECTION_EXCEPTIONS
-from aiormq.abc import DeliveredMessage
 from pydantic import ValidationError
 
 from seatwarden_client._connection import (
     CONNECT_TIMEOUT_SECONDS,
     Backoff,
     Connector,
+    Delivery,
     Link,
     Tasks,
     broker_timeout,
@@ -120,7 +120,7 @@ class Consumer:
         channel = link.channel
         unacknowledged: list[int] = []
 
-        async def deliver(message: DeliveredMessage) -> None:
+        async def deliver(message: Delivery) -> None:
             if link.failed:  # It would overtake messages that are waiting for redelivery.
                 return
             # Over AMQP 1.0, RabbitMQ lets any backend reach this queue from an exchange of its own,

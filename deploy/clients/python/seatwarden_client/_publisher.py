@@ -13,12 +13,12 @@ from zlib import crc32
 
 from aio_pika import DeliveryMode, Message
 from aio_pika.exceptions import DeliveryError, PublishError
-from aiormq.abc import DeliveredMessage
 
 from seatwarden_client._connection import (
     START_A_WORKER,
     Backoff,
     Connector,
+    Delivery,
     Link,
     Tasks,
     broker_timeout,
@@ -269,7 +269,7 @@ class Publisher:
         finally:
             del self._replies[correlation_id]
 
-    async def _receive_reply(self, message: DeliveredMessage) -> None:
+    async def _receive_reply(self, message: Delivery) -> None:
         reply = decode(message.body)
         self._on_reply(reply)
         if replies := self._replies.get(message.header.properties.correlation_id or ""):
