@@ -141,20 +141,20 @@ class GatewayMonitor:
         gateway = self._gateways.get(source)
         return gateway is not None and gateway.status is not GatewayStatus.LIVE
 
-    def has_lapsed(
-        self, source: str, arrival: int, date: int, outages: tuple[Interval, ...]
-    ) -> bool:
+    def has_lapsed(self, heartbeat: Event, arrival: int, outages: tuple[Interval, ...]) -> bool:
         """Return whether a live gateway's next heartbeat was sent after its last one had expired.
 
         Both clocks must show that. A backlog delays only the arrival, and a step of the gateway's
-        clock only the date.
+        clock only the timestamp.
         """
-        gateway = self._gateways.get(source)
+        gateway = self._gateways.get(heartbeat.source)
         if gateway is None or gateway.status is not GatewayStatus.LIVE:
             return False
         if arrival <= gateway.expires_at:
             return False
-        return date > _add_running_time(gateway.timestamp, gateway.ttl, outages)
+        interval = heartbeat.timestamp - (gateway.published or gateway.timestamp)
+        sent_at = gateway.timestamp + interval
+        return sent_at > _add_running_time(gateway.timestamp, gateway.ttl, outages)
 
     def record_heartbeat(
         self, event: Event, arrival: int, date: int, last_tick: int, outages: tuple[Interval, ...]

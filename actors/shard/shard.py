@@ -264,12 +264,12 @@ class Shard:
     def _apply(self, event: Event, arrival: int, result: Result) -> Admission | None:
         """Apply an event. Return how it was admitted, unless it is a new table or gateway event."""
         if event.name is Trigger.GATEWAY_HEARTBEAT:
-            date = self._date(event, arrival)
-            if self.gateways.has_lapsed(event.source, arrival, date, self.outages):
+            if self.gateways.has_lapsed(event, arrival, self.outages):
                 # A gateway that froze for 3 s can be back before any tick has fired its expiry. It
                 # has yet to notice the sockets that died, whose players would get no grace period.
                 self._expire_gateway(event.source, arrival, result)
             was_down = self.gateways.is_down(event.source)
+            date = self._date(event, arrival)
             is_new = self.gateways.record_heartbeat(
                 event, arrival, date, self._last_tick, self.outages
             )

@@ -130,11 +130,10 @@ def forfeits_grace(step: Step) -> bool:
 
 def _left_before_turn(step: Step) -> bool:
     """Return whether a disconnected player had certainly left when the turn started."""
-    session = last_ended_session(step.seat.sessions, step.seat.player)
-    if session is None or session.end is None:  # The engine reported it, in `turn.started`.
+    last_contact = _last_contact(step)
+    if last_contact is None:  # The engine reported it, in `turn.started`.
         return True
     # A socket that closes 0.1 s after the prompt may have had its last pong 0.9 s before it.
-    last_contact = session.end.counts_from(step.turn.policy.report_wait)
     return _full_clock(step).reading(last_contact + PING_INTERVAL) <= START
 
 
@@ -236,11 +235,18 @@ def _disconnect_reading(step: Step) -> Reading:
     turn = step.turn
     if step.seat.presence() is Presence.CONNECTED:
         return turn.end
-    session = last_ended_session(step.seat.sessions, step.seat.player)
-    if session is None or session.end is None:  # only the engine reported it
+    last_contact = _last_contact(step)
+    if last_contact is None:  # only the engine reported it
         return START
-    date = session.end.counts_from(turn.policy.report_wait)
-    return min(turn.end, _full_clock(step).reading(date))
+    return min(turn.end, _full_clock(step).reading(last_contact))
+
+
+def _last_contact(step: Step) -> Instant | None:
+    """Return from when a player counts as disconnected, if a gateway has reported it."""
+    session = last_ended_session(step.seat.sessions, step.seat.player)
+    if session is None:
+        return None
+    return session.end_counts_from(step.turn.policy.report_wait)
 
 
 def _full_clock(step: Step) -> TurnClock:

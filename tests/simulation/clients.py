@@ -9,15 +9,14 @@ import random
 from collections.abc import Callable, Coroutine, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime, timedelta, tzinfo
-from functools import partial
 from types import SimpleNamespace
 from typing import Any, Self
 
-import aio_pika
 import pytest
 
 from actors.broker.transport import (
     Binding,
+    Consumer,
     Delivery,
     Message,
     PublishResult,
@@ -43,42 +42,15 @@ EPOCH = datetime(2026, 3, 1, 12, tzinfo=UTC)
 """The date at the loop's time zero."""
 
 
-class PikaQueue:
-    """Stands in for an aio-pika queue."""
-
-    def __init__(self, connection: SimConnection, name: str) -> None:
-        self._connection = connection
-        self._name = name
-
-    async def bind(self, exchange: str, key: str) -> None:
-        await self._connection.declare(Topology(bindings=(Binding(self._name, exchange, key),)))
-
-    async def consume(self, handle: Callable[..., Coroutine[Any, Any, None]], **_: object) -> None:
-        async def acknowledge(tag: int) -> None:
-            with suppress(TransportError):  # The client has closed the connection.
-                await (await consumer).acknowledge(tag)
-
-        def deliver(delivery: Delivery) -> None:
-            message = SimpleNamespace(
-                body=delivery.body,
-                exchange=delivery.exchange,
-                correlation_id=delivery.correlation_id,
-                ack=partial(acknowledge, delivery.tag),
-            )
-            asyncio.get_running_loop().create_task(handle(message))
-
-        consumer = asyncio.create_task(self._connection.consume(self._name, deliver, prefetch=0))
-        await consumer
-
-
 class PikaConnection:
-    """Stands in for an aio-pika connection and its channels."""
+    """Stands in for an aio-pika connection and its aiormq channel."""
 
     def __init__(self, connection: SimConnection, reply_queue: str) -> None:
-        self.close_callbacks: set[object] = set()
+        self.closing = asyncio.Future[None]()
         self.on_consumer_cancel_callbacks: set[object] = set()
         self._connection = connection
         self._reply_queue = reply_queue
+        self._consumer: asyncio.Task[Consumer]
 
     async def __aenter__(self) -> Self:
         return self
@@ -86,37 +58,52 @@ class PikaConnection:
     async def __aexit__(self, *_: object) -> None:
         self._connection.broker.cut(self._connection, "closed by the client")
 
-    async def channel(self, **_: object) -> Self:
+    async def open_channel(self) -> Self:
         return self
 
-    async def get_underlay_channel(self) -> Self:
-        return self
-
-    async def set_qos(self, **_: object) -> None:
+    async def basic_qos(self, **_: object) -> None:
         """Do nothing: one turn never fills the prefetch."""
 
-    async def get_exchange(self, name: str, **_: object) -> SimpleNamespace:
-        return SimpleNamespace(publish=partial(self._publish, name))
+    async def queue_declare(self, name: str, **_: object) -> None:
+        await self._connection.declare(Topology(queues=(Queue(name, "quorum"),)))
 
-    async def get_queue(self, *_: object, **__: object) -> PikaQueue:
-        """Return a private queue in place of direct reply-to."""
-        return await self._declare(Queue(self._reply_queue, "private"))
+    async def queue_bind(self, name: str, exchange: str, key: str) -> None:
+        await self._connection.declare(Topology(bindings=(Binding(name, exchange, key),)))
 
-    async def declare_queue(self, name: str, **_: object) -> PikaQueue:
-        return await self._declare(Queue(name, "quorum"))
+    async def basic_consume(
+        self, name: str, handle: Callable[..., Coroutine[Any, Any, None]], **_: object
+    ) -> None:
+        def deliver(delivery: Delivery) -> None:
+            properties = SimpleNamespace(correlation_id=delivery.correlation_id)
+            message = SimpleNamespace(
+                body=delivery.body,
+                exchange=delivery.exchange,
+                delivery_tag=delivery.tag,
+                header=SimpleNamespace(properties=properties),
+            )
+            asyncio.get_running_loop().create_task(handle(message))
 
-    async def _declare(self, queue: Queue) -> PikaQueue:
-        await self._connection.declare(Topology(queues=(queue,)))
-        return PikaQueue(self._connection, queue.name)
+        if name == _publisher.REPLY_QUEUE:  # A private queue takes the place of direct reply-to.
+            name = self._reply_queue
+            await self._connection.declare(Topology(queues=(Queue(name, "private"),)))
+        self._consumer = asyncio.create_task(self._connection.consume(name, deliver, prefetch=0))
+        await self._consumer
 
-    async def _publish(self, exchange: str, sent: aio_pika.Message, key: str, **_: object) -> None:
+    async def basic_ack(self, tag: int, *, multiple: bool) -> None:
+        with suppress(TransportError):  # The client has closed the connection.
+            consumer = await self._consumer
+            await consumer.acknowledge(tag, multiple=multiple)
+
+    async def basic_publish(
+        self, body: bytes, *, exchange: str, routing_key: str, properties: Any, **_: object
+    ) -> None:
         message = Message(
             exchange,
-            key,
-            sent.body,
-            sent.content_type or "",
-            reply_to=sent.reply_to and self._reply_queue,
-            correlation_id=sent.correlation_id,
+            routing_key,
+            body,
+            properties.content_type or "",
+            reply_to=properties.reply_to and self._reply_queue,
+            correlation_id=properties.correlation_id,
         )
         if await self._connection.publish(message) is not PublishResult.CONFIRMED:
             raise ConnectionError("the message was not confirmed")

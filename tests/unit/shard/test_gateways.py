@@ -194,3 +194,22 @@ def test_crash_just_after_a_restatement_is_noticed(shard: Shard) -> None:
     apply(shard, 1, "gateway.reset", gateway="/scenario")
     apply(shard, 2, "player.connected", session_id="restated")
     assert decided_as_connected(shard) == [False]
+
+
+def test_stall_does_not_use_up_the_grace_period_of_a_later_turn() -> None:
+    """The policy counts the time from the disconnect, which the stall has backdated by 4 s."""
+
+    def find_deadline(last_pong: float) -> int:
+        shard = Shard(load_bundled())
+        heartbeat(shard, 0)
+        apply(shard, 0, "player.connected")
+        apply(shard, 4, "gateway.heartbeat", ttl_seconds=60)
+        apply(shard, 5, "turn.started", policy="ggpoker", to_call=100, contributed=50, pots=[450])
+        dated = START + from_seconds(last_pong)
+        shard.apply(decode(encode_event("d", dated, "player.disconnected", {})), START + 6 * SECOND)
+        shard.fire(START + 30 * SECOND)
+        grace = shard.deadlines.next()
+        assert grace
+        return grace[0]
+
+    assert find_deadline(last_pong=0) == find_deadline(last_pong=4)

@@ -134,9 +134,16 @@ def test_live_session_still_counts_when_its_player_connects_elsewhere() -> None:
     assert presence.current_sessions(sessions, OTHER_PLAYER) == []
 
 
+def test_disconnect_in_a_silence_keeps_its_date_but_counts_from_the_next_heartbeat() -> None:
+    resumed = presence.resume(SUSPENDED, "/a", 30)
+    ended = presence.disconnect(resumed, SessionEnd(19, 32))
+    assert ended.since == 19
+    assert ended.end_counts_from(max_delay=100) == 30
+
+
 def test_only_its_own_gateway_resumes_or_forgets_a_session() -> None:
-    assert presence.resume(SUSPENDED, "/a") == LIVE
-    assert presence.resume(SUSPENDED, "/b") == SUSPENDED
+    assert presence.resume(SUSPENDED, "/a", 30) == replace(LIVE, resumed_at=30)
+    assert presence.resume(SUSPENDED, "/b", 30) == SUSPENDED
     assert presence.forget(SUSPENDED, "/b") == SUSPENDED
 
 
