@@ -89,7 +89,7 @@ class PikaConnection:
         self._consumer = asyncio.create_task(self._connection.consume(name, deliver, prefetch=0))
         await self._consumer
 
-    async def basic_ack(self, tag: int, *, multiple: bool) -> None:
+    async def basic_ack(self, tag: int, *, multiple: bool, **_: object) -> None:
         with suppress(TransportError):  # The client has closed the connection.
             consumer = await self._consumer
             await consumer.acknowledge(tag, multiple=multiple)

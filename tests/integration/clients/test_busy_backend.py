@@ -133,6 +133,22 @@ async def test_backlog_of_outputs_is_read_and_acknowledged_in_bulk(
     assert acknowledge.call_count <= 20
 
 
+async def test_backlog_of_batches_is_read_in_several_passes(
+    url: str, proxy: Proxy, channel: AbstractChannel, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Each pass ends with an acknowledgement."""
+    acknowledge = create_autospec(aiormq.Channel.basic_ack, side_effect=aiormq.Channel.basic_ack)
+    monkeypatch.setattr(aiormq.Channel, "basic_ack", acknowledge)
+    async with Engine(f"{url}?heartbeat=600", confirm_seconds=600) as engine:
+        queue = f"engine.{engine.source}"
+        with proxy.stalled():
+            for batch in range(5):
+                events = [{**OUTPUT, "id": f"{batch}-{number}"} for number in range(64)]
+                await channel.default_exchange.publish(Message(json.dumps(events).encode()), queue)
+        await until(lambda: acknowledge.call_args and acknowledge.call_args.args[1] == 5)
+    assert acknowledge.call_count == 5
+
+
 async def test_query_waits_only_for_the_events_of_its_table(
     url: str, channel: AbstractChannel
 ) -> None:

@@ -29,6 +29,8 @@ from seatwarden_client.outputs import OutputEvent, decode_all
 EXCHANGE = "seatwarden.decisions"
 EXPIRES_MS = 300_000
 PREFETCH = 256
+OUTPUTS_PER_PASS = 64
+"""Applying a storm's batches in one pass of the event loop would stall it, and so hold them."""
 MAX_TOKEN_BYTES = 96
 REMEMBERED_IDS = 100_000
 MAX_BACKLOG = 1000
@@ -43,6 +45,20 @@ def token(value: str) -> str:
         digest = sha256(value.encode()).hexdigest()
         return f"%%{digest[:32]}"
     return escaped
+
+
+def _decode(message: Delivery) -> list[OutputEvent]:
+    """Return a message's outputs, or log why it is discarded."""
+    # Over AMQP 1.0, RabbitMQ lets any backend reach this queue from an exchange of its own, so a
+    # gateway could forge a fold. Only the service may use the default exchange.
+    if message.exchange not in (EXCHANGE, ""):
+        log.error("discarding a forged message from the exchange %r", message.exchange)
+        return []
+    try:
+        return decode_all(message.body)
+    except ValidationError as error:
+        log.error("discarding a malformed message: %s", error)
+        return []
 
 
 class Consumer:
@@ -118,31 +134,25 @@ class Consumer:
     async def _subscribe(self, link: Link, role: Role, source: str) -> None:
         """Subscribe to the queue. It may have expired during an outage, so declare it each time."""
         channel = link.channel
-        unacknowledged: list[int] = []
+        unread: deque[Delivery] = deque()
 
         async def deliver(message: Delivery) -> None:
-            if link.failed:  # It would overtake messages that are waiting for redelivery.
-                return
-            # Over AMQP 1.0, RabbitMQ lets any backend reach this queue from an exchange of its own,
-            # so a gateway could forge a fold. Only the service may use the default exchange.
-            if message.exchange in (EXCHANGE, ""):
-                self._receive(message.body)
-            else:
-                log.error("discarding a forged message from the exchange %r", message.exchange)
-            unacknowledged.append(message.delivery_tag or 0)
-            if len(unacknowledged) == 1:
-                await acknowledge()
+            unread.append(message)
+            if len(unread) == 1:
+                await read()
 
-        async def acknowledge() -> None:
-            # One covers all the messages that were read together. In a backlog, acknowledging each
-            # would take the time that the backend and the broker need to clear it.
-            await asyncio.sleep(0)
-            latest = unacknowledged[-1]
-            unacknowledged.clear()
-            try:
-                await channel.basic_ack(latest, multiple=True)
-            except CONNECTION_EXCEPTIONS as error:
-                link.fail(error)
+        async def read() -> None:
+            while True:
+                await asyncio.sleep(0)
+                # After a failure, they would overtake messages that are waiting for redelivery.
+                if link.failed or not unread:
+                    return
+                last_tag = self._receive_some(unread)
+                try:
+                    # Acknowledging each message would slow down the clearing of a backlog.
+                    await channel.basic_ack(last_tag, multiple=True, wait=False)
+                except CONNECTION_EXCEPTIONS as error:
+                    link.fail(error)
 
         queue = f"{role}.{source}"
         await channel.basic_qos(prefetch_count=PREFETCH)
@@ -172,14 +182,16 @@ class Consumer:
         self._handler = None
         await self._handlers.cancel(after_seconds=seconds)
 
-    def _receive(self, body: bytes) -> None:
-        try:
-            events = decode_all(body)
-        except ValidationError as error:
-            log.error("discarding a malformed message: %s", error)
-            return
-        for event in events:
-            self._accept(event)
+    def _receive_some(self, unread: deque[Delivery]) -> int:
+        """Receive the messages for one pass of the event loop, and return the last one's tag."""
+        count = 0
+        while unread and count < OUTPUTS_PER_PASS:
+            message = unread.popleft()
+            events = _decode(message)
+            count += len(events)
+            for event in events:
+                self._accept(event)
+        return message.delivery_tag or 0
 
     def _accept(self, event: OutputEvent) -> None:
         if event.event_id in self._seen:
