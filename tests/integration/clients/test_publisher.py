@@ -165,7 +165,13 @@ async def test_heartbeats_wait_for_a_stuck_disconnect(url: str, channel: Abstrac
         assert set(names(await drain(queue))) <= {"reset", "heartbeat"}
         repaired = datetime.now(UTC)
         await queue.bind(GATEWAY_EVENTS, "#")
-        messages = (await receive(queue, 3))[:3]
+        # Draining the queue would never end while heartbeats come as fast as it is read.
+        messages: list[AbstractIncomingMessage] = []
+        async with asyncio.timeout(30):
+            while len(messages) < 3:
+                message = await queue.get(no_ack=True, fail=False)
+                if message and message.correlation_id != "probe":
+                    messages.append(message)
     assert names(messages) == ["connected", "disconnected", "heartbeat"]
     assert messages[2].routing_key == "heartbeat"
     assert datetime.fromisoformat(json.loads(messages[2].body)["time"]) > repaired
