@@ -15,7 +15,8 @@ from aio_pika.abc import AbstractChannel
 
 from actors.broker.topology import ENGINE_EVENTS, GATEWAY_EVENTS
 from seatwarden_client import Engine, Gateway, OutputEvent, TableClosed
-from seatwarden_client._publisher import group_key
+from seatwarden_client._publisher import Publisher, group_key
+from seatwarden_client.events import InputEvent
 from tests.conftest import Broker
 from tests.support.clients import until, watch
 from tests.support.rabbitmq.proxy import Proxy
@@ -79,6 +80,36 @@ async def test_late_heartbeat_causes_no_reset(
         await wait_for_heartbeats(counts, 2)
         assert counts["gateway.reset"] == 1  # The one at start-up.
         assert counts["player.connected"] == 1
+
+
+async def test_confirm_that_is_read_after_a_stall_keeps_a_closed_session(
+    url: str, proxy: Proxy, channel: AbstractChannel, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The broker lost power during the stall, and with it the disconnect that it had confirmed."""
+    send_once = Publisher.send_once
+
+    def set_clock_ahead(seconds: float) -> None:
+        target = "seatwarden_client.gateway.monotonic"
+        monkeypatch.setattr(target, lambda: time.monotonic() + seconds)
+
+    async def send_and_stall(publisher: Publisher, event: InputEvent, *, key: str) -> bool:
+        is_confirmed = await send_once(publisher, event, key=key)
+        monkeypatch.setattr(Publisher, "send_once", send_once)
+        proxy.cut()
+        set_clock_ahead(65)
+        return is_confirmed
+
+    counts = await count_events(channel, GATEWAY_EVENTS)
+    async with Gateway(f"{url}?heartbeat=600", confirm_seconds=600) as gateway:
+        session = watch(gateway, "p1")
+        session.join("t1", 1)
+        session.close()
+        set_clock_ahead(30)  # Neither step of the clock is a gap.
+        await wait_for_heartbeats(counts, 2)
+        monkeypatch.setattr(Publisher, "send_once", send_and_stall)
+        await until(lambda: counts["gateway.reset"] == 2)
+        await wait_for_heartbeats(counts, 1)
+    assert counts["player.disconnected"] == 2
 
 
 @pytest.mark.extended

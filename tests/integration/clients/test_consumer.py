@@ -3,6 +3,7 @@
 import asyncio
 import json
 from importlib.resources import files
+from unittest.mock import patch
 from uuid import UUID
 
 import pytest
@@ -11,6 +12,7 @@ from aio_pika.abc import AbstractChannel
 
 from actors.broker.topology import DECISIONS
 from seatwarden_client import Engine, OutputEvent, _consumer
+from seatwarden_client._turns import OpenTurns
 from tests.support.clients import until
 from tests.support.rabbitmq.proxy import Proxy
 
@@ -155,6 +157,20 @@ async def test_other_outputs_and_malformed_messages(
         await until(events.qsize)
     assert events.get_nowait().name == "seat.changed"
     assert "malformed" in caplog.text
+
+
+async def test_output_that_the_client_cannot_apply_does_not_stop_the_next(
+    url: str, channel: AbstractChannel, proxy: Proxy, caplog: pytest.LogCaptureFixture
+) -> None:
+    handler = Handler()
+    errors = [RuntimeError("a fault in the client"), None, None]
+    async with Engine(f"{url}?heartbeat=600", on_event=handler, confirm_seconds=600):
+        with patch.object(OpenTurns, "observe_output", side_effect=errors):
+            with proxy.stalled():  # They arrive together.
+                await send(channel, "a", "b", "c")
+            await handler.wait_for("c")
+    assert handler.finished == ["a", "b", "c"]
+    assert "a fault in the client" in caplog.text
 
 
 async def test_deleted_queue_is_declared_again(

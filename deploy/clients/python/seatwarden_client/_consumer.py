@@ -200,7 +200,10 @@ class Consumer:
         if len(self._seen) > REMEMBERED_IDS:
             self._seen.popitem(last=False)
 
-        self._observe(event)
+        try:
+            self._observe(event)
+        except Exception:  # noqa: BLE001 - it would end the only reader of the unread messages
+            log.exception("the client could not apply %s %s", event.name, event.event_id)
         if self._handler:
             self._enqueue(event, self._handler)
 
