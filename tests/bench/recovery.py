@@ -164,8 +164,8 @@ async def play(service: Service, plan: Plan, name: str, open_backend: OpenBacken
         }
         for fault, cause in faults.items():
             title = f"{name}, {fault}"
-            show_progress(f"  {title}")
             tables, idle = await _fill_machine(backend, plan, tables)
+            show_progress(f"  {title}, with {tables:,} tables and {idle:.0%} idle")
             resets = await _count_resets(workers)
             before = await backend.status()
             await cause()

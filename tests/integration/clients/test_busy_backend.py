@@ -82,6 +82,20 @@ async def test_late_heartbeat_causes_no_reset(
         assert counts["player.connected"] == 1
 
 
+async def test_heartbeat_does_not_wait_for_the_one_before(
+    url: str, proxy: Proxy, channel: AbstractChannel, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """While a backend catches up, confirms take seconds to be read."""
+    send_once = create_autospec(Publisher.send_once, side_effect=Publisher.send_once)
+    await count_events(channel, GATEWAY_EVENTS)
+    async with Gateway(f"{url}?heartbeat=600", confirm_seconds=600, time_scale=10):
+        with proxy.stalled():
+            monkeypatch.setattr(Publisher, "send_once", send_once)
+            await until(lambda: send_once.call_count >= 2)
+            await asyncio.sleep(1)
+            assert send_once.call_count <= 5
+
+
 async def test_confirm_that_is_read_after_a_stall_keeps_a_closed_session(
     url: str, proxy: Proxy, channel: AbstractChannel, monkeypatch: pytest.MonkeyPatch
 ) -> None:
