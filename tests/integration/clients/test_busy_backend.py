@@ -96,6 +96,24 @@ async def test_heartbeat_does_not_wait_for_the_one_before(
             assert send_once.call_count <= 5
 
 
+async def test_lost_connection_that_is_noticed_slowly_causes_one_reset(
+    url: str, proxy: Proxy, channel: AbstractChannel, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    detach = Publisher.detach
+
+    async def detach_late(publisher: Publisher) -> None:
+        await asyncio.sleep(0.5)
+        await detach(publisher)
+
+    counts = await count_events(channel, GATEWAY_EVENTS)
+    async with Gateway(f"{url}?heartbeat=600", confirm_seconds=600, time_scale=10):
+        monkeypatch.setattr(Publisher, "detach", detach_late)
+        proxy.cut()
+        await until(lambda: counts["gateway.reset"] >= 2)
+        await wait_for_heartbeats(counts, 3)
+        assert counts["gateway.reset"] == 2
+
+
 async def test_confirm_that_is_read_after_a_stall_keeps_a_closed_session(
     url: str, proxy: Proxy, channel: AbstractChannel, monkeypatch: pytest.MonkeyPatch
 ) -> None:
