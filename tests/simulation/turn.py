@@ -4,6 +4,7 @@ Times are in seconds from the start of the turn.
 """
 
 import asyncio
+import itertools
 import logging
 import math
 import random
@@ -33,12 +34,14 @@ from statecharts.base.time import SECOND
 from tests.simulation.clients import EPOCH, simulated_clients
 from tests.simulation.loop import LoopClock, SimLoop, process_context
 from tests.simulation.network import SimBroker, SimTransport
+from tests.support.clients import watch
 
 POLICIES = load_bundled()
 URL = "amqp://127.0.0.1/"  # A client would look a name up on the real network.
 TABLE = "t1"
 ENGINE = "engine"
 LATENCY_SECONDS = 0.002
+RAMP_SECONDS = 5
 SETUP_SECONDS = 6
 TURN_SECONDS = 20
 
@@ -87,6 +90,18 @@ class Player(NamedTuple):
 DROPS = Player(drops_at=5)
 
 
+class SlowLink(NamedTuple):
+    """A lasting delay from the gateway to the broker. The other direction stays fast.
+
+    It builds up over the turn's first `RAMP_SECONDS`. A sudden delay would silence any gateway for
+    a moment, and that alone would give the player more time.
+    """
+
+    delay: float
+    other_events: int = 0
+    """How many session events the gateway's other players cause each second."""
+
+
 @dataclass(frozen=True)
 class Played:
     """A turn as its player saw it."""
@@ -121,7 +136,9 @@ class Site:
         self._active = Counter[str]()
         self._faults: list[Fault] = []
 
-    async def play(self, event: BettingTurn, faults: Sequence[Fault]) -> Played:
+    async def play(
+        self, event: BettingTurn, faults: Sequence[Fault], link: SlowLink | None
+    ) -> Played:
         """Start the processes, and then the turn."""
         self._start_worker()
         await asyncio.sleep(1.5)
@@ -132,6 +149,8 @@ class Site:
             tasks = [group.create_task(self._schedule(fault)) for fault in faults]
             tasks.append(group.create_task(self._return()))
             tasks.append(group.create_task(self._call()))
+            if link:
+                tasks.append(group.create_task(self._slow_down(link)))
             played = await self._run(ENGINE, self._play_turn(event))
             for task in tasks:
                 task.cancel()
@@ -195,6 +214,22 @@ class Site:
                 await self._repair("table", seconds, lambda: self._engine.publish(resume))
             case Kind.EXTENSION:
                 self._turn.extend(seconds)
+
+    async def _slow_down(self, link: SlowLink) -> None:
+        def latency() -> float:
+            return link.delay * min(1, self._now() / RAMP_SECONDS)
+
+        process, gateway = self._gateway
+        for connection in self.transports[process].connections:
+            connection.sent.latency = latency
+        if link.other_events:
+            await self._run(process, self._seat_others(gateway, link.other_events))
+
+    async def _seat_others(self, gateway: Gateway, per_second: int) -> None:
+        session = watch(gateway, "p2")
+        for number in itertools.count():
+            session.join(f"other-{number}", 1)
+            await asyncio.sleep(1 / per_second)
 
     async def _repair(self, target: str, seconds: float, repair: Callable[[], object]) -> None:
         """Call `repair` after a while, unless another fault of the same target still lasts."""
@@ -262,7 +297,13 @@ class Site:
         return self._loop.time() - SETUP_SECONDS
 
 
-def play(policy: str, faults: Sequence[Fault], player: Player, **fields: Any) -> Played:
+def play(
+    policy: str,
+    faults: Sequence[Fault],
+    player: Player,
+    link: SlowLink | None = None,
+    **fields: Any,
+) -> Played:
     """Play a turn that faces a bet. `fields` replace those of its event."""
     event = BettingTurn(
         table_id=TABLE, seat=1, hand_id="h1", turn_id="u1", player_id="p1", policy=policy,
@@ -274,7 +315,7 @@ def play(policy: str, faults: Sequence[Fault], player: Player, **fields: Any) ->
         site = Site(loop, player)
         with simulated_clients(loop, site.transports):
             try:
-                played = loop.run_until_complete(site.play(event, faults))
+                played = loop.run_until_complete(site.play(event, faults, link))
                 assert loop.problems == []
             finally:
                 loop.cancel_all()

@@ -27,7 +27,7 @@ class FaultyPipe(Pipe):
     def __init__(self, latency: Latency | None = None) -> None:
         super().__init__()
         self.is_held = False
-        self._latency = latency
+        self.latency = latency
         self._latest = 0.0
         self._overdue = 0
 
@@ -39,10 +39,10 @@ class FaultyPipe(Pipe):
             self._loop.call_soon(self._run_next)
 
     def _schedule(self) -> None:
-        if self._latency is None:
+        if self.latency is None:
             super()._schedule()
         else:
-            self._latest = max(self._latest, self._loop.time() + self._latency())
+            self._latest = max(self._latest, self._loop.time() + self.latency())
             self._loop.call_at(self._latest, self._run_next)
 
     def _run_next(self) -> None:

@@ -6,7 +6,6 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any
 from unittest.mock import create_autospec
 
 import aiormq
@@ -81,52 +80,6 @@ async def test_late_heartbeat_causes_no_reset(
         await wait_for_heartbeats(counts, 2)
         assert counts["gateway.reset"] == 1  # The one at start-up.
         assert counts["player.connected"] == 1
-
-
-async def test_heartbeat_does_not_wait_for_the_one_before(
-    url: str, proxy: Proxy, channel: AbstractChannel, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """While a backend catches up, confirms take seconds to be read."""
-    send_once = Publisher.send_once
-    unconfirmed: list[InputEvent] = []
-
-    async def track(publisher: Publisher, event: InputEvent, *args: Any, **options: Any) -> bool:
-        unconfirmed.append(event)
-        is_confirmed = await send_once(publisher, event, *args, **options)
-        unconfirmed.remove(event)
-        return is_confirmed
-
-    monkeypatch.setattr(Publisher, "send_once", track)
-    await count_events(channel, GATEWAY_EVENTS)
-    async with Gateway(f"{url}?heartbeat=600", confirm_seconds=600, time_scale=10):
-        with proxy.stalled():
-            await until(lambda: len(unconfirmed) >= 5)
-            await asyncio.sleep(0.5)
-            assert len(unconfirmed) == 5
-
-
-async def test_gateway_whose_events_are_steadily_late_is_silent(
-    url: str, channel: AbstractChannel, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Its disconnects would come after the decisions, and those players would get no grace."""
-    flushes = 0
-
-    async def flush_slowly(_: Publisher) -> None:
-        nonlocal flushes
-        await asyncio.sleep(0.3)
-        flushes += 1
-
-    send_once = create_autospec(Publisher.send_once, side_effect=Publisher.send_once)
-    counts = await count_events(channel, GATEWAY_EVENTS)
-    async with Gateway(f"{url}?heartbeat=600", confirm_seconds=600, time_scale=10):
-        with monkeypatch.context() as patches:
-            patches.setattr(Publisher, "flush", flush_slowly)
-            await until(lambda: flushes)
-            patches.setattr(Publisher, "send_once", send_once)
-            await until(lambda: flushes > 10)
-            assert send_once.call_count == 0
-        await wait_for_heartbeats(counts, 2)
-        assert counts["gateway.reset"] == 1
 
 
 async def test_lost_connection_that_is_noticed_slowly_causes_one_reset(

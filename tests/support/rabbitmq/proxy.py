@@ -58,17 +58,13 @@ class Proxy:
         for side in self._sides:
             side.stall(seconds)
 
-    @contextlib.contextmanager
-    def stalled(self) -> Iterator[None]:
+    def stalled(self) -> contextlib.AbstractContextManager[None]:
         """Hold back the traffic of the open connections until the block ends."""
-        sides = [*self._sides]
-        for side in sides:
-            side.transport.pause_reading()
-        try:
-            yield
-        finally:
-            for side in sides:
-                side.transport.resume_reading()
+        return _paused(list(self._sides))
+
+    def stalled_replies(self) -> contextlib.AbstractContextManager[None]:
+        """Like `stalled`, but what the clients send still reaches the broker."""
+        return _paused([side for side in self._sides if not isinstance(side, _ClientSide)])
 
     async def refuse(self) -> None:
         """Reset all connections and stop listening."""
@@ -113,6 +109,17 @@ class Proxy:
             client.other.silence()
         else:
             client.start_forwarding()
+
+
+@contextlib.contextmanager
+def _paused(sides: list["_Side"]) -> Iterator[None]:
+    for side in sides:
+        side.transport.pause_reading()
+    try:
+        yield
+    finally:
+        for side in sides:
+            side.transport.resume_reading()
 
 
 class _Side(asyncio.Protocol):

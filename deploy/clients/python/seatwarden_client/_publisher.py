@@ -156,11 +156,6 @@ class Publisher:
         self._attached = asyncio.Event()
         self._senders = Tasks()
 
-    @property
-    def link(self) -> Link | None:
-        """The link that is attached, if any."""
-        return self._link
-
     async def attach(self, link: Link) -> None:
         """Start sending on a new link."""
         await link.channel.basic_consume(REPLY_QUEUE, self._receive_reply, no_ack=True)
