@@ -129,7 +129,10 @@ async def _delay_streams(world: World, process: Process, fault: Fault) -> None:
     pipes = [pipe for each in process.connections for pipe in world.broker.readers[each]]
     for pipe in pipes:
         pipe.stall()
-    await asyncio.sleep(min(fault.seconds, 6.0))
+    seconds = min(fault.seconds, 6.0)
+    if seconds > world.plan.options.lease_seconds:
+        world.long_stream_delays[process.name] += 1
+    await asyncio.sleep(seconds)
     for pipe in pipes:
         pipe.resume()
 

@@ -70,8 +70,10 @@ class Log:
         # A first owner that fails before its first commit leaves what a power cut would leave.
         is_empty_journal = event == "shard_data_lost" and values["since"] is None
         is_stalled = event == "outputs_stalled" and self._world.can_stall_outputs()
-        is_expected = is_empty_journal or is_stalled or event == "gateway_without_heartbeats"
-        if self._world.is_over or is_expected:
+        is_expiring = event == "shard_failed" and "leases keep expiring" in values["reason"]
+        is_lagging = is_expiring and self._world.long_stream_delays[self._process] >= 2
+        is_expected = is_empty_journal or is_stalled or is_lagging
+        if self._world.is_over or is_expected or event == "gateway_without_heartbeats":
             return
         if event == "shard_data_lost":
             self._world.data_losses.append((values["queue"], problem))
@@ -111,6 +113,8 @@ class World:
         """The queue and the log line of each reported loss of data."""
         self.stale_queues: set[str] = set()
         """The queues of the shards that have had a `STALE_TAKEOVER`."""
+        self.long_stream_delays: Counter[str] = Counter()
+        """How often each process's streams have been delayed for longer than a lease lasts."""
         self.faults: Counter[str] = Counter()
         self.is_over = False
         self.loop = loop
