@@ -185,7 +185,8 @@ async def play(service: Service, plan: Plan, name: str, open_backend: OpenBacken
 async def _fill_machine(backend: Backend, plan: Plan, tables: int) -> tuple[int, float]:
     """Open more tables until the machine is nearly full. Return their number and its idle share."""
     idle = await _measure_idle(plan.sample_seconds)
-    while idle > TARGET_IDLE and tables < plan.most_tables:
+    # Even a machine that is already full needs some tables, or no output would show the recovery.
+    while tables == 0 or (idle > TARGET_IDLE and tables < plan.most_tables):
         step = max(100, round(1000 * (idle - TARGET_IDLE)))
         tables = min(tables + step, plan.most_tables)
         await backend.grow(tables)

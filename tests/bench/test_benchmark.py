@@ -5,9 +5,11 @@ import subprocess
 import sys
 from contextlib import ExitStack
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
+from tests.bench import recovery
 from tests.bench.__main__ import run_rounds
 from tests.bench.backend import open_backend, wrong_turns
 from tests.bench.harness import Service, open_service
@@ -23,6 +25,14 @@ def test_wrong_decisions_are_detected() -> None:
     decided = [(turn, "check") for turn in ("same", "extra", "twice", "twice")]
     wrong = wrong_turns([*decided, ("changed", "fold")], expected)
     assert wrong == ["changed", "extra", "missing", "twice"]
+
+
+async def test_busy_room_has_tables_on_a_full_machine(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(recovery, "_measure_idle", AsyncMock(return_value=0))
+    backend = AsyncMock(recovery.Backend)
+    tables, _ = await recovery._fill_machine(backend, recovery.Plan(), tables=0)  # noqa: SLF001
+    assert tables > 0
+    backend.grow.assert_awaited_once_with(tables)
 
 
 def test_each_round_is_announced_before_it_runs(
