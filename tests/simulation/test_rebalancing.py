@@ -451,7 +451,8 @@ def test_worker_whose_event_loop_keeps_stalling_is_relieved(stall_seconds: float
         before = group.restores
         await group.add(WORKERS - 1)
         loop = group.world.loop
-        async with asyncio.timeout(4 * REST_SECONDS):
+        # The worker runs for only an instant between stalls, so the time depends on the latencies.
+        async with asyncio.timeout(10 * REST_SECONDS):
             while len(shards_of(busy)) > max(BALANCED):
                 loop.freeze(busy.name)
                 await asyncio.sleep(stall_seconds)

@@ -61,6 +61,10 @@ async def play(project: Path, *options: str) -> Any:
             await process.wait()
     sys.stdout.write(output.decode())
     verdict = json.loads(output)
+    accused = {violation.get("turn_id") for violation in verdict["violations"]} - {None}
+    for entry in json.loads((project / "record.json").read_text()):
+        if entry.get("turn_id") in accused:  # Later runs delete the record itself.
+            sys.stdout.write(f"{entry}\n")
     assert process.returncode == bool(verdict["violations"])
     return verdict
 

@@ -100,7 +100,7 @@ async def test_worker_is_unready_and_keeps_messages_until_it_can_restore(
     deployed: DeployedBroker, service: Service, channel: AbstractChannel
 ) -> None:
     await publish(channel, b"before")
-    await service.wait_for("event_refused")
+    await read(channel, DEAD_LETTERS, 1)  # If it were still unsent, the worker would keep it too.
     permit(deployed, "seatwarden", "^seatwarden.(?!audit|dead-letters)")
     for name in (AUDIT, DEAD_LETTERS):
         await channel.queue_delete(name)
