@@ -24,7 +24,7 @@ _SEE_ARCHIVER = (
 async def check_archive(url: str | None, context: CheckContext) -> Finding:
     """Check that the archive at `url` responds and is up to date."""
     if url is None:
-        return Finding("archive", Level.OK, "not checked: SEATWARDEN_ARCHIVE_URL is not set")
+        return Finding("archive", Level.SKIPPED, "not checked: SEATWARDEN_ARCHIVE_URL is not set")
     started = context.clock.now()
     try:
         # Importing the driver can take a busy machine longer than the whole timeout.

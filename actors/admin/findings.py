@@ -16,6 +16,8 @@ class Level(StrEnum):
     """The severity of a finding."""
 
     OK = "ok"
+    SKIPPED = "skipped"
+    """The check did not run, or had nothing to examine. It has neither passed nor failed."""
     WARNING = "warning"
     """The service works, but a guarantee is weakened or something needs attention."""
     ERROR = "error"
@@ -29,6 +31,11 @@ class Finding(NamedTuple):
     level: Level
     message: str
     remedy: str = ""
+
+    @property
+    def is_problem(self) -> bool:
+        """Whether this is a warning or an error."""
+        return self.level in (Level.WARNING, Level.ERROR)
 
 
 class CheckContext(NamedTuple):

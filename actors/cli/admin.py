@@ -102,7 +102,7 @@ def check(amqp_url: AmqpOption = None) -> None:
     context = _check_context(settings, require_policies(settings))
     findings = run_on_broker(settings, check_topology, context)
     findings += run_on_broker(settings, check_journals, context)
-    if problems := [finding for finding in findings if finding.level is not Level.OK]:
+    if problems := [finding for finding in findings if finding.is_problem]:
         typer.echo("\n".join(map(_format_finding, problems)))
         raise typer.Exit(EXIT_FAILURE)
     typer.echo("topology ok")
@@ -165,6 +165,8 @@ def doctor(
     """Check the settings, archive, broker, workers and backend, and suggest fixes.
 
     Run it with the workers' user and settings. It is safe in production: it publishes only probes.
+
+    A check marked `skipped` did not run, or had nothing to examine. It is not an error.
 
     Exit status: 0 no errors, 1 errors found, 2 invalid settings or policies.
     """

@@ -110,8 +110,11 @@ async def test_empty_broker_has_no_errors(broker: Broker) -> None:
     findings = await run_all_checks(broker)
     assert {finding.level for group in findings.values() for finding in group} <= {
         Level.OK,
+        Level.SKIPPED,
         Level.WARNING,
     }
+    skipped = {name for name in findings if Level.SKIPPED in levels(findings, name)}
+    assert skipped == {"failover", "permissions", "disk"}
     [topology] = findings["topology"]
     assert topology.level is Level.WARNING
     assert "topology apply" in topology.remedy
@@ -302,7 +305,9 @@ async def test_worker_count_and_clock(
         async with Service(broker.url, environment) as second:
             await second.wait_for("ready")
             findings = await run_all_checks(broker, settings)
-            assert levels(findings, *findings) == {Level.OK}
+            skipped = {"failover", "disk", "integration"}
+            assert levels(findings, *skipped) == {Level.SKIPPED}
+            assert levels(findings, *(findings.keys() - skipped)) == {Level.OK}
             assert await second.stop() == 0
         [ahead] = await check("workers", broker, settings, ahead=-30)
         assert ahead.level is Level.ERROR
@@ -339,7 +344,8 @@ def test_text_and_json_output(broker: Broker) -> None:
     healthy = run_doctor("--amqp", broker.url)
     assert healthy.exit_code == 0
     lines = healthy.stdout.splitlines()
-    assert {line.split()[0] for line in lines[:-1] if not line.startswith(" ")} == {"ok", "warning"}
+    shown = {line.split()[0] for line in lines[:-1] if not line.startswith(" ")}
+    assert shown == {"ok", "skipped", "warning"}
     assert lines[-1].startswith("0 errors, ")
     assert healthy.stdout.count("Fix: ") == sum(line.startswith("warning") for line in lines)
     broken = run_doctor("--amqp", broker.url + "-missing", "--json")

@@ -228,6 +228,10 @@ async def test_doctor_finds_no_mistake_in_the_guide(
         arguments = "doctor", "--json", "--timeout=120", "--amqp", seatwarden.amqp_url
         result = await asyncio.to_thread(invoke, *arguments)
     findings = json.loads(result.stdout)["findings"]
-    problems = {each["check"]: each["message"] for each in findings if each["level"] != "ok"}
+    levels = {each["check"]: each["level"] for each in findings}
+    assert levels["integration"] == "ok"
+    problems = {
+        each["check"]: each["message"] for each in findings if each["level"] in {"warning", "error"}
+    }
     # These are true of a single worker with shortened durations.
     assert problems.keys() == {"workers", "policy usage"}, problems

@@ -16,6 +16,7 @@ from actors.admin.doctor import (
     FAILOVER_PROPERTY,
     check_disk,
     check_journals,
+    check_shards,
     check_version,
     check_workers,
     run_checks,
@@ -142,7 +143,7 @@ async def test_empty_or_missing_audit_stream() -> None:
     assert await check_policies(connection, context()) == []
     broker.delete(AUDIT)
     [finding] = await check_integration(await MemoryTransport(broker).connect(), context())
-    assert finding.level is Level.OK
+    assert finding.level is Level.SKIPPED
     assert "not checked" in finding.message
 
 
@@ -166,6 +167,7 @@ def test_invalid_policy_file_leaves_only_policy_usage_unchecked(
     findings = {each["check"]: each for each in json.loads(result.stdout)["findings"]}
     assert result.exit_code == 2
     assert findings["policy usage"]["message"].startswith("not checked")
+    assert findings["policy usage"]["level"] == "skipped"
     assert not findings["policy usage"]["remedy"]
     assert (findings["journals"]["level"], findings["sessions"]["level"]) == ("ok", "warning")
 
@@ -180,7 +182,9 @@ async def test_missing_stream_is_not_checked(stream: str) -> None:
     [integration] = await check_integration(connection, context()._replace(clock=harness.clock))
     [journals] = await check_journals(connection, context()._replace(clock=harness.clock))
     assert integration.message.startswith("not checked")
+    assert integration.level is Level.SKIPPED
     assert stream in integration.message
+    assert journals.level is (Level.OK if stream == AUDIT else Level.SKIPPED)
     assert journals.message.startswith("not checked") == (stream != AUDIT)
 
 
@@ -198,7 +202,7 @@ class FailingTransport:
 
 async def find_problems(nodes: Mapping[str, Transport], seconds: float = 30) -> list[Finding]:
     checks = run_checks(nodes, context()._replace(timeout=seconds))
-    return [finding async for finding in checks if finding.level is not Level.OK]
+    return [finding async for finding in checks if finding.is_problem]
 
 
 @pytest.mark.parametrize("error", [AuthenticationError, VhostAccessError])
@@ -329,6 +333,7 @@ async def test_single_url_names_what_a_cluster_would_need(
     monkeypatch.setattr("actors.admin.doctor.CHECKS", {})
     findings = {each.check: each async for each in run_checks({"node": transport}, context())}
     message = findings["failover"].message
+    assert findings["failover"].level is Level.SKIPPED
     assert "SEATWARDEN_AMQP_URL" in message
     assert ("advanced.config" in message) is not is_configured
 
@@ -340,5 +345,63 @@ async def test_each_journal_is_restored_once() -> None:
         settings = context()._replace(clock=harness.clock, timeout=60)
         with patch.object(reader, "restore", wraps=reader.restore) as restore:
             levels = {each.check: each.level async for each in run_checks(nodes, settings)}
-    assert levels["journals"] is levels["integration"] is Level.OK
+    assert levels["journals"] is Level.OK
+    assert levels["integration"] is Level.SKIPPED  # No turn was played.
     assert restore.call_count == 3
+
+
+def test_skipped_checks_are_neither_ok_nor_problems(monkeypatch: pytest.MonkeyPatch) -> None:
+    nodes = {"node": MemoryTransport(FaultyBroker())}
+    monkeypatch.setattr("actors.cli.admin.create_node_transports", lambda _: nodes)
+    monkeypatch.setattr("actors.admin.doctor.CHECKS", {"disk": check_disk})
+    monkeypatch.setattr("actors.cli.admin.describe_unknown_variables", lambda _: [])
+    text = invoke("doctor", "--timeout=60")
+    as_json = invoke("doctor", "--json", "--timeout=60")
+    assert text.exit_code == as_json.exit_code == 0
+
+    lines = text.stdout.splitlines()
+    shown = [line.split()[1] for line in lines if line.startswith("skipped ")]
+    assert shown == ["archive", "failover", "disk"]
+    assert lines[-1] == "0 errors, 0 warnings"
+
+    report = json.loads(as_json.stdout)
+    assert [each["check"] for each in report["findings"] if each["level"] == "skipped"] == shown
+    assert report["errors"] == report["warnings"] == 0
+
+
+@pytest.mark.parametrize("queue", [Layout(2).queue(1), Layout(2).journal(1)])
+async def test_shard_without_its_queue_or_journal_is_skipped(queue: str) -> None:
+    broker = FaultyBroker()
+    connection = await MemoryTransport(broker).connect()
+    await layout.find_or_create(connection, 2, Options().audit)
+    [complete] = await check_shards(connection, context())
+    assert complete.level is Level.OK
+    broker.delete(queue)
+    [incomplete] = await check_shards(connection, context())
+    assert incomplete.level is Level.SKIPPED
+    assert queue in incomplete.message
+
+
+async def test_workers_are_skipped_until_every_shard_has_had_an_owner(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    connection = await MemoryTransport(FaultyBroker()).connect()
+    await layout.find_or_create(connection, 2, Options().audit)
+    monkeypatch.setattr("actors.admin.owners.count_workers", AsyncMock(return_value=2))
+    [finding] = await check_workers(connection, context())
+    assert finding.level is Level.SKIPPED
+
+
+async def test_integration_needs_a_turn_and_excludes_the_amounts() -> None:
+    async with running_worker() as harness:
+        connection = await MemoryTransport(harness.broker).connect()
+        settings = context()._replace(clock=harness.clock)
+        await harness.publish("player.connected", {"player_id": "p1", "session_id": "s1"})
+        await harness.advance(1)
+        [without_turn] = await check_integration(connection, settings)
+        await harness.start_turn()
+        await harness.advance(1)
+        [with_turn] = await check_integration(connection, settings)
+    assert without_turn.level is Level.SKIPPED
+    assert with_turn.level is Level.OK
+    assert "`contributed`" in with_turn.message

@@ -9,7 +9,7 @@ import pytest
 from actors import policy as policies
 from actors.admin import owners, topology
 from actors.admin.doctor import check_journals, check_topology
-from actors.admin.findings import CheckContext, Level
+from actors.admin.findings import CheckContext
 from actors.broker.memory import MemoryConnection, MemoryTransport
 from actors.broker.topology import (
     AUDIT,
@@ -43,7 +43,7 @@ async def apply(connection: MemoryConnection, spec: Options = SPEC) -> list[str]
 async def check(connection: MemoryConnection, shards: int | None = None) -> list[str]:
     context = CheckContext(SPEC, POLICIES, VirtualClock(NOW), shards=shards)
     findings = await check_topology(connection, context) + await check_journals(connection, context)
-    return [finding.message for finding in findings if finding.level is not Level.OK]
+    return [finding.message for finding in findings if finding.is_problem]
 
 
 async def test_apply_is_idempotent(

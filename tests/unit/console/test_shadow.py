@@ -13,7 +13,7 @@ from urllib.parse import urlencode
 
 import pytest
 
-from actors.admin.findings import CheckContext, Level
+from actors.admin.findings import CheckContext
 from actors.admin.integration import check_integration
 from actors.broker.memory import MemoryTransport
 from actors.broker.slots import BROADCAST_KEY
@@ -167,7 +167,7 @@ async def test_engine_with_a_longer_timer_raises_no_alarm(
     async def problems() -> set[str]:
         context = CheckContext(harness.options, harness.policies, harness.clock)
         findings = await check_integration(await MemoryTransport(harness.broker).connect(), context)
-        return {finding.check for finding in findings if finding.level is not Level.OK}
+        return {finding.check for finding in findings if finding.is_problem}
 
     await harness.publish("player.connected", {"player_id": "p1", "session_id": "s1"})
     await harness.publish("gateway.heartbeat", {"ttl_seconds": 600}, subject="", key=BROADCAST_KEY)
