@@ -72,6 +72,8 @@ function* checkTurn(turn, entries, counts) {
   const [closing, repeated] = all('action');
   if (!closing) return;
   const { action, by, at, shown } = closing;
+  // An engine sends the decision that it applies before the action, on the same socket. So if the decision
+  // is not in the record by now, it is missing rather than late.
   const requested = all(by === 'player' ? 'sent' : 'decision').some((it) => it.action === action);
   if (by === 'fallback') yield 'hung_table';
   else if (repeated || !requested || !turn.legal.includes(action)) yield 'illegal_action';

@@ -113,6 +113,58 @@ async def test_stopped_engine_leaves_no_turn_open(project: Path, seatwarden: Sea
         assert {seat.state for seat in (await observer.query("t1")).seats} == {"idle"}
 
 
+@pytest.mark.parametrize("is_decided", [True, False])
+async def test_action_needs_a_decision_but_not_its_announcement(
+    project: Path, seatwarden: Seatwarden, is_decided: bool
+) -> None:
+    """The record is judged as soon as it has the action, as it may be at the end of a run."""
+    lose_announcements = """
+        const { _observe } = Engine.prototype;
+        Engine.prototype._observe = function (event) {
+          this._options = { ...this._options, onEvent: undefined };
+          if (event.type !== 'decision.made') _observe.call(this, event);
+        };
+    """
+    remove_decision = """
+        const { startTurn } = Engine.prototype;
+        Engine.prototype.startTurn = function (fields) {
+          const turn = startTurn.call(this, fields);
+          turn.outcome = turn.outcome.then(({ by, action }) => ({ by, action }));
+          return turn;
+        };
+    """
+    sabotage = lose_announcements  # The client must then fetch the decision with a query.
+    if not is_decided:
+        sabotage += remove_decision
+    engine = project / "engine.js"
+    engine.write_text(sabotage + engine.read_text())
+    config = {"url": seatwarden.amqp_url, "name": "e", "tableIds": ["t1"]}
+    config |= {"address": "engine.sock", "directory": "."}
+    script = f"""
+        import {{ fork }} from 'node:child_process';
+        import {{ once }} from 'node:events';
+        import {{ WebSocket }} from 'ws';
+        import {{ judge }} from './judge.js';
+        const env = {{ CONFIG: JSON.stringify({json.dumps(config)}) }};
+        const engine = fork('engine.js', {{ env, execArgv: [], stdio: 'ignore' }});
+        process.on('exit', () => engine.kill('SIGKILL'));
+        setTimeout(() => process.exit(1), 60_000);
+        const [address] = await once(engine, 'message');
+        const record = [];
+        new WebSocket('ws+unix:' + address).on('message', (text) => {{
+          record.push({{ ...JSON.parse(text), at: Date.now() }});
+          if (record.at(-1).type !== 'action') return;
+          console.log(JSON.stringify(judge(record, ['t1'], Date.now())));
+          process.exit(0);
+        }});
+    """
+    command = "node", "--input-type=module", "-e", script
+    verdict = json.loads(await asyncio.to_thread(run_tool, *command, cwd=project))
+    codes = [violation["code"] for violation in verdict["violations"]]
+    assert verdict["counts"]["automatic_folds"] == 1
+    assert codes == ([] if is_decided else ["illegal_action"])
+
+
 def test_bot_keeps_an_idle_socket_and_replaces_a_silent_one(project: Path) -> None:
     script = """
         import { fork } from 'node:child_process';
@@ -141,6 +193,8 @@ def test_bot_keeps_an_idle_socket_and_replaces_a_silent_one(project: Path) -> No
         ("turn", {"legal": ["check", "fold"]}, {"illegal_action"}),
         ("action", {"action": "call"}, {"illegal_action"}),
         ("action", {"by": "player"}, {"illegal_action"}),
+        ("decision", {"at": 22_038}, set()),
+        ("decision", {"turn_id": "2"}, {"illegal_action"}),
         ("decision", {"engine": "b"}, {"misrouted_decision"}),
         ("decision", {"at": 21_999}, {"denied_grace"}),
         ("turn", {"pots": [500]}, {"denied_grace"}),
