@@ -147,7 +147,7 @@ function hasOneUnit({ to_call, contributed, pots, big_blind, stack, contributed_
 }
 
 /** Return an amount as a multiple of the smallest unit, or undefined if the service would refuse it. */
-function toExact(value) {
+export function toExact(value) {
   if (String(value).length > MAX_LENGTH) return undefined;
   const match = DECIMAL.exec(value);
   if (!match) return undefined;
