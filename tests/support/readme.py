@@ -38,9 +38,10 @@ def render_documents() -> dict[Path, str]:
     """Return each document's text, with its example replaced by the output for its turn."""
     answer, _, timeline = _explain(ORDINARY).split("\n\n")
     command, outcome, *_ = answer.splitlines()
+    headings, *_ = timeline.splitlines()
     rows = timeline[timeline.rindex("\n", 0, timeline.index("Player disconnected")) + 1 :]
     examples = {
-        ROOT / "README.md": f"{command}\n{outcome}\n...\n{rows}",
+        ROOT / "README.md": f"{command}\n{outcome}\n...\n{headings}\n...\n{rows}",
         ROOT / "deploy" / "explain.md": _explain(DISPUTED),
     }
     return {

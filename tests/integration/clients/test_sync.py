@@ -100,11 +100,13 @@ def test_readme_example_gives_a_player_without_a_session_the_grace_period(
     readme = (CLIENTS.parents[1] / "README.md").read_text()
     (example,) = re.findall(r"```python\n(.*?)```", readme, re.DOTALL)
     script = example.replace("amqp://127.0.0.1:5673/", seatwarden.amqp_url)
-    script = script.replace("seconds=20", "seconds=0.1")
     script += "print(outcome.decision.rule)"
     for _ in range(2):  # The service would refuse a second turn with the same ids.
         output = run(sys.executable, "-c", script, cwd=CLIENTS / "python")
-        assert output.splitlines() == ["fold decision", "grace-expired"]
+        *countdowns, outcome, rule = output.splitlines()
+        assert countdowns
+        assert all(line.endswith(" seconds left") for line in countdowns)
+        assert (outcome, rule) == ("fold, by decision", "grace-expired")
 
 
 def test_mistakes_are_named(seatwarden: Seatwarden) -> None:
