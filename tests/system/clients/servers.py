@@ -17,7 +17,7 @@ from threading import Thread
 from typing import Any
 
 from seatwarden_client import BettingTurn, Engine, Outcome, Turn
-from tests.support.clients import CLIENTS, betting_turn, guide_section
+from tests.support.clients import CLIENTS, betting_turn, guide_section, websocket_example
 
 PADDING = "x" * 8000
 EVENT = betting_turn(seat=0, player_id="t1-0", turn_seconds=600, connected=None)
@@ -145,7 +145,7 @@ async def serve_asyncio_callbacks(url: str, port: int) -> None:
 
 
 def serve_readme(url: str, port: int) -> None:
-    limits, example = guide_section("python/README.md", "With asyncio")
+    limits, example = websocket_example()
     # The example has one player, and ends with their turn.
     example = example.replace('"p9"', 'f"t1-{websocket.request.path[-1]}"')
     example = example.replace('"t1", 4', '"t1", int(websocket.request.path[-1])')
