@@ -143,7 +143,7 @@ def guide_command(pattern: str) -> list[str]:
     """Return the words of the only command in the guide that matches a pattern."""
     blocks = re.findall(r"^```\n(.*?)^```", GUIDE.replace("\\\n", ""), re.MULTILINE | re.DOTALL)
     commands = [*"".join(blocks).splitlines(), *re.findall(r"\| `([^`]+)`", GUIDE)]
-    (command,) = [each for each in commands if re.match(pattern, each)]
+    (command,) = {each for each in commands if re.match(pattern, each)}  # Repeats are identical.
     return shlex.split(command, comments=True)
 
 

@@ -66,7 +66,7 @@ class Checkout:
 
     def paste(self, pattern: str) -> int:
         """Run the only command or block that matches a pattern, and return its status."""
-        (command,) = (each for each in COMMANDS if re.search(pattern, each))
+        (command,) = {each for each in COMMANDS if re.search(pattern, each)}
         command = re.sub(r"\bFILE\b", "data/archive.db", command.replace("HOST", LOCALHOST))
         return self.run(command.replace("--username postgres", f"--username {ADMINISTRATOR}"))
 

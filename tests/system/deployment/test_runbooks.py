@@ -3,16 +3,26 @@
 from __future__ import annotations
 
 import asyncio
+import json
+import os
 import re
+import shlex
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import slot_of
+from actors.broker.transport import Message
+from seatwarden_client import Engine, Gateway
+from tests.support.cli import invoke
+from tests.support.clients import betting_turn, watch
+from tests.support.tools import require_linux
 from tests.system.deployment.broker import DeployedBroker
+from tests.system.deployment.test_users import SESSION, publish, running_worker
 
 RUNBOOKS = (Path(__file__).parents[3] / "deploy" / "runbooks.md").read_text()
 QUEUE = "seatwarden.shard.0"
@@ -23,6 +33,23 @@ def commands(section: str) -> list[list[str]]:
     text = RUNBOOKS.partition(f"### {section}\n")[2].partition("\n### ")[0]
     blocks = re.findall(r"^```\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
     return [line.split(" #")[0].split() for block in blocks for line in block.splitlines()]
+
+
+def code(section: str, language: str = "") -> str:
+    """Return a section's only code block in a language."""
+    text = RUNBOOKS.partition(f"### {section}\n")[2].partition("\n### ")[0]
+    blocks = re.findall(r"^```(\w*)\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
+    [block] = [block for name, block in blocks if name == language]
+    return str(block)
+
+
+def paste(command: str, folder: Path) -> subprocess.CompletedProcess[str]:
+    """Run a shell command in a folder, with this environment's `python3`."""
+    environment = {"PATH": f"{Path(sys.executable).parent}:{os.defpath}"}
+    shell = ["/bin/sh", "-c", command]
+    return subprocess.run(
+        shell, cwd=folder, env=environment, capture_output=True, text=True, check=False
+    )
 
 
 async def run_listing(deployed: DeployedBroker, command: list[str]) -> list[list[str]]:
@@ -61,3 +88,111 @@ def test_slot_command(table: str) -> None:
         [sys.executable, "-c", program, table], capture_output=True, text=True, check=True
     )
     assert int(result.stdout) == slot_of(table)
+
+
+def test_list_a_shards_tables(tmp_path: Path) -> None:
+    section = "Finding a shard's tables"
+    (tmp_path / "shard_tables.py").write_text(code(section, "python"))
+    command, _, output = code(section).removeprefix("$ ").partition("\n")
+    assert paste(command, tmp_path).returncode != 0  # The list of tables is missing.
+
+    (tmp_path / "tables.txt").write_text("t1\ntable-7\n")
+    assert paste(command, tmp_path).stdout == output
+
+
+def pause_switch() -> dict[str, Any]:
+    """Return the functions that pause and resume tables."""
+    functions: dict[str, Any] = {}
+    exec(code("Pausing the tables", "python"), functions)  # noqa: S102 - the runbook's own code
+    return functions
+
+
+async def test_pause_and_resume(deployed: DeployedBroker) -> None:
+    switch = pause_switch()
+    async with running_worker(deployed, {}), Engine(deployed.url("engine")) as engine:
+        switch["pause_tables"](engine, ["t1"])
+        assert (await engine.query("t1")).paused
+        switch["resume_tables"](engine, ["t1"])
+        assert not (await engine.query("t1")).paused
+
+
+async def test_pause_stops_the_clock_without_a_broker() -> None:
+    switch = pause_switch()
+    async with Engine("amqp://127.0.0.1:1/", drain_seconds=0) as engine:
+        turn = engine.start_turn(betting_turn(table_id="t1", turn_seconds=60))
+        switch["pause_tables"](engine, ["t1"])
+        paused_deadline = turn.deadline
+        switch["resume_tables"](engine, ["t1"])
+        assert paused_deadline is None
+        assert turn.deadline is not None
+        turn.cancel()
+
+
+async def reset_gateway(folder: Path, port: int, secrets: Path | None) -> bool:
+    """Reset `/gateways/1` as the runbook says, and return whether the script reported success."""
+    require_linux("timeout")
+    section = "Resetting a gateway"
+    (folder / "reset_gateway.py").write_text(code(section, "python"))
+    command = code(section).replace("HOST", f"127.0.0.1:{port}").replace("GATEWAY", "/gateways/1")
+    if secrets:
+        command = command.replace("deploy/secrets", str(secrets))
+    result = await asyncio.to_thread(paste, command, folder)
+    assert ("has confirmed" in result.stdout) == (result.returncode == 0), result.stderr
+    return result.returncode == 0
+
+
+async def test_reset_ends_only_that_gateways_sessions(
+    deployed: DeployedBroker, tmp_path: Path
+) -> None:
+    async with (
+        running_worker(deployed, {}),
+        Gateway(deployed.url("gateway")) as healthy,
+        Engine(deployed.url("engine")) as engine,
+    ):
+
+        async def is_connected(table_id: str) -> bool | None:
+            [seat] = (await engine.query(table_id)).seats
+            return seat.connected
+
+        await publish(deployed, "gateway", "player.connected", SESSION)
+        watch(healthy, "p1").join("t2", 1)
+        await healthy.flush()
+        for table_id in ("t1", "t2"):  # A query shows a player's presence only during a turn.
+            event = betting_turn(table_id=table_id, seat=1, player_id="p1", turn_seconds=60)
+            engine.start_turn(event)
+        assert await is_connected("t1")
+
+        assert await reset_gateway(tmp_path, deployed.node.port, deployed.folder)
+        assert await is_connected("t1") is False
+        assert await is_connected("t2")
+
+
+async def test_reset_fails_unless_it_is_queued(deployed: DeployedBroker, tmp_path: Path) -> None:
+    assert not await reset_gateway(tmp_path, 1, deployed.folder)
+    assert not await reset_gateway(tmp_path, deployed.node.port, None)
+    await asyncio.to_thread(deployed.reset)  # No shard's queue exists now.
+    assert not await reset_gateway(tmp_path, deployed.node.port, deployed.folder)
+
+
+async def test_empty_a_queue(deployed: DeployedBroker) -> None:
+    async def length() -> int | None:
+        stats = await connection.queue_stats("reader.decisions")
+        return stats.messages if stats else None
+
+    _, *arguments = code("Emptying a queue").replace("QUEUE", "reader.decisions").split()
+    connection = await RabbitTransport(deployed.url("seatwarden")).connect()
+    await connection.publish(Message("seatwarden.decisions", "any", b""))
+    assert await length() == 1
+    await asyncio.to_thread(deployed.node.ctl, *arguments)
+    assert await length() == 0
+    await connection.close()
+
+
+def test_shrink_only_the_audit_stream(deployed: DeployedBroker) -> None:
+    _, *arguments = shlex.split(code("BrokerDiskLow"))
+    deployed.node.ctl(*arguments)
+    listing = ("list_queues", "-p", "seatwarden", "name", "policy", "--formatter", "json")
+    queues = json.loads(deployed.node.ctl(*listing))
+    limited = [queue["name"] for queue in queues if queue["policy"] == "audit-size"]
+    assert limited == ["seatwarden.audit"]
+    assert invoke("topology", "check", "--amqp", deployed.url("seatwarden")).exit_code == 0

@@ -36,3 +36,14 @@ def test_program_is_restarted_unless_its_settings_are_invalid(file: Path) -> Non
     assert unit(file.name)["RestartPreventExitStatus"] == ["2"]
     assert unit(file.name)["Restart"] == ["always"]
     assert int(unit(file.name)["WatchdogSec"][0]) > 0
+
+
+@pytest.mark.parametrize("file", [*UNITS, DEPLOY / "systemd" / "seatwarden"])
+def test_guide_has_the_commands_in_the_files_header(file: Path) -> None:
+    guide = (DEPLOY / "README.md").read_text()
+    section = guide.partition("\n## With systemd\n")[2].partition("\n## ")[0]
+    blocks = re.findall(r"^```\n(.*?)^```", section, re.MULTILINE | re.DOTALL)
+    groups = re.findall(r"(?:^#   \S.*\n)+", file.read_text(), re.MULTILINE)
+    assert groups
+    for group in groups:
+        assert group.replace("#   ", "") in blocks
