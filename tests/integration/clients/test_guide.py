@@ -71,6 +71,14 @@ def test_discard_example(seatwarden: Seatwarden) -> None:
     assert run(sys.executable, "-c", script, seatwarden.amqp_url, cwd=CLIENTS / "python") == output
 
 
+def test_asyncio_quick_start(seatwarden: Seatwarden) -> None:
+    _, script, transcript = guide_section("python/README.md", "Quick start")
+    script = script.replace("amqp://127.0.0.1:5673/", seatwarden.amqp_url)
+    assert seatwarden.amqp_url in script
+    output = run(sys.executable, "-c", script, cwd=CLIENTS / "python")
+    assert transcript == f"$ python first_turn.py\n{output}"
+
+
 async def test_callbacks_play_turns_until_the_server_stops(
     site: Site, caplog: pytest.LogCaptureFixture
 ) -> None:
