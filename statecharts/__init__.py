@@ -1,6 +1,7 @@
 """The seat statechart as a pure library, with no clock, I/O or randomness.
 
-This API is provisional: any release may change it. See this package's `README.md` for examples.
+The entry point is `step`, which applies one input to one seat. This API is provisional: any release
+may change it. See this package's `README.md` for examples.
 """
 
 from statecharts.base.states import State

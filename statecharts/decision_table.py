@@ -22,7 +22,10 @@ class DecisionRow:
     action: Action
     rule: Rule
     keys: tuple[str, ...]
-    """The policy keys that state the rule. It is an assumption if any is assumed, or none does."""
+    """The policy keys that state the rule.
+
+    The decision's basis is `assumed` if the policy lists any of them as assumed, or there are none.
+    """
 
 
 def _row(guards: list[Guard], action: Action, rule: Rule, *keys: str) -> DecisionRow:
@@ -38,7 +41,8 @@ DECISION_TABLE = (
     # Clause D7 rules out all-in protection, but other policies offer it
     _row([when.forfeited], Action.FOLD, Rule.AWAY_BEFORE_TURN, "disconnected_before_turn"),
     _row([when.protected], Action.PROTECT, Rule.ALL_IN_PROTECTED, "all_in_protection"),
-    # The player is connected (assumption 9), or may be and would then keep their hand
+    # The player is, or may be, connected (assumption 9). If their gateway has failed, they get a
+    # connected player's check even under a policy that folds a disconnected player.
     _row([when.present, when.can_check], Action.CHECK, Rule.TURN_TIMEOUT),
     _row([when.present], Action.FOLD, Rule.TURN_TIMEOUT),
     _row([when.check_forbidden, when.gateway_failed], Action.CHECK, Rule.TURN_TIMEOUT),
@@ -57,7 +61,7 @@ _GRACE_LIMITS = ("budget", "grace_uses_per_hand", "consecutive_grace_seconds")
 
 
 def find_row(step: Step) -> DecisionRow:
-    """Return the first row that applies. The last always does."""
+    """Return the first row whose guards all hold. The last row matches every remaining case."""
     return next(row for row in DECISION_TABLE if all(guard.test(step) for guard in row.guards))
 
 
@@ -77,7 +81,7 @@ def find_basis(step: Step, row: DecisionRow) -> Basis:
                 return Basis.ASSUMED
             keys += ("discard_choice",)
 
-    # No room says what applies after the operator's failure.
+    # An impaired turn is always an assumption: no room has published rules for its own failures.
     if turn.impairment or is_assumed(turn.policy, keys):
         return Basis.ASSUMED
     return Basis.PUBLISHED

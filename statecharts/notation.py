@@ -25,7 +25,8 @@ class Guard:
     possible: Callable[[Policy], object] = lambda _: True
     """False if the condition never holds under a policy."""
     certain: Callable[[Policy], object] = lambda _: False
-    """True if under a policy it holds whenever the alternatives listed before it do not."""
+    """True if a policy makes the test unnecessary: the condition then holds whenever no earlier
+    branch or row applies."""
 
 
 def guard(
@@ -43,12 +44,12 @@ class Timer:
 
     label: str
     expiry: Callable[[Turn], Reading]
-    """Returns the reading of the turn's clock at which it expires."""
+    """Returns the reading of the turn's clock at which the timer expires."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Branch:
-    """One way to respond to a signal. The first whose guards all hold is taken."""
+    """One way to respond to a signal. The first branch whose guards all hold is taken."""
 
     name: str
     description: str
@@ -63,12 +64,16 @@ class Branch:
     note: str = ""
     """What a diagram adds to the arrow, if the signal's name does not say what happened."""
     recovery: bool = False
-    """Whether only an outage or a delayed event leads here. Diagrams omit these by default."""
+    """Whether only a failure or a delayed event leads here. By default, diagrams omit the
+    branch."""
 
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """A choice pseudostate: branches that several transitions share. The last has no guards."""
+    """A choice pseudostate: branches that several transitions share.
+
+    The last branch has no guards, so that one branch always applies.
+    """
 
     name: str
     branches: Sequence[Branch]
@@ -76,7 +81,7 @@ class Choice:
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """A state. One with children is composite, and handles the signals that they do not."""
+    """A state. A state with children is composite, and handles the signals that they do not."""
 
     name: State | str
     description: str

@@ -12,8 +12,8 @@ Admission never changes the chart's state or produces a message. It works on the
 seat, which `machine.step` discards if the input is refused or ignored.
 
 `results` lists every result, and `_HANDLERS` below leads to the module for each event type. In
-those modules, a `_classify` function judges the input and changes nothing. The `admit` function
-that calls it records the input in the seat, and returns the final result.
+those modules, a `_classify` function judges the input and changes nothing. Its caller, an `admit`
+function, records the input in the seat and returns the final result.
 
 The clocks of different sources may disagree, so dates are compared within one source unless a
 function says otherwise. The terms for time are defined in actors/README.md, under "Time".

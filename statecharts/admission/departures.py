@@ -1,7 +1,8 @@
-"""Admit `seat.vacated` and `table.closed`.
+"""Admit `seat.vacated` and `table.closed`, which are both called *departures*.
 
-A departure has two parts. `admit_departure` decides whether it closes the turn. `forget_departed`
-runs after the chart, because closing the turn may still charge the account that it resets.
+A departure is handled in two parts. Before the chart runs, `admit_departure` decides whether the
+departure closes the turn. After the chart, `forget_departed` clears the player's data. It must come
+last, because closing the turn may still charge the account that it resets.
 
 A delayed departure must not affect a player who has since taken the seat. It therefore spares a
 later turn from the same engine, and any session with a later event.
@@ -24,8 +25,9 @@ from statecharts.model.table import PlayerEvent, add_if_newer, is_newer
 FORGET_PLAYER_AFTER = 900 * SECOND
 """How long a former player's sessions are kept, to recognize duplicates and late reports.
 
-A closed table's seats are kept as long. Without a limit, every seat of a ring game would fill up
-with such sessions within hours, and double in size, in memory and in each journal record.
+A closed table's seats are kept for the same time. Without a limit, every seat of a cash game would
+fill up with such sessions within hours. That would double the seat's size, both in memory and in
+each journal record.
 """
 
 
@@ -72,8 +74,9 @@ def _as_player_event(step: Step, vacated: payloads.SeatVacated) -> PlayerEvent:
 def forget_departed(step: Step, admission: Admission) -> None:
     """Discard the sessions, card choices and per-sitting budget of a player who has left.
 
-    Sessions with a later event are kept, whatever their source. If the departure's source has
-    already started a later turn here, it affects only that source's earlier sessions.
+    A session with an event that is dated after the departure is kept, whatever its source. The
+    departure is *outdated* if its source has already started a later turn in this seat. It then
+    discards only the earlier sessions that the same source reported.
     """
     seat = step.seat
     latest_start = dict(seat.latest_starts).get(step.source, step.date)
@@ -89,7 +92,8 @@ def forget_departed(step: Step, admission: Admission) -> None:
 
     data = step.event.data
     if is_outdated:
-        if not isinstance(data, payloads.SeatVacated):  # A later turn has overtaken the closing.
+        if not isinstance(data, payloads.SeatVacated):
+            # A turn has started since this closing, so the table is open again.
             step.table = step.table.reopen()
         return
 

@@ -1,12 +1,17 @@
 """Admit `card.chosen`, and select the choice that applies to a discard.
 
-A card can be chosen before its discard starts, so the seat stores all recent choices, and the turn
-holds the one that applies. That is never a card that the player does not hold. Within a source the
-latest date wins; between sources, the latest arrival (assumption 7 in `policies/adda52.md`).
+A card can be chosen before its discard starts, so the seat stores all recent choices. The turn
+holds two of them:
 
-The turn also holds the winner among the choices from before its timer, which at a paused table
-starts with the resume. Which of the two counts is known only when the time runs out: see
-`entitlements.find_choice`.
+- `Turn.choice` is the latest choice.
+- `Turn.early_choice` is the latest *early* choice, made before the discard timer started. At a
+  paused table, the timer starts only with the resume.
+
+Which of the two counts is known only when the time runs out: see `entitlements.find_choice`.
+
+Among the choices from one source, the latest is the one with the latest date. Between sources, it
+is the last to arrive (assumption 7 in `policies/adda52.md`). A choice of a card that the player
+does not hold never applies.
 """
 
 from msgspec.structs import replace
@@ -54,20 +59,25 @@ def _apply_choice(step: Step, choice: CardChoice) -> None:
 
 def precedes_timer(turn: Turn, source: str, timestamp: int, arrival: int) -> bool:
     """Return whether a choice that arrived during a discard was made before its timer started."""
-    # If the backend's clocks are ahead of the shard's, both events are dated at their arrival. Only
-    # the timestamps then show that the choice came first.
+    # If the backend's clocks are ahead of the shard's, both the choice and `turn.started` are dated
+    # at their arrival. Only their timestamps then show that the choice came first. So convert the
+    # choice's timestamp to the shard's clock, by subtracting the turn's skew.
     if source == turn.engine or timestamp > arrival:
         timestamp -= turn.skew
     return _is_early(turn, min(timestamp, arrival))
 
 
 def _is_early(turn: Turn, date: int) -> bool:
-    """Return whether the discard timer had not yet run at a date."""
+    """Return whether a date is no later than the moment at which the discard timer began to run."""
     return turn.clock.reading(Instant(date)) <= START
 
 
 def apply_paused_choices(step: Step) -> None:
-    """Count the choices from a discard's initial pause that overtook that pause or the start."""
+    """Update `early_choice` with the choices made while a pause delayed the discard timer's start.
+
+    Such a choice may have arrived before `table.paused` or `turn.started`, when it could not yet be
+    recognized as early.
+    """
     turn = step.turn
     since = max(turn.date, step.seat.choices_from)
     early = [
@@ -88,8 +98,8 @@ def _classify_choice(step: Step, chosen: payloads.CardChosen, choice: CardChoice
     is_current = _is_for_turn(chosen, seat.turn)
     if is_current and seat.state not in OPEN_STATES:
         return Admission.TURN_CLOSED
-    # Only an engine is refused a card that the player does not hold. A gateway could otherwise try
-    # the whole deck, and learn the hand from the refusals.
+    # Refuse a card that the player does not hold only if an engine sent the choice. A gateway could
+    # otherwise try the whole deck, and learn the player's cards from the refusals.
     if is_current and step.event.role is payloads.Role.ENGINE:
         validate_card(step, chosen.card, step.turn.cards)
 
@@ -117,7 +127,8 @@ def apply_initial_choice(step: Step, start: payloads.DiscardTurn) -> None:
     """Set the choice of a new discard, from the stored choices and its `turn.started`."""
     candidates = [item for item in _valid_choices(step) if item.date > step.seat.choices_from]
 
-    # An engine that restarts a discard may repeat a choice that the player has since changed.
+    # Ignore `chosen` if an earlier `turn.started` already named that card. An engine that restarts
+    # a discard may repeat a choice that the player has since changed.
     is_repeated = any(item.is_initial and item.card == start.chosen for item in candidates)
     if start.chosen is not None and not is_repeated:
         initial = _as_choice(step, start, start.chosen)
@@ -126,7 +137,8 @@ def apply_initial_choice(step: Step, start: payloads.DiscardTurn) -> None:
 
     turn = step.turn
     turn.choice = _find_latest(candidates)
-    # Another source's date is no proof of a later choice, because the engine's clock may be behind.
+    # These choices arrived before `turn.started`. Those from other sources count as early whatever
+    # their date: a later date may only mean that the engine's clock is behind.
     early = [item for item in candidates if item.source != turn.engine or item.date <= turn.date]
     turn.early_choice = _find_latest(early)
     apply_paused_choices(step)
@@ -143,7 +155,7 @@ def _find_latest(choices: list[CardChoice]) -> CardChoice | None:
 
 
 def release_choices(step: Step, turn_id: str) -> None:
-    """Let the choices for a cancelled discard apply to the one that restarts it (clause D6a)."""
+    """Detach the choices from a cancelled discard, so they apply if it restarts (clause D6a)."""
     cancelled = digest64(turn_id)
     choices = list(step.seat.choices)
     for index, choice in enumerate(choices):

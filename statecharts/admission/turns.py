@@ -1,7 +1,8 @@
 """Admit the events that start and close a turn.
 
-A turn is opened at most once. The seat remembers the ids of its recent turns, even of one whose
-closing overtook its start, and a hash of each start distinguishes a retry from a reused id.
+A turn is opened at most once. The seat remembers the ids of its recent turns, including any turn
+whose closing arrived before its start. It also stores a hash of each `turn.started`, to distinguish
+a retry of that event from a new turn that reuses the id.
 
 A start is ignored only if it is a duplicate or its turn is over. Any other start that cannot be
 opened is refused, because its engine would otherwise wait for a decision that never comes.
@@ -61,8 +62,9 @@ def _classify_start(step: Step, start: payloads.TurnStarted) -> Admission:
 
     table = step.table
     if table.ended_hands and digest64(start.hand_id) in table.ended_hands:
-        # A start that is older than any source's latest end of a hand was merely delayed. A newer
-        # one has reused the id, and ignoring it would leave the engine waiting for a decision.
+        # The hand has ended. If some source has sent a `hand.ended` that is dated at or after this
+        # start, the start was merely delayed. Otherwise a new hand has reused the id, and ignoring
+        # the start would leave the engine waiting for a decision.
         if any(step.date <= ended.latest for ended in table.hand_watermarks):
             return Admission.HAND_CLOSED
         detail = "a hand with this hand_id ended before the turn; use a new id for every hand"
@@ -82,13 +84,15 @@ def _classify_start(step: Step, start: payloads.TurnStarted) -> Admission:
 def start_hashes(event: Event) -> tuple[int, int]:
     """Return the checksum and the fingerprint of a `turn.started` event, as in `Turn`.
 
-    The event id is left out: a retry may have a new one, and an engine whose counters were reset
-    repeats old ones. So is `connected`, which may change before a retry.
+    Neither hash includes the event id: a retry may have a new id, and an engine whose counters were
+    reset repeats old ids. The field `connected` is also left out, because it may change before a
+    retry.
     """
     start = event.payload(payloads.TurnStarted)
     fields = non_default_fields(start)
     fields.pop("connected", None)
-    checksum = checksum32(start.kind, fields)  # Each kind is the default of its own model.
+    # Add `kind` separately. It equals its model's default, so `non_default_fields` omits it.
+    checksum = checksum32(start.kind, fields)
     with_time = crc32(b"%d" % event.timestamp, checksum)
     return checksum, with_time % FINGERPRINT_MASK + 1
 
@@ -97,9 +101,13 @@ def _is_same_turn(step: Step, start: payloads.TurnStarted) -> bool:
     """Return whether a start with a known turn id belongs to that turn rather than a new one."""
     checksum, fingerprint = start_hashes(step.event)
     closed = step.seat.closed_fingerprint(start.turn_id)
-    if closed is None:  # The turn is still open, so a retry with a new time gets its decision.
+    if closed is None:
+        # The turn is still open. Compare only the payload, so that a retry with a new timestamp
+        # counts as the same turn. Its engine will receive the open turn's decision.
         return checksum == step.turn.checksum
-    if closed == NEVER_STARTED:  # There is no hash, so go by the closing's date, from any source.
+    if closed == NEVER_STARTED:
+        # The closing arrived first, so there is no hash to compare. Treat the start as that turn's
+        # if its timestamp is no later than the closing's, even if their sources differ.
         return step.event.timestamp <= step.seat.closed_early_at
     return fingerprint == closed
 
@@ -107,8 +115,8 @@ def _is_same_turn(step: Step, start: payloads.TurnStarted) -> bool:
 def _is_superseded(step: Step) -> bool:
     """Return whether the same source has already started a later turn in this seat.
 
-    An equal date also counts if another source has started a turn since. The event is then a
-    duplicate whose turn id may no longer be stored.
+    A start with the same date as the source's latest start is also superseded, if another source
+    has started a turn since. The event is then a duplicate whose turn id may no longer be stored.
     """
     starts = step.seat.latest_starts
     for source, latest in starts:
@@ -131,7 +139,7 @@ def _precedes_departure(step: Step, start: payloads.TurnStarted) -> bool:
 
 
 def resolve_action(event: Event, turn: Turn | None) -> Event:
-    """Return an event, with the meaning of an omitted `by` filled in if it is `turn.acted`."""
+    """Return the event, with `by` filled in if it is a `turn.acted` that omits that field."""
     acted = event.data
     if not isinstance(acted, payloads.TurnActed) or acted.by:
         return event
@@ -150,8 +158,9 @@ def admit_action(step: Step) -> Admission:
     if admission is Admission.CLOSED_BEFORE_START:
         _record_early_close(step, acted.turn_id)
     if affects_advice:
-        # A closing that omits `by` counts as the decision, but once the turn is gone its duplicate
-        # counts as the player's action. Unless it is remembered, it would reset the counts.
+        # Remember the event, so that its duplicate cannot reset the counts for advice. If a
+        # `turn.acted` omits `by`, `resolve_action` attributes it to the turn's decision. But once
+        # the turn is gone, it attributes a duplicate to the player, whose actions reset the counts.
         step.seat.actions = add_if_newer(step.seat.actions, _as_player_event(step))
     if acted.by != "player":
         return admission
@@ -205,7 +214,10 @@ def _as_player_event(step: Step) -> PlayerEvent:
 
 
 def _record_early_close(step: Step, turn_id: str) -> None:
-    """Keep a start that its closing has overtaken from opening a turn that nobody would close."""
+    """Remember a turn whose closing has arrived before its start.
+
+    Otherwise the start would open a turn that nobody would close.
+    """
     seat = step.seat
     seat.remember_closed(turn_id, NEVER_STARTED)
     seat.closed_early_at = max(seat.closed_early_at, step.event.timestamp)

@@ -36,7 +36,7 @@ def non_default_fields(value: BaseModel) -> dict[str, object]:
 
 @cache
 def _defaults(model: type[BaseModel]) -> dict[str, object]:
-    """Return each field's default. That of a required field is a marker that equals no value."""
+    """Return each field's default. For a required field, that is a marker that equals no value."""
     fields = model.model_fields
     return {name: field.get_default(call_default_factory=True) for name, field in fields.items()}
 
@@ -47,8 +47,9 @@ _CANONICAL_JSON = json.Encoder(enc_hook=non_default_fields, order="deterministic
 def checksum32(*parts: object) -> int:
     """Return a 32-bit hash of JSON values and models, which a later release can compute again.
 
-    A model at any depth counts as its `non_default_fields`, sorted by name. If defaults counted, a
-    release that adds an optional field would not recognize an event retried across the upgrade.
+    A model, however deeply nested, is hashed as its `non_default_fields`, sorted by name. If
+    defaults were included, a release that adds an optional field would not recognize an event
+    retried across the upgrade.
 
     >>> checksum32({"a": 1, "b": 2}) == checksum32({"b": 2, "a": 1})
     True

@@ -18,7 +18,7 @@ _LIMIT = 10**MAX_DIGITS
 _DECIMAL_PATTERN = r"(\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)|-0(\.0*)?)([eE][+-]?[0-9]{1,4})?"
 _DECIMAL = re.compile(_DECIMAL_PATTERN, re.ASCII)
 _EXACT = Context(prec=MAX_LENGTH, Emin=MIN_EMIN, Emax=MAX_EMAX, clamp=0, traps=[])
-"""Holds any amount without rounding. The thread's own context has 28 digits by default."""
+"""A decimal context that holds any amount without rounding. The default one has only 28 digits."""
 _NEGATIVE = "must not be negative"
 _OUT_OF_RANGE = (
     f"must be below 1E+{MAX_DIGITS}, with at most {MAX_DIGITS} significant digits"
@@ -32,7 +32,7 @@ SCHEMA: Mapping[str, Any] = {
     "maxLength": MAX_LENGTH,
     "pattern": f"^{_DECIMAL_PATTERN}$",
 }
-"""The JSON Schema of an amount. It cannot express the limits on the value of a string."""
+"""The JSON Schema of an amount. It cannot limit the numeric value of a decimal string."""
 
 
 def validate_amount(amount: object) -> int | str:
@@ -63,8 +63,9 @@ def _parse(amount: str) -> tuple[int, int]:
     _check_syntax(amount)
     value = Decimal(amount)
 
-    # The usual form is always within the limits, and keeps its places: "0.50" is 50 hundredths.
-    # Any other loses its trailing zeros, which do not count towards the limits.
+    # A plain decimal of at most `MAX_DIGITS` digits is always within the limits, and keeps its
+    # decimal places: "0.50" is 50 hundredths. Any other string, such as one with an exponent, is
+    # stripped of its trailing zeros, so that they do not count towards the limits.
     without_point = amount.replace(".", "")
     if not without_point.isdigit() or len(without_point) > MAX_DIGITS:
         value = value.normalize(_EXACT)
@@ -129,10 +130,10 @@ def _has_amount(schema: Mapping[str, Any]) -> bool:
 
 
 def to_integers(amounts: Sequence[int | str]) -> Sequence[int]:
-    """Return amounts as integers, scaled to the one with the most decimal places.
+    """Return amounts as integers, in the unit of the amount with the most decimal places.
 
     Raises:
-        ValueError: If integers and decimal strings are mixed. The integer 0 fits either.
+        ValueError: If integers and decimal strings are mixed. The integer 0 may go with either.
 
     >>> to_integers(["0.5", "1.25", 0])
     [50, 125, 0]
@@ -162,7 +163,7 @@ def format_sum(amounts: Sequence[int | str]) -> str:
 
 
 def in_big_blinds(pot: int, big_blind: int) -> str | None:
-    """Format a pot in big blinds, with up to two decimal places. Both have the same scale.
+    """Format a pot in big blinds, with up to two decimal places. Both amounts share one unit.
 
     >>> in_big_blinds(1250, 100), in_big_blinds(100, 300), in_big_blinds(0, 0)
     ('12.5', '0.33', None)

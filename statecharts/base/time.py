@@ -9,8 +9,9 @@ from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from typing import TYPE_CHECKING, Self, overload
 
-# Unlike a `NewType`, these keep their type when a duration is added, and cannot be compared with
-# each other. At run time both are `int`.
+# For the type checker, `Instant` and `Reading` are distinct types that cannot be compared with each
+# other. Unlike a `NewType`, each keeps its type when a duration is added. At run time both are
+# `int`.
 if TYPE_CHECKING:
 
     class _Time(int):
@@ -38,7 +39,7 @@ SECOND = 1_000_000
 MILLISECOND = 1_000
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-# Leaves room to add any duration without overflowing `datetime`.
+# The limit for timestamps. It leaves room to add any duration without overflowing `datetime`.
 _LATEST = datetime(9000, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 RFC3339_PATTERN = (
@@ -94,8 +95,10 @@ def from_seconds(seconds: float) -> int:
 def date_event(timestamp: int, arrival: int, latest_date: int) -> Instant:
     """Return an event's *date*, which orders it: its timestamp, capped at its arrival time.
 
-    After the shard's time has been set back, the cap stays above the dates already given.
-    Otherwise new events would seem outdated, and duplicates new.
+    There is one exception. After the shard's time has been set back, `arrival` can be earlier than
+    `latest_date`, the latest date of any event so far. The cap is then just after `latest_date`, so
+    a date can be later than its arrival. Otherwise new events would seem outdated, and a duplicate
+    would get a different date from its original, and so seem new.
     """
     cap = arrival
     if latest_date > arrival:

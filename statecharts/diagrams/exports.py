@@ -42,7 +42,8 @@ def to_markdown(policy: Policy | None) -> str:
             "Transitions", ("Id", "State", "Signal", "Guard", "Target", "Description"), routes
         ),
         _section("Decision table", labels.DECISION_COLUMNS, rows),
-        *(f"\\{note}" for note in labels.describe_footnotes(rows, policy)),  # not a list item
+        # Escape each footnote's leading "*", which Markdown would otherwise read as a list item.
+        *(f"\\{note}" for note in labels.describe_footnotes(rows, policy)),
     ]
     return "\n\n".join(blocks) + "\n"
 

@@ -16,7 +16,10 @@ from statecharts.messages.events import Event
 CONTENT_TYPE = "application/cloudevents-batch+json"
 MAX_BYTES = 256 * 1024
 MAX_EVENTS = 256
-"""A worker processes a batch without yielding, so this bounds the delay to its other work."""
+"""The most events in one batch.
+
+A worker processes a batch without yielding, so this limit bounds the delay to its other work.
+"""
 
 _RAW_ELEMENTS = msgspec.json.Decoder(list[msgspec.Raw])
 _ARRAY = re.compile(rb"[ \t\n\r]*\[")

@@ -11,7 +11,7 @@ from statecharts.base.time import SECOND
 from statecharts.messages.traces import TraceContext
 
 STALE_AFTER = 600 * SECOND
-"""A `turn.started` older than this on arrival is refused, in microseconds."""
+"""The age, in microseconds, above which a `turn.started` is refused when it arrives."""
 
 
 _MESSAGES = {
@@ -95,7 +95,8 @@ def format_errors_with_paths(
     paths = [detail["loc"] for detail in details]
     messages = []
     for path, detail in zip(paths, details, strict=True):
-        # pydantic also reports a list of invalid items as too short, which is misleading.
+        # If a list's items are invalid, pydantic also reports the list as too short. Skip that
+        # misleading error.
         if detail["type"] == "too_short" and any(_is_within(other, path) for other in paths):
             continue
         location = ".".join(str(part) for part in path) or root

@@ -86,7 +86,10 @@ class Event(Struct, frozen=True, gc=False):
 
     @property
     def type(self) -> EventType:
-        """The declaration of this event's type. An expiry has that of the expired heartbeat."""
+        """The declaration of this event's type.
+
+        The shard's own `gateway.expired` and `gateway.forgotten` use that of `gateway.heartbeat`.
+        """
         if self.name in (Trigger.GATEWAY_EXPIRED, Trigger.GATEWAY_FORGOTTEN):
             return EVENT_TYPES[Trigger.GATEWAY_HEARTBEAT]
         return EVENT_TYPES[self.name]

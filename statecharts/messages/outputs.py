@@ -22,7 +22,7 @@ from statecharts.policies.rules import Action, Basis, Rule
 
 SOURCE = "/seatwarden"
 MAX_TOKEN_BYTES = 96
-"""Two tokens of this size fit in AMQP's 255-byte routing key."""
+"""The longest word of a routing key. Two such words fit in AMQP's limit of 255 bytes."""
 _ESCAPES = str.maketrans({"%": "%25", ".": "%2E", "*": "%2A", "#": "%23"})
 
 Count = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0})]
@@ -53,7 +53,7 @@ def routing_token(value: str | int | None) -> str:
 
 
 def gateway_key(gateway: str) -> str:
-    """Return the extra routing key that sends a gateway its tables' countdowns and its refusals."""
+    """Return the extra routing key through which a gateway receives countdowns and refusals."""
     return f"gateway.{routing_token(gateway)}"
 
 
@@ -109,7 +109,8 @@ class Output(_Model):
     """The trace context to publish with the message."""
 
     recipient: str | None = None
-    """The `source` of the turn's engine, or of a refused event. Only the routing key has it."""
+    """The `source` of the turn's engine, or of a refused event. It appears only in the routing
+    key."""
 
     @property
     def subject(self) -> str | None:
@@ -194,9 +195,8 @@ class DecisionMade(TurnOutput):
     """The policy rule that produced the decision."""
 
     basis: Basis
-    """`published` if the policy gives this rule as the poker room's own; `assumed` if no room has
-    stated it for this case.
-    """
+    """`published` if the poker room's own rules, as the policy records them, cover this case.
+    `assumed` if the decision rests on an assumption, as it does in every impaired turn."""
 
     policy: PolicyRef
     """The policy that was applied."""
@@ -220,11 +220,11 @@ class DecisionMade(TurnOutput):
     """The player's remaining uses of all-in protection, if the policy offers it."""
 
     is_batched: bool = False
-    """Whether the engine has asked for it in a batch."""
+    """Whether the engine has asked to receive the decision in a batch."""
 
     @property
     def routing_key(self) -> str:
-        """A batch can cover many tables, so its routing key names none."""
+        """The routing key. A batch can cover many tables, so its key names no table or seat."""
         if self.is_batched:
             return f"{self.name}.%.%.{routing_token(self.recipient)}"
         return super().routing_key
@@ -254,16 +254,15 @@ class SeatChanged(TurnOutput):
 
     act_by: PublishedTime | None
     """When the service will decide the turn if no more events arrive, after any time bank, buffer
-    and grace period. Null if `until` is.
-    """
+    and grace period. Null whenever `until` is null."""
 
     connected: bool
     """Whether the player is known to be connected."""
 
     time_bank_used_ms: Omissible[Count] = None
-    """The time bank used during the turn, in milliseconds. Present only on the change that decides
-    or closes an undecided turn, and on a later one if the player proves to have acted earlier.
-    """
+    """The time bank used during the turn, in milliseconds. Present on the change that decides or
+    closes an undecided turn. Also present when a decided turn is closed, if the decision's figure
+    must be corrected because the player had acted earlier or the turn is free."""
 
     budget_left_ms: Omissible[Count] = None
     """The player's remaining budget of grace time, in milliseconds. Present together with
@@ -283,9 +282,9 @@ class TurnUncovered(TurnOutput):
     """The policy that was selected for the turn."""
 
     reason: Literal["format", "kind", "variant", "failed", "expired"]
-    """The field of `turn.started` whose value the policy does not cover; `failed` after an
-    internal error; or `expired` if the table stayed paused for more than a day without events.
-    """
+    """Why the service will not decide the turn. `format`, `kind` or `variant` names the field of
+    `turn.started` whose value the policy does not cover. `failed` means an internal error, and
+    `expired` that the table stayed paused for more than a day without events."""
 
 
 class SeatAdvice(TurnOutput):
@@ -322,7 +321,7 @@ class SeatState(_Model):
     state: State
     """The current state."""
     seq: Count
-    """The state includes every message about the seat up to this sequence number."""
+    """The `seq` of the latest message about the seat. This state reflects all messages up to it."""
     hand_id: str | None = None
     """The `hand_id` from `turn.started`."""
     turn_id: str | None = None
@@ -338,18 +337,22 @@ class SeatState(_Model):
     act_by: Timestamp | None = None
     """When the service will decide the turn if no more events arrive, or null if it will not."""
     decision: dict[str, Any] | None = None
-    """The unapplied `decision.made` event, with its original id. Only an engine gets it."""
+    """The turn's `decision.made` event, with its original id, if the engine has not yet closed the
+    turn. Only a reply to an engine includes it."""
 
 
 class Allowance(_Model):
-    """A policy adds at most `seconds + turn_time_factor * turn_seconds` after the time bank."""
+    """The most extra time that a policy can add after the turn timer and the time bank.
+
+    In seconds, it is `seconds + turn_time_factor * turn_seconds`.
+    """
 
     policy: str
     """The policy's name."""
     seconds: float
-    """The fixed part."""
+    """The fixed part of the allowance, in seconds."""
     turn_time_factor: float
-    """The part that grows with the turn time."""
+    """The part of the allowance that grows with the turn time, as a multiple of `turn_seconds`."""
 
 
 class TableState(Output):
@@ -371,7 +374,8 @@ class TableState(Output):
     """The policy for turns that name none."""
 
     allowances: tuple[Allowance, ...]
-    """For each policy, how long an engine must wait for a decision before it falls back."""
+    """For each policy, how long after the turn timer and the time bank an engine must wait for a
+    decision, before it ends the turn with a fallback."""
 
     def id(self) -> str:
         return digest128(self.name, self.model_dump_json(exclude={"trace"}))

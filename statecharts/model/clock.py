@@ -1,7 +1,8 @@
 """The clock of a turn, which stops like a chess clock.
 
-Timers, time banks and budgets use only its readings, so stopping the clock postpones them all and
-charges nothing (actors/README.md, "Time").
+An *instant* is a moment in real time. A *reading* is how long the turn's clock has run by some
+instant. Timers, time banks and budgets use only readings, so stopping the clock postpones them all
+and charges nothing (actors/README.md, "Time").
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ class TurnClock(Stored, frozen=True):
 
     started: Instant
     stops: tuple[Interval, ...] = ()
-    """The union of the table pauses and outages whose end is known."""
+    """The intervals in which the clock is stopped: ended pauses, outages and any cut-off stop."""
     paused_at: int | None = None
     """The start of a table pause that has not ended."""
 
@@ -68,7 +69,7 @@ class TurnClock(Stored, frozen=True):
         return Instant(instant)
 
     def stop(self, intervals: Iterable[Interval]) -> TurnClock:
-        """Return the clock with more stopped intervals. Repeating one changes nothing."""
+        """Return the clock with more stopped intervals. A repeated interval changes nothing."""
         stops = union([*self.stops, *intervals])
         while len(stops) > MAX_STOPS:  # Join the oldest two, keeping their total length.
             (first_start, first_end), (start, end), *later = stops
@@ -85,7 +86,7 @@ class TurnClock(Stored, frozen=True):
         return TurnClock(self.started + offset, stops, paused_at)
 
     def _running_time(self, instant: int) -> int:
-        """Return an instant less all stopped time before it."""
+        """Return an instant minus the total time for which the clock was stopped before it."""
         running = instant
         for start, end in self.stops:
             running -= max(0, min(end, instant) - start)

@@ -13,7 +13,7 @@ from statecharts.model.table import Table
 from statecharts.policies.policy import CUT_OFF_STOP
 
 MAX_CLOCK_LAG = 2 * SECOND
-"""By default, a turn starts at most this long before the shard's time."""
+"""The default for `ShardContext.max_clock_lag`."""
 TICK_INTERVAL = SECOND
 """A worker sends a tick through its shard's queue at least this often."""
 
@@ -26,19 +26,27 @@ class ShardContext(Struct, frozen=True):
     outages: tuple[Interval, ...] = ()
     """The recent periods in which the service stopped every turn's clock."""
     last_tick: int | None = None
-    """The time up to which deadlines have fired. None means up to each event's arrival."""
+    """The time up to which deadlines have fired. If None, `shard_time` is simply the arrival
+    time."""
     max_clock_lag: int = MAX_CLOCK_LAG
+    """How old an engine's event may be before it counts as late. A turn's clock starts at most this
+    long before `shard_time`."""
     latest_date: int = 0
     """The latest date of any event so far."""
     silent_gateways: frozenset[str] = frozenset()
-    """The sources of the gateways whose heartbeats have expired without notice."""
+    """The sources of the silent gateways, whose heartbeats have expired without a reset."""
     stopped_gateways: frozenset[str] = frozenset()
-    """The sources of the gateways whose heartbeats have expired after a reset: a clean stop."""
+    """The sources of the gateways that have shut down: they sent a reset, and no more
+    heartbeats."""
     cut_off_stop: int = CUT_OFF_STOP
-    """For how long a turn's clock stops when the operator cuts its player off."""
+    """The length of the cut-off stop (see `model.impairment`)."""
 
     def shard_time(self, arrival: Instant) -> Instant:
-        """Return an event's arrival time, less any wait in a backlog: it precedes the next tick."""
+        """Return an event's arrival time, without the time that it waited in a backlog.
+
+        The event is ahead of the next tick in the queue, so it reached the queue at most
+        `TICK_INTERVAL` after the last tick.
+        """
         if self.last_tick:
             return min(arrival, Instant(self.last_tick) + TICK_INTERVAL)
         return arrival

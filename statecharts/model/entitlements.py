@@ -1,5 +1,27 @@
 """What a player is owed when their time runs out: time bank, buffer, grace period and protection.
 
+A player's time runs in this order: the turn timer, the time bank, the buffer, the grace period. The
+*end of the turn* (`Turn.end`) is the end of the time bank if that has started, and otherwise the
+end of the turn timer.
+
+What the player is owed depends mainly on their presence at the end of the turn (`presence_at_end`),
+and not on their presence now (`Seat.presence`). Suppose that the turn ends at 20 s:
+
+- A player who disconnects at 19 s and returns at 21 s is connected now, but was not at the end.
+  They are owed a grace period if their stakes qualify, even if the disconnect is reported only
+  during the buffer.
+- A player who disconnects at 21 s is disconnected now, but had their whole turn. They are owed no
+  grace period.
+
+The rules that cut a disconnected player's time short, such as an immediate fold, use
+`is_disconnected`, which requires a disconnect at both moments.
+
+The length of a grace period comes from the policy's *tier* for the size of the pot (`GraceTier`).
+The player's *limits* can shorten it: the grace budget, `grace_uses_per_hand` and
+`consecutive_grace_seconds`. Depending on `grace_starts_at`, the period counts from the end of the
+buffer or from the disconnect. In the second case it overlaps the turn, and may be over before the
+turn is. An impaired turn ignores presence and limits, and never counts from the disconnect.
+
 These functions only read a step. Times are readings of the turn's clock (see `model.clock`), and
 clauses and assumptions are listed in `policies/adda52.md`.
 """
@@ -20,7 +42,11 @@ def turn_end_date(turn: Turn) -> Instant:
 
 
 def presence_at_end(step: Step) -> Presence:
-    """Return the player's presence at the end of the turn, as far as it has been reported."""
+    """Return the player's presence at the end of the turn, as far as it has been reported.
+
+    Once `Turn.presence_at_end` records that the player was not connected, that value stands. Until
+    then the sessions decide, and any disconnect that is dated after the end is ignored.
+    """
     turn = step.turn
     if turn.presence_at_end is not Presence.CONNECTED:
         return turn.presence_at_end
@@ -28,7 +54,10 @@ def presence_at_end(step: Step) -> Presence:
 
 
 def is_disconnected(step: Step) -> bool:
-    """Return whether the player has been disconnected since the end of an unimpaired turn."""
+    """Return whether the player was disconnected at the end of the turn, and is disconnected now.
+
+    This is always False in an impaired turn, where the player gets the benefit of the doubt.
+    """
     return (
         not step.turn.impairment
         and step.seat.presence() is Presence.DISCONNECTED
@@ -37,19 +66,24 @@ def is_disconnected(step: Step) -> bool:
 
 
 def is_certainly_disconnected(step: Step) -> bool:
-    """Return `is_disconnected`, unless the connection may have outlasted the turn."""
+    """Return whether `is_disconnected` holds, and the connection cannot have outlasted the turn."""
     if not is_disconnected(step):
         return False
     is_reported_in_turn = not step.turn.buffer
     if is_reported_in_turn or disconnect_reason(step) == LEFT:
         return True
-    # A player who watches the timer end at 10 s and then closes the app is reported with their last
-    # pong, at 9.6 s. That must not cost them the card that they had selected.
+    # A disconnect is dated at the last pong, so allow a margin of `PING_INTERVAL`. A player who
+    # watches the timer end at 10 s and then closes the app may be reported as disconnected at
+    # 9.6 s. Without the margin, `needs_early_choice` would cost them the card that they had
+    # selected.
     return step.seat.presence(turn_end_date(step.turn) - PING_INTERVAL) is Presence.DISCONNECTED
 
 
 def disconnect_reason(step: Step) -> str | None:
-    """Return the reason for the disconnect that the player's time ran out on, if it is known."""
+    """Return the gateway's `reason` for the disconnect that cost the player their turn, if known.
+
+    That is the disconnect in effect at the end of the turn or, if the turn has extra time, now.
+    """
     seat = step.seat
     turn = step.turn
     until = step.at if turn.grace else turn_end_date(turn)
@@ -57,8 +91,9 @@ def disconnect_reason(step: Step) -> str | None:
     earlier = [item for item in own if (item.connected_at or 0) <= until]
     session = last_ended_session(earlier, seat.player)
     if session is None or session.end is None or any(item.is_live for item in earlier):
-        return None  # only the engine or a reconnect revealed the disconnect
-    # A reason that arose afterwards does not count against the player.
+        # No gateway has reported this disconnect. Only the engine or a reconnect revealed it.
+        return None
+    # Ignore a disconnect that is dated after `until`, whose reason could deny all-in protection.
     if session.since <= until:
         return session.end.reason
     return None
@@ -96,7 +131,9 @@ def buffer_length(step: Step) -> int:
         return policy.buffer if is_owed_grace(step) else 0
 
     wait = policy.buffer_if_connected
-    if grace_length(step) or has_protection(step):  # A late disconnect would help the player.
+    if grace_length(step) or has_protection(step):
+        # A disconnect may not have been reported yet. Its report would earn the player a grace
+        # period or all-in protection, so wait for it.
         wait = policy.report_wait
     if step.turn.impairment:
         wait = max(wait, policy.buffer)
@@ -123,7 +160,7 @@ def forfeits_grace(step: Step) -> bool:
     return (
         step.turn.policy.disconnected_before_turn == "no_grace"
         and is_disconnected(step)
-        and not step.turn.buffer  # a report that arrives in the buffer takes nothing away
+        and not step.turn.buffer  # a report that arrives in the buffer never denies grace
         and _left_before_turn(step)
     )
 
@@ -131,9 +168,10 @@ def forfeits_grace(step: Step) -> bool:
 def _left_before_turn(step: Step) -> bool:
     """Return whether a disconnected player had certainly left when the turn started."""
     last_contact = _last_contact(step)
-    if last_contact is None:  # The engine reported it, in `turn.started`.
+    if last_contact is None:  # Only the engine reported the disconnect, in `turn.started`.
         return True
-    # A socket that closes 0.1 s after the prompt may have had its last pong 0.9 s before it.
+    # The last contact is the last pong, so allow a margin of `PING_INTERVAL`. A socket that closes
+    # 0.1 s after the turn starts may have had its last pong 0.9 s before the turn.
     return _full_clock(step).reading(last_contact + PING_INTERVAL) <= START
 
 
@@ -162,14 +200,18 @@ def grace_length(step: Step) -> int:
 
 
 def grace_period(step: Step) -> tuple[Reading, Reading]:
-    """Return the start and end of the grace period. It may be empty, or over before the turn is."""
+    """Return the start and end of the grace period.
+
+    The period may be empty. If it counts from the disconnect, it may end before the turn does.
+    """
     turn = step.turn
     if turn.policy.grace_starts_at == "turn_end" or turn.impairment:
         start = turn.end + turn.policy.buffer
         return start, start + grace_length(step)
 
     disconnect = _disconnect_reading(step)
-    # What an earlier turn was charged for the same disconnect is not charged again.
+    # One disconnect can span several turns. Start after the time that an earlier turn has already
+    # charged, so that the player does not pay for that time twice.
     charged_until = _full_clock(step).reading(step.account.charged_until)
     start = max(disconnect, min(charged_until, START))
     end = min(disconnect + _tier_length(turn), start + grace_length(step))
@@ -177,7 +219,7 @@ def grace_period(step: Step) -> tuple[Reading, Reading]:
 
 
 def is_grace_limited(step: Step) -> bool:
-    """Return whether the player's limits end the grace period before its tier would."""
+    """Return whether the player's limits make the grace period shorter than the policy's tier."""
     start, end = grace_period(step)
     if step.turn.policy.grace_starts_at == "disconnect" and not step.turn.impairment:
         start = _disconnect_reading(step)
@@ -185,7 +227,11 @@ def is_grace_limited(step: Step) -> bool:
 
 
 def is_owed_minimum(step: Step) -> bool:
-    """Return whether the minimum time after a reconnect within the turn is still running."""
+    """Return whether the player reconnected during the turn, and has minimum time to act left.
+
+    The policy's `min_seconds_after_return` counts from the reconnect, so it can outlast the turn.
+    It applies only to a player who could get a grace period.
+    """
     return step.turn.minimum_end > step.now and grace_length(step) > 0
 
 
@@ -210,10 +256,10 @@ def _tier_length(turn: Turn) -> int:
 
 
 def _grace_limit(step: Step) -> int | None:
-    """Return the most grace time that the player's earlier turns leave, or None for no limit."""
+    """Return the longest grace period that the player's limits allow, or None for no limit."""
     turn = step.turn
     policy = step.turn.policy
-    if turn.impairment:  # Its grace period is free, so it does not draw on what is left.
+    if turn.impairment:  # An impaired turn is free, so the limits do not apply.
         return None
     per_hand = policy.grace_uses_per_hand
     if per_hand and step.account.for_hand(digest64(turn.hand_id)).hand_uses >= per_hand:
@@ -231,12 +277,16 @@ def _grace_limit(step: Step) -> int | None:
 
 
 def _disconnect_reading(step: Step) -> Reading:
-    """Return when the player disconnected. Without a report, assume the latest possible time."""
+    """Return the reading at which the player disconnected, but at most the end of the turn.
+
+    For a player who is connected now, this is the latest possible time: the end of the turn. If
+    only the engine reported the disconnect, in `turn.started`, this is the start of the turn.
+    """
     turn = step.turn
     if step.seat.presence() is Presence.CONNECTED:
         return turn.end
     last_contact = _last_contact(step)
-    if last_contact is None:  # only the engine reported it
+    if last_contact is None:  # no gateway has reported a disconnect
         return START
     return min(turn.end, _full_clock(step).reading(last_contact))
 
@@ -250,7 +300,10 @@ def _last_contact(step: Step) -> Instant | None:
 
 
 def _full_clock(step: Step) -> TurnClock:
-    """Return the turn's clock, extended with the pauses and outages before the turn."""
+    """Return the turn's clock, also stopped for the pauses and outages before the turn started.
+
+    Use this clock to read an instant before the turn, such as an earlier disconnect.
+    """
     clock = step.turn.clock
     stops = [*step.table.pauses, *step.context.outages]
     if clock.paused_at is not None:

@@ -1,8 +1,9 @@
 """The state of a seat, and its snapshot.
 
 Only a step modifies a seat, and it works on a copy. Times are microseconds since the Unix epoch.
-Ids that are never published are stored as digests. Seats contain no reference cycles, so they are
-exempt from garbage collection, whose cost would grow with their number.
+Ids that are never published are stored as digests. Seats contain no reference cycles, so the
+garbage collector does not track them (`gc=False`). Otherwise its cost would grow with the number of
+seats.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ MAX_CHOICES = 16
 MAX_EXTENSIONS = 64
 
 FINGERPRINT_MASK = 0xFFFF
-"""The bits of an entry in `Seat.closed_turns` that hold the fingerprint of the turn's start."""
+"""The bits of an entry in `Seat.closed_turns` that hold the turn's `Turn.fingerprint`."""
 NEVER_STARTED = 0
 """The fingerprint of a turn that was closed before its start arrived."""
 
@@ -43,7 +44,7 @@ class Extension(Stored, frozen=True):
 
 
 class Seat(Struct, array_like=True, gc=False):
-    """One seat of one table. See also `Stored`."""
+    """One seat of one table. To add a field, follow the rules in `Stored`."""
 
     table_id: str
     number: int
@@ -55,7 +56,8 @@ class Seat(Struct, array_like=True, gc=False):
     """The player who had the latest turn, or 0 before the first turn."""
     sessions: Sessions = ()
     closed_turns: tuple[int, ...] = ()
-    """Recent turn id digests. To keep snapshots small, their low bits hold the fingerprint."""
+    """The digests of the ids of recently closed or decided turns. To keep snapshots small, the low
+    bits of each digest are replaced by the turn's fingerprint."""
     closed_early_at: int = 0
     """The latest timestamp of an event that closed a turn before its start arrived."""
     latest_starts: tuple[tuple[str, int], ...] = ()
@@ -63,7 +65,7 @@ class Seat(Struct, array_like=True, gc=False):
     choices: tuple[CardChoice, ...] = ()
     """Recent card choices in arrival order, whether applied or not."""
     choices_from: int = 0
-    """Choices up to this date belong to a player who has left."""
+    """Card choices up to this date are ignored, because they belong to a player who has left."""
     departures: tuple[PlayerEvent, ...] = ()
     extensions: tuple[Extension, ...] = ()
     """Recent turn extensions in arrival order, whether applied or not."""

@@ -34,13 +34,19 @@ class PauseEvent(Stored, frozen=True):
 
 
 class HandWatermarks(Stored, frozen=True):
-    """Dates that detect a source's duplicate `hand.ended` after the hand id is evicted."""
+    """Dates that identify a source's possible duplicates of `hand.ended`, once the ids are evicted.
+
+    `Table.ended_hands` drops its older half when it is full. A duplicate for a dropped hand would
+    look new, and count towards a budget refill twice. These dates record how far the dropped hands
+    reach.
+    """
 
     source: str
     latest: int
-    """The latest date received."""
+    """The latest date of any `hand.ended` from the source."""
     halfway: int | None = None
-    """The value of `latest` when the list of ended hands was last half full."""
+    """The value of `latest` when `ended_hands` was last half full. It becomes `evicted` when the
+    hands that the list held then are dropped."""
     evicted: int | None = None
     """Hands that ended up to this date may be duplicates, so they earn no budget refill."""
 
@@ -62,7 +68,10 @@ def is_newer(known: tuple[PlayerEvent, ...], event: PlayerEvent) -> bool:
 
 
 def add_if_newer(known: tuple[PlayerEvent, ...], event: PlayerEvent) -> tuple[PlayerEvent, ...]:
-    """Replace the entry for an event's player and source. Return `known` if that is no older."""
+    """Replace the entry for an event's player and source, if the event is newer than that entry.
+
+    Otherwise return `known` itself, so that the caller can test for a change with `is`.
+    """
     if not is_newer(known, event):
         return known
     others = [item for item in known if item.player != event.player or item.source != event.source]
@@ -86,10 +95,10 @@ class Table(Stored, frozen=True):
     future_events: tuple[tuple[int, int], ...] = ()
     """The timestamps and checksums of recent events that were dated after their arrival."""
     closed_at: int | None = None
-    """The date of the table's closing, or None if it is open or has been played again."""
+    """The date of the table's closing, or None if it is open or a turn has started since."""
 
     def reopen(self) -> "Table":
-        """Return the same table once a turn has started after its closing."""
+        """Return the table marked as open, because a turn has started after its closing."""
         if self.closed_at is None:
             return self
         return replace(self, closed_at=None)
@@ -112,8 +121,9 @@ class Table(Stored, frozen=True):
     def remember(self, event: Event, arrival: int) -> "Table":
         """Store an event if its duplicates could not be recognized otherwise.
 
-        Duplicates are recognized by their turn id, their hand id or their date. But each copy of
-        an event with a future timestamp has a different date, which is its arrival time.
+        Duplicates are recognized by their turn id, their hand id or their date. But an event with a
+        future timestamp is dated at its arrival, so each copy has a different date. Such an event
+        is stored here, unless it has a turn id or is a `hand.ended`.
         """
         if event.timestamp <= arrival or isinstance(event.data, TurnPayload | HandEnded):
             return self
@@ -209,7 +219,7 @@ def _add_ended_hand(table: Table, hand: int) -> Table:
 
 
 def _pause_or_resume(table: Table, event: Event, arrival: int, date: int) -> Table:
-    """Apply a pause or resume. The latest from a source counts, and a resume wins a tie."""
+    """Apply a pause or resume. A source's latest event counts, and a resume wins a tie."""
     source = event.source
     resumed = event.name is Trigger.TABLE_RESUMED
     is_future = event.timestamp > date
@@ -222,7 +232,8 @@ def _pause_or_resume(table: Table, event: Event, arrival: int, date: int) -> Tab
             return table
         return _insert_pause(table, start)
 
-    # A future timestamp proves nothing, so it must not make the next resume look outdated.
+    # An event with a future timestamp is dated at its arrival, which could make the source's next
+    # resume look outdated. So store it as only just newer than the source's previous event.
     if is_future:
         date = last.date + 1
     latest = PauseEvent(source, date, resumed)
@@ -241,7 +252,8 @@ def _pause(table: Table, date: int) -> Table:
 def _insert_pause(table: Table, date: int) -> Table:
     """Apply a pause that is dated before its source's latest pause or resume.
 
-    It lasted until the next resume. It may be a duplicate, so it does not stop the table again.
+    Such a pause is taken to have lasted until the next resume, so it can only move the start of a
+    known pause earlier. It may be a duplicate, so it never pauses a table that is running.
     """
     for _, end in table.pauses:
         if end >= date:

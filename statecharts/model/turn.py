@@ -47,25 +47,38 @@ class CardChoice(Stored, frozen=True):
 
 
 class Grace(Stored, frozen=True):
-    """The extra time after the buffer. All times are readings."""
+    """The *extra time* after the buffer: a grace period, or the minimum time after a reconnect.
+
+    The extra time runs until `end`. The policy may give a player who reconnects more or less time
+    than that (`actions.grant_time_to_act`). Normally the first reconnect moves `end` for good, and
+    sets `is_settled`. But a reconnect that is dated before the end of the turn may belong to a
+    session that is already dead. So such a reconnect never shortens `end`. If it would, it sets the
+    provisional `return_end` instead.
+
+    All times are readings.
+    """
 
     start: Reading
-    """When the state `grace` was entered. An action dated earlier has used none of it."""
+    """When the state `grace` was entered. An action that is dated earlier uses no grace time."""
     end: Reading
     charged: tuple[Reading, Reading] | None = None
-    """The part that counts against the player's limits, or None if all of it is free."""
+    """The start and end of the period that can be charged, or None if none of the time is
+    charged."""
     return_end: Reading | None = None
-    """The deadline after a reconnect, if the policy has set one."""
+    """A provisional deadline after a reconnect. The next disconnect withdraws it."""
     is_settled: bool = False
-    """Whether a reconnect has fixed `end`. Later ones do not move it."""
+    """Whether a reconnect has fixed `end`, so that later reconnects do not move it."""
     extension: int = 0
     """The time that the engine has added since the extra time started."""
     extended_until: Reading = START
-    """When that time runs out. It is used first, and meanwhile the grace period stands still."""
+    """When the added time runs out. The player uses it first, before any more grace time."""
 
 
 class Turn(Struct, array_like=True, gc=False):
-    """An open turn, or a decided one that the engine has not yet closed. See also `Stored`."""
+    """An open turn, or a decided turn that the engine has not yet closed.
+
+    To add a field, follow the rules in `Stored`.
+    """
 
     # What the engine reported
     turn_id: str
@@ -82,7 +95,8 @@ class Turn(Struct, array_like=True, gc=False):
     checksum: int
     """A hash of the payload of `turn.started`."""
     fingerprint: int
-    """A hash of its payload and timestamp."""
+    """A short hash of the payload and timestamp of `turn.started`. The seat keeps it after the
+    turn, to distinguish a duplicate start from a new turn that reuses the id."""
     engine_connected: bool | None
     """The engine's view of the connection, used while the player has no known session."""
     stakes: Stakes
@@ -94,7 +108,7 @@ class Turn(Struct, array_like=True, gc=False):
     deadline: Reading | None = None
     """When the current state times out, or None once the turn is decided."""
     extension: int = 0
-    """The time that the engine has added. It is used first, and meanwhile the bank stands still."""
+    """The time that the engine has added. The player uses it before any remaining time bank."""
     bank: int = 0
     """The length of the time bank."""
     in_bank: bool = False
@@ -107,15 +121,20 @@ class Turn(Struct, array_like=True, gc=False):
 
     # Presence
     presence_at_end: Presence = Presence.CONNECTED
-    """What has been reported about the end of the turn. It changes only in the player's favour."""
+    """The player's presence at the end of the turn. Read it through `entitlements.presence_at_end`.
+
+    `CONNECTED` means only that no absence has been recorded yet. A report can record an absence,
+    which may earn a grace period, but cannot clear it. It is cleared only when an extension or the
+    time bank moves the end of the turn.
+    """
     disconnects: int = 0
-    """How often the player ceased to be connected, including at the start of the turn."""
+    """How often the player ceased to be connected. Starting the turn unconnected counts as once."""
     reconnects: int = 0
-    """The number of sessions that the player opened."""
+    """The number of sessions that the player opened during the turn."""
 
     # The operator's failures, which `model.impairment` records
     clock_fault: Impairment | None = None
-    """Why the service first stopped or moved the turn's clock, if it has."""
+    """The turn's first clock fault, such as an outage or a late event, if there has been one."""
     impairment: Impairment | None = None
     """The failure that impaired the turn, if any. It is set once and never cleared."""
 
@@ -129,17 +148,18 @@ class Turn(Struct, array_like=True, gc=False):
     decision: DecisionMade | None = None
     """The decision, kept for queries until the engine closes the turn."""
     refund: Account | None = None
-    """The player's account before this turn was charged to it."""
+    """The player's account before this turn's first charge, which `actions._refund` restores."""
     is_shadow: bool = False
     """Whether the engine has announced that it will not apply the decision."""
     batch_decision: bool = False
     """Whether the engine has asked for the decision in a batch."""
     cut_off_at: Instant | None = None
-    """When the clock stopped because the operator had cut the player off. It does so once."""
+    """When the turn's cut-off stop began, or None. A turn gets at most one such stop."""
     bank_before_extension: int = 0
     """How much of the time bank had run when the engine last extended the turn."""
     is_outdated: bool = False
-    """Whether the decision has missed a pause or an extension that was still on its way."""
+    """Whether a delayed pause or extension would have postponed the decision. If so, the turn is
+    free."""
     early_choice: CardChoice | None = None
     """What `choice` would be without the choices made since the discard timer started."""
 
@@ -155,7 +175,10 @@ class Turn(Struct, array_like=True, gc=False):
 
     @property
     def end(self) -> Reading:
-        """The reading at the *end of the turn*: of the turn timer, or the time bank if it runs."""
+        """The reading at the *end of the turn*.
+
+        This is the end of the time bank if that has started, and otherwise of the turn timer.
+        """
         if self.in_bank:
             return self.timer_end + self.bank
         return self.timer_end

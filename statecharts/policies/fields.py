@@ -42,7 +42,10 @@ _POT_LIMITS = "pot_below_big_blinds or pot_at_most_big_blinds"
 
 _BETTING_STRUCTURE = r"(?:no|pot|halfpot|mixed)?limit|fixed|spread|cap(?:ped)?|[npfsmc]l"
 _STRUCTURE_AFFIX = re.compile(rf"^(?:{_BETTING_STRUCTURE})+|(?:{_BETTING_STRUCTURE})+(?=(hilo)?$)")
-"""A betting structure before or after a game's name. Elsewhere, `pl` may be part of `pineapple`."""
+"""Matches a betting structure before or after a game's name.
+
+It does not match inside the name, where `pl` may be part of `pineapple`.
+"""
 
 T = TypeVar("T")
 
@@ -53,7 +56,7 @@ class NestedProblem(NamedTuple):
     path: tuple[str | int, ...]
     reason: str
     other: str = ""
-    """In a conflict between keys, the second key, if that is not `grace`."""
+    """If two keys conflict, the key that `path` conflicts with. Empty if that key is `grace`."""
 
     def __str__(self) -> str:
         location = ".".join(str(part) for part in self.path)
@@ -71,7 +74,7 @@ class NestedValueError(ValueError):
 
 
 def checked_by(find_problems: Callable[[Any], Iterable[NestedProblem]]) -> AfterValidator:
-    """Return a validator that reports all of a value's problems, unless it is from the journal."""
+    """Return a validator that reports all of a value's problems. It skips journaled policies."""
     return AfterValidator(lambda value, info: _check(value, find_problems(value), info))
 
 
@@ -136,7 +139,7 @@ PositiveSeconds = Annotated[float, Duration()]
 BigBlinds = Annotated[float, Field(gt=0, le=1_000_000, allow_inf_nan=False, strict=True)]
 Factor = Annotated[float, Field(gt=0, le=100, allow_inf_nan=False, strict=True)]
 MAX_PROTECTION_USES = 64
-"""An account stores this many uses of all-in protection, so a higher limit could not be reached."""
+"""The highest value of `all_in_protection.uses`, and the most uses that an account stores."""
 
 Count = Annotated[int, Field(ge=1, le=10_000, strict=True)]
 DisconnectReason = Literal["closed", "ping-timeout", "background", "kicked"]
@@ -181,10 +184,10 @@ class GraceTier(Section):
     """The length of the grace period as a multiple of the turn time."""
 
     pot_below_big_blinds: BigBlinds | None = None
-    """The tier applies to pots smaller than this."""
+    """The tier applies to pots smaller than this many big blinds."""
 
     pot_at_most_big_blinds: BigBlinds | None = None
-    """The tier applies to pots up to and including this size."""
+    """The tier applies to pots of up to and including this many big blinds."""
 
     def find_problems(self) -> Iterator[NestedProblem]:
         if (self.seconds is None) == (self.turn_time_factor is None):
@@ -211,7 +214,7 @@ class GraceTier(Section):
         if self.bound is None:
             return True
         limit, is_inclusive = self.bound
-        # The limit counts as the decimal that its author wrote, which a float only approximates.
+        # Compare with the exact decimal that the author wrote, which the float only approximates.
         numerator, denominator = Decimal(str(limit)).as_integer_ratio()
         excess = pot * denominator - numerator * big_blind
         return excess <= 0 if is_inclusive else excess < 0
@@ -224,7 +227,7 @@ class GraceTier(Section):
 
 
 def find_tier_problems(tiers: Sequence[GraceTier | None]) -> Iterator[NestedProblem]:
-    """Yield gaps and unreachable entries in grace tiers. None is a tier that failed to parse."""
+    """Yield gaps and unreachable entries in grace tiers. None marks an unparsable tier."""
     if not tiers:
         return
     last = len(tiers) - 1
@@ -253,7 +256,7 @@ class Budget(Section):
     """A limit on a player's total grace time at one table.
 
     Time is charged from the start of a grace period until it expires or the turn closes, even if
-    the player has reconnected. Time while the table is paused is free.
+    the player has reconnected. Time while the table is paused is not charged.
     """
 
     seconds: PositiveSeconds
@@ -264,9 +267,9 @@ class Budget(Section):
     (`sitting`), or only when the table closes (`table`)."""
 
     refill_every_hands: Count | None = None
-    """Refill the budget each time the player completes this many hands after using it. A
-    `hand.ended` event that arrives after 16 newer ones may be taken for a duplicate and not count,
-    because a table stores only recent hand ids. `null` disables refills."""
+    """Refill the budget each time the player completes this many hands, counted from when they
+    begin to use it. `null` disables refills. A table stores only recent hand ids, so a `hand.ended`
+    event that arrives after 16 newer ones may be taken for a duplicate, and not be counted."""
 
     refill_seconds: PositiveSeconds | None = None
     """The time added by each refill. `null` restores the full budget."""
@@ -301,23 +304,23 @@ class AllInProtection(Section):
     """
 
     uses: Annotated[int, Field(ge=1, le=MAX_PROTECTION_USES, strict=True)]
-    """Uses per player and table, restored by `protection.reset`. The `protection_left` field of
-    `turn.started` overrides this count."""
+    """How often each player can be protected at one table. The event `protection.reset` restores
+    these uses. If `turn.started` has the field `protection_left`, that number applies instead."""
 
     not_for_reasons: Unique[DisconnectReason] = ()
-    """Values of `reason` in `player.disconnected` that do not qualify. A missing or unknown reason
-    always qualifies, and so does `server-restart`. The clients cannot detect `closed`, `background`
-    or `kicked`. These have an effect only if your backend passes them, as in
-    `session.close("kicked")`."""
+    """The values of `reason` in `player.disconnected` for which a player gets no protection. A
+    missing or unknown reason never denies protection, and neither does `server-restart`. The client
+    libraries cannot detect `closed`, `background` or `kicked`, so these reasons have an effect only
+    if your backend passes them, as in `session.close("kicked")`."""
 
 
 class Advice(Section):
     """Advises the engine, through `seat.advice`, to sit out or remove a player who times out.
 
-    Each entry sets either `after_decisions` or `after_hands`. Its advice is repeated at every
-    timeout that counts, from that threshold until an action by the player resets the counts. If
-    several entries are due, each is published, in the order of the list. An engine applies only
-    the first `sit_out`, so list the one with the highest threshold first.
+    Each entry sets either `after_decisions` or `after_hands`. Once the player has reached that
+    threshold, the advice is repeated at every timeout that counts, until the player's own action
+    resets the counts. If several entries are due, each is published, in the order of the list. An
+    engine applies only the first `sit_out`, so list the entry with the highest threshold first.
     """
 
     advise: Literal["sit_out", "vacate"]
@@ -327,11 +330,12 @@ class Advice(Section):
     """Publish the advice after this many decisions."""
 
     after_hands: Count | None = None
-    """Publish the advice after decisions in this many hands."""
+    """Publish the advice once the player has had a decision in this many different hands."""
 
     timeouts: Literal["disconnected", "all"] = "disconnected"
-    """Which decisions count: those made while the player is `disconnected`, or `all`, including a
-    connected player's. A turn that a failure of the operator has impaired never counts."""
+    """Which decisions count towards the threshold: only those made while the player is
+    `disconnected`, or `all`, including those for a connected player. A decision in an impaired
+    turn, which a failure on the operator's side has affected, never counts."""
 
     when: Literal["at_once", "hand_end"] = "at_once"
     """When the engine should apply the advice."""

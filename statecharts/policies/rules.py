@@ -19,7 +19,8 @@ class Action(StrEnum):
     POST = "post"
     STAND_PAT = "stand_pat"
     PROTECT = "protect"
-    """All-in protection. An engine would take the name `all_in` for a bet of the whole stack."""
+    """All-in protection. It is not named `all_in`, which an engine would take to mean a bet of the
+    whole stack."""
 
 
 _WORD = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|[^\sA-Za-z_.:-]+")
@@ -30,7 +31,8 @@ _SYNONYMS = {"allin": Action.PROTECT.value}
 def is_name_of(name: str, action: str) -> bool:
     """Return whether an engine's name for an action certainly means this `Action`.
 
-    An engine that times a player out as "all in" means all-in protection.
+    "All in" matches `protect`, because that is what an engine means when it applies it to a player
+    who has timed out.
 
     >>> [is_name_of(name, "protect") for name in ("PROTECT", "all-in", "PlayerAction.ALL_IN")]
     [True, True, True]
@@ -70,7 +72,10 @@ class Rule(StrEnum):
 
 ASSUMPTION = "assumption"
 CITED_DIGEST = "e907eb11ad61dd63"
-"""The digest of the bundled adda52. Its clauses are cited for no other policy, even a variation."""
+"""The digest of the bundled policy `adda52`.
+
+Clauses are cited only for a policy with this digest, and not even for a modified copy of it.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +83,10 @@ class Rationale:
     """The justification for a rule."""
 
     sentence: str
-    """An explanation addressed to the player. A lost connection is stated before it."""
+    """An explanation addressed to the player.
+
+    It omits that contact was lost, which `explain_to_player` adds where that applies.
+    """
     source: str = ASSUMPTION
     """The clause of adda52's published policy, if one applies."""
 
@@ -140,7 +148,7 @@ RATIONALES: Mapping[Rule, Rationale] = {
 RULES_FOR_ANY_PRESENCE = frozenset(
     {Rule.TURN_TIMEOUT, Rule.CHOSEN_CARD, Rule.RIGHTMOST_CARD, Rule.BRING_IN_POSTED, Rule.STOOD_PAT}
 )
-"""Every other rule applies because contact with the player was lost."""
+"""The rules that can also apply to a connected player. All others imply that contact was lost."""
 
 _SENTENCES_BY_ACTION: Mapping[tuple[Rule, Action], str] = {
     (Rule.TURN_TIMEOUT, Action.CHECK): (
