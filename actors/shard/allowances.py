@@ -12,9 +12,12 @@ from statecharts.policies.policy import Policies
 def describe_allowances(policies: Policies) -> tuple[Allowance, ...]:
     """Return a linear upper bound of each policy's allowance.
 
-    The allowance is a convex function of the turn time, so it stays below the line between its
-    values for the shortest and the longest turn. It includes the stop for a player who is cut off,
-    because the same failure can keep the later deadline from reaching the engine.
+    An engine computes the bound as `seconds + turn_time_factor * turn time`. The allowance is a
+    convex function of the turn time, so it stays below the line between its values for the shortest
+    and the longest turn.
+
+    The bound includes the cut-off stop. The failure that cuts a player off can also keep the
+    postponed deadline from reaching the engine, whose fallback would otherwise come too early.
     """
     longest_turn = MAX_TURN_SECONDS * SECOND
     allowances = []

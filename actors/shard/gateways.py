@@ -1,12 +1,39 @@
 """Detect dead gateways from their heartbeats. Times are microseconds since the Unix epoch.
 
-A heartbeat's TTL runs on a clock that outages stop, like a turn's. It starts at the heartbeat's
-date, but not before the last tick (or `stored_after`, if that is earlier), so a wrong clock
-on the gateway hardly affects it.
+A gateway sends regular heartbeats, each of which is valid for a time to live (TTL). If the TTL runs
+out before the next heartbeat, the gateway *expires*. A gateway can also send a *reset*
+(`gateway.reset`), which ends all the sessions that it opened before then. It does so when it shuts
+down, and before it reports its sessions afresh, as after a restart.
 
-A gateway whose heartbeat has expired is *silent*. After `FORGET_AFTER` of silence its sessions end
-and it is forgotten. One that expires after a reset has *stopped*. It takes the same path, but that
-is expected, and concerns only the players whose sessions it ended.
+From its first heartbeat, a gateway has one of five statuses:
+
+| Status    | Meaning                                                                     |
+| --------- | --------------------------------------------------------------------------- |
+| `LIVE`    | Its latest heartbeat is still valid                                         |
+| `SILENT`  | It expired without warning, so it has crashed, frozen or become unreachable |
+| `RESET`   | It has sent a reset, and has one TTL in which to send another heartbeat     |
+| `STOPPED` | It expired after a reset, as is expected after a normal shutdown            |
+| `ACTIVE`  | It was not live, but has opened a session. It has one TTL for a heartbeat   |
+
+These inputs change the status:
+
+| From                         | Input                                  | To          |
+| ---------------------------- | -------------------------------------- | ----------- |
+| Any status, or unknown       | A new heartbeat                        | `LIVE`      |
+| Any status                   | A reset dated after the last heartbeat | `RESET`     |
+| `LIVE`, `ACTIVE`             | The TTL runs out                       | `SILENT`    |
+| `RESET`                      | The TTL runs out                       | `STOPPED`   |
+| `RESET`, `SILENT`, `STOPPED` | A player connects through the gateway  | `ACTIVE`    |
+| `SILENT`, `STOPPED`          | `FORGET_AFTER` passes                  | (forgotten) |
+
+`Shard` passes these changes on to the seats. When a gateway expires, its live sessions are
+*suspended*: nobody knows whether their players are connected. A new heartbeat resumes those
+sessions, and they end if the gateway is forgotten. A stopped gateway differs from a silent one in
+two ways. Its expiry is not logged as a failure, and it does not impair the turns of players who had
+already disconnected by themselves (`impairment.is_silent`).
+
+Outages stop the clock on which TTLs run, as they stop a turn's clock. A TTL starts at about the
+time when its heartbeat was sent, even if the gateway's clock is wrong: see `_start_of_ttl`.
 """
 
 import math
@@ -38,19 +65,23 @@ MAX_GATEWAYS = 1024
 MAX_RESETS = 4
 """The number of resets remembered per gateway."""
 FORGET_AFTER = 300 * SECOND
+"""How long after its expiry a gateway is forgotten, which ends its suspended sessions."""
 HEARTBEAT_DUE = 30 * SECOND
-"""A gateway is reported if it has no heartbeat this long after reporting a session."""
+"""How long a session may lack its gateway's heartbeats before the worker logs an error."""
 CLOCK_STEP_EVIDENCE = 5 * SECOND
-"""Outdated heartbeats that keep pace with time for this long mean that a clock was set back."""
+"""How long outdated heartbeats must keep arriving with a constant delay to be accepted.
+
+Such a series shows that the gateway is running, and that its clock has been set back.
+"""
 
 
 class GatewayStatus(IntEnum):
     """The status of a gateway. Unless it is live, it may have suspended sessions."""
 
     LIVE = 1
-    RESET = 2  # it has stopped, or will send a heartbeat within its TTL
+    RESET = 2  # it sent a reset, and has one TTL to send a heartbeat
     SILENT = 3
-    ACTIVE = 4  # it was reset or silent, and has since opened a session without a heartbeat
+    ACTIVE = 4  # it was reset or expired, and has since opened a session but sent no heartbeat
     STOPPED = 5  # it expired after a reset
 
 
@@ -63,25 +94,30 @@ class Gateway(Stored, frozen=True):
     source: str
     event_id: str
     timestamp: int
+    """The date up to which heartbeats are outdated: the last one's, or just before a reset."""
     seen_at: int
-    """The heartbeat's date, but at most one TTL before its TTL started."""
+    """When the gateway was last known to be running. An expiry suspends its sessions from then.
+
+    This is the last heartbeat's date, but at most one TTL before that heartbeat's TTL started,
+    because the gateway's clock may be far behind.
+    """
     ttl: int
     expires_at: int
-    """When the heartbeat expires or, once it has, when the gateway is forgotten."""
+    """When the gateway expires or, if it has already expired, when it is forgotten."""
     previous_seen_at: int | None = None
-    """`seen_at` of the preceding heartbeat, for a reset that this one has overtaken."""
+    """`seen_at` of the preceding heartbeat, for a reset that the last heartbeat has overtaken."""
     status: GatewayStatus = GatewayStatus.LIVE
     outdated: tuple[int, int] | None = None
-    """The timestamp and delay of the first in a series of equally delayed, outdated heartbeats."""
+    """The date and delay of the first in a series of equally delayed, outdated heartbeats."""
     published: int | None = None
-    """The timestamp as published, which differs from `timestamp` if it was in the future."""
+    """The last heartbeat's timestamp. Unlike the field `timestamp`, it may be in the future."""
 
 
 class Expiry(NamedTuple):
-    """A gateway has fallen silent, or has been forgotten."""
+    """A gateway has become silent or stopped, or has been forgotten."""
 
     event: Event
-    """The input for its seats, dated at its last heartbeat."""
+    """The input for the seats that have the gateway's sessions, dated at its last heartbeat."""
     is_unexpected: bool
     """Whether it fell silent without having reported its shutdown."""
 
@@ -93,8 +129,10 @@ def _add_running_time(start: int, duration: int, outages: tuple[Interval, ...]) 
 def _backdate(date: int, seen_at: int, outages: tuple[Interval, ...]) -> int:
     """Move a reset's date back to its gateway's last heartbeat, but not across an outage.
 
-    No heartbeats are read in an outage. If one starts at 10 s and the gateway stops at 60 s, the
-    last that was read would show its players as cut off for 50 s in which they were connected.
+    The worker reads no heartbeats during an outage. Suppose that an outage starts at 10 s, and the
+    gateway stops at 60 s, while the outage continues. The last heartbeat that was read is from
+    10 s. Dating the reset there would show the players as cut off for 50 s in which they were
+    connected.
     """
     outage_ends = [end for start, end in outages if start < date]
     last_alive = max([seen_at, *outage_ends])
@@ -104,9 +142,13 @@ def _backdate(date: int, seen_at: int, outages: tuple[Interval, ...]) -> int:
 def _start_of_ttl(event: Event, sent_at: int, ttl: int, last_tick: int) -> int:
     """Return when a heartbeat's TTL starts.
 
-    That is no earlier than the last tick, or a gateway whose clock is behind would be silent all
-    the time. But a heartbeat stored at 10 s may be read after the tick for 14 s. Starting then
-    would keep a dead gateway's players connected, and deny them grace.
+    Normally that is when the heartbeat was sent, but no earlier than the last tick. Without that
+    lower bound, a gateway whose clock is behind would be silent all the time.
+
+    The last tick can be too late a bound, though. A heartbeat that the broker stored at 10 s may be
+    read after the tick for 14 s. Starting its TTL at 14 s would keep a dead gateway's players
+    connected, and deny them grace. So the bound is lowered to `PublishedEvent.stored_after`, by at
+    most one TTL.
     """
     earliest = last_tick
     if isinstance(event, PublishedEvent) and event.stored_after:
@@ -130,7 +172,7 @@ class GatewayMonitor:
         self.stopped = find_sources(self.snapshot(), GatewayStatus.STOPPED)
         """The sources of the stopped gateways."""
         self._no_expiry_before: float = 0
-        """A lower bound, so that the gateways are searched about once per TTL."""
+        """No gateway expires before this time. It lets `next_expiry` search about once per TTL."""
 
     def snapshot(self) -> tuple[Gateway, ...]:
         """Return all known gateways."""
@@ -144,8 +186,9 @@ class GatewayMonitor:
     def has_lapsed(self, heartbeat: Event, arrival: int, outages: tuple[Interval, ...]) -> bool:
         """Return whether a live gateway's next heartbeat was sent after its last one had expired.
 
-        Both clocks must show that. A backlog delays only the arrival, and a step of the gateway's
-        clock only the timestamp.
+        Both the worker's clock (the arrival) and the gateway's clock (the timestamp) must show the
+        gap. Neither suffices alone: a backlog makes the arrival late, and a forward step of the
+        gateway's clock makes the timestamp late.
         """
         gateway = self._gateways.get(heartbeat.source)
         if gateway is None or gateway.status is not GatewayStatus.LIVE:
@@ -168,11 +211,13 @@ class GatewayMonitor:
         if last is None:
             self._make_room(event)
         elif event.timestamp == last.published:
-            # If it is from the future, each copy is dated at its arrival, and would look newer.
+            # This is a duplicate. The test of dates below would miss it if its timestamp is in the
+            # future, because each copy is then dated at its own arrival, and looks newer.
             return False
         elif date <= last.timestamp:
-            # A replayed heartbeat would revive a dead gateway. But ignoring old timestamps would
-            # keep a live one silent for an hour after its clock was set back by an hour.
+            # Ignore an outdated heartbeat, because a replayed one would revive a dead gateway. But
+            # accept a steady series of them. Otherwise a live gateway would stay silent for an hour
+            # after its clock was set back by an hour.
             series_start = self._record_outdated(last, date, delay=arrival - date)
             if date < series_start + CLOCK_STEP_EVIDENCE:
                 return False
@@ -206,9 +251,10 @@ class GatewayMonitor:
         return date
 
     def record_connect(self, source: str, arrival: int, outages: tuple[Interval, ...]) -> None:
-        """Give a gateway that was reset or silent one TTL, because it has opened a session.
+        """Make a reset or expired gateway `ACTIVE` for one TTL, because it has opened a session.
 
-        If it crashed again before its next heartbeat, that session would otherwise stay live.
+        The gateway can then expire again. Otherwise, if it crashed before its next heartbeat, the
+        new session would stay live.
         """
         gateway = self._gateways.get(source)
         if gateway and gateway.status in (GatewayStatus.RESET, *_EXPIRED):
@@ -228,7 +274,8 @@ class GatewayMonitor:
         reset = SessionReset.of(event, arrival, date, lost_at)
         resets = sorted([*known, reset], key=lambda item: item.date)
 
-        self.resets.pop(source, None)  # Inserting it again makes it the last to be evicted.
+        # Remove the entry and insert it again, so that it is the last to be evicted.
+        self.resets.pop(source, None)
         self.resets[source] = tuple(resets[-MAX_RESETS:])
         if len(self.resets) > MAX_GATEWAYS:
             oldest = next(iter(self.resets))
@@ -238,15 +285,17 @@ class GatewayMonitor:
     def _restart(self, source: str, arrival: int, date: int, outages: tuple[Interval, ...]) -> int:
         """Give a gateway that was reset one TTL to come back, and return when its sessions ended.
 
-        A gateway that restarts within its TTL lost its sessions at the crash, not at the reset.
+        A gateway that crashes and restarts within its TTL lost its sessions at the crash, not at
+        the reset. The time that is returned is therefore moved back to its last heartbeat.
         """
         gateway = self._gateways.get(source)
         if gateway is None:
             return date
         if date <= gateway.timestamp:
             return _backdate(date, gateway.previous_seen_at or date, outages)
-        # A heartbeat of the old process may still be in transit. It would make the gateway live
-        # again, and its clean stop would then be reported as a crash.
+        # Treat heartbeats from before the reset as outdated. One of them may still be in transit.
+        # It would make the gateway live again, and the gateway's normal shutdown would then be
+        # reported as a crash.
         outdated_until = date - 1
         expires_at = _add_running_time(arrival, gateway.ttl, outages)
         status = GatewayStatus.RESET
@@ -258,16 +307,18 @@ class GatewayMonitor:
         return date
 
     def postpone_forgetting(self, now: int) -> None:
-        """Restart `FORGET_AFTER` for the expired gateways, whose heartbeats may only be unread.
+        """Restart `FORGET_AFTER` for the expired gateways, while the worker cannot read heartbeats.
 
-        The broker still confirms those, so a live gateway never restates its sessions. If they had
-        ended, its players would count as disconnected even after the repair.
+        Such a gateway may be healthy. The broker still confirms its heartbeats, so its client
+        detects no fault, and will not report its sessions again. Forgetting the gateway would end
+        those sessions, and its players would still count as disconnected once the worker can read
+        heartbeats again.
         """
         for source in self.silent | self.stopped:
             self._store(replace(self._gateways[source], expires_at=now + FORGET_AFTER))
 
     def change_clock(self, old: TurnClock, new: TurnClock) -> None:
-        """Move every expiry to where the new clock has the reading that the old one had."""
+        """Move every expiry after an outage, so that each gateway keeps its remaining time."""
         for gateway in self.snapshot():
             expires_at = new.instant(old.reading(Instant(gateway.expires_at)))
             self._store(replace(gateway, expires_at=expires_at))
@@ -326,7 +377,7 @@ class GatewayMonitor:
 
 
 def _update_sources(sources: frozenset[str], source: str, *, is_member: bool) -> frozenset[str]:
-    """Add or remove a source. Most heartbeats do neither, and the set is then not copied."""
+    """Add or remove a source. The set is copied only if it changes, which is rare."""
     if is_member and source not in sources:
         return sources | {source}
     if not is_member and source in sources:
@@ -348,10 +399,12 @@ def find_without_heartbeats(
 
     Args:
         sessions: A shard's sessions.
-        gateways: The gateways whose heartbeats it remembers.
-        resets: The resets that it remembers.
-        outages: Its outages, in which it has missed the heartbeats but not the sessions.
-        now: The shard's time. In a backlog, a heartbeat may still be waiting in its queue.
+        gateways: The gateways whose heartbeats the shard remembers.
+        resets: The resets that the shard remembers.
+        outages: The shard's outages. The heartbeats from an outage are never read, whereas the
+            reports of sessions wait in the shard's queue.
+        now: The time of the shard's latest tick. The wall clock would not do, because in a backlog
+            a heartbeat may still be waiting to be applied.
     """
     covered_until: dict[str, float] = {}
     for gateway in gateways:
@@ -361,7 +414,8 @@ def find_without_heartbeats(
             covered_until[gateway.source] = _add_running_time(gateway.seen_at, gateway.ttl, outages)
 
     def may_have_missed_heartbeats(session: Session) -> bool:
-        # A gateway's last heartbeats are discarded if its reset overtakes them on a busy worker.
+        # On a busy worker, a reset can overtake its gateway's last heartbeats, which are then
+        # discarded as outdated.
         has_stopped = any(session.latest <= reset.date for reset in resets.get(session.source, ()))
         return has_stopped or any(start <= session.latest <= end for start, end in outages)
 

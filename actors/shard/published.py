@@ -13,8 +13,8 @@ class PublishedEvent(Event, frozen=True, gc=False):
 
     Attributes:
         user: The broker user that published it, or None if the message had no `user_id`.
-        stored_after: For an event that bypassed the shard's queue, a time before it reached the
-            broker, in microseconds on the worker's clock.
+        stored_after: For a heartbeat, which bypasses the shard's queue, a time at which the broker
+            had not yet stored it. It is in microseconds on the worker's clock.
     """
 
     user: str | None = None

@@ -1,7 +1,7 @@
 """The one value that a shard returns for each input. Times are Unix microseconds.
 
-Everything else follows from it: the worker publishes its outputs, journals the seats and tables
-that it names, and derives timelines and metrics from its steps.
+The worker needs nothing else from the shard: it publishes the result's outputs, journals the seats
+and tables that the result names, and derives timelines and metrics from the result's steps.
 """
 
 from enum import StrEnum
@@ -70,7 +70,7 @@ class Abandonment(Struct, frozen=True):
 
 
 class GatewayExpiry(Struct, frozen=True):
-    """A gateway's heartbeat expired. The steps of its seats follow."""
+    """A gateway has become silent. The steps of the seats that have its sessions come next."""
 
     source: str
 

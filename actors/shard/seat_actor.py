@@ -31,7 +31,7 @@ class Response(NamedTuple):
 
 
 class SeatActor(Struct, gc=False):
-    """Runs the statechart of one seat. Nothing else changes the seat."""
+    """Runs the statechart of one seat. Only the actor changes the seat."""
 
     seat: Seat
     last_arrival: int
@@ -51,9 +51,12 @@ class SeatActor(Struct, gc=False):
     def is_finished(self, closed_at: int) -> bool:
         """Return whether the seat has no turn or session that outlasts its table's closing.
 
-        A gateway may report a player's leaving just after the closing, so a session that had begun
-        by then counts as over whenever it ended. A later one may be for the table's next hand, in
-        which a player without a session would count as connected, and get no grace period.
+        A gateway may report that a player has left just after the table closes. So a session that
+        began before the closing, and has ended, does not count, whenever it ended.
+
+        A session that began after the closing does count, because it may be for the table's next
+        hand. If it were evicted, a disconnected player could count as connected in that hand, and
+        get no grace period.
         """
         sessions = (item for item in self.seat.sessions if item.status is not SessionStatus.GONE)
         has_session = any(item.is_open or item.began > closed_at for item in sessions)
@@ -75,7 +78,8 @@ class SeatActor(Struct, gc=False):
             EventRefusedError: If the event cannot be applied.
         """
         outcome = machine.step(self.seat, cause, at, policy, context)
-        # The messages come first: a seat must not be decided if its decision cannot be published.
+        # Build the messages before storing the seat. If building them fails, the seat must not be
+        # left with a decision that is never published.
         outputs = outcome.messages(with_routine=with_routine)
         self.seat = outcome.seat
         return Response(outcome, outputs)

@@ -1,8 +1,8 @@
 """A shard: the seats of many tables, as a deterministic function of one queue.
 
-There is no clock or I/O. The same events, ticks and outages produce the same outputs, whether they
-come from the broker or from a file. Only a tick (`fire`) fires deadlines, so an event that is ahead
-of it is in time. Every input returns one `Result`. Times are in microseconds.
+A shard reads no clock and does no I/O. The same events, ticks and outages produce the same outputs,
+whether they come from the broker or from a file. Only a tick (`fire`) fires deadlines, so an event
+that is ahead of the tick is in time. Every input returns one `Result`. Times are in microseconds.
 """
 
 import math
@@ -47,7 +47,7 @@ from statecharts.policies.policy import Policies, Policy
 
 MAX_OUTAGES = 16
 ENGINE_TIMEOUT = 30 * SECOND
-"""How long an engine may take to close a decided turn before it is reported."""
+"""How long an engine may take to close a decided turn, before the worker logs a warning."""
 
 
 class Shard:
@@ -68,8 +68,8 @@ class Shard:
             max_clock_lag: How long before its arrival a turn may start, in microseconds. This
                 protects players from an engine whose clock is behind.
             all_changes: Whether the outputs include routine `seat.changed` messages.
-            contain_errors: Whether an internal error becomes a step of the result, and costs only
-                the affected turn, instead of being raised.
+            contain_errors: Whether to catch an internal error at a seat. The error is then added to
+                `Result.steps`, and only that seat's turn is abandoned. Otherwise it is raised.
         """
         self.policies = policies
         """The policies for new turns. May be replaced between calls; open turns keep theirs."""
@@ -106,7 +106,7 @@ class Shard:
         return find_without_heartbeats(sessions, gateways, resets, self.outages, now)
 
     def gateways_at(self, table_id: str) -> tuple[str, ...]:
-        """Return the gateways that hold an open session at a table, or a seat's latest session."""
+        """Return the gateways of a table's open sessions, and of each seat's latest session."""
         sources: set[str] = set()
         for actor in self._store.tables[table_id].seats.values():
             sessions = actor.seat.sessions
@@ -153,7 +153,7 @@ class Shard:
     def query(self, event: Event, at: int) -> TableState:
         """Return the reply to `table.query`. Nothing changes.
 
-        A decision can name a card, so only an engine gets it.
+        A decision can name one of the player's cards, so only a reply to an engine has decisions.
         """
         with_decisions = event.role is Role.ENGINE
         seats = tuple(
@@ -176,7 +176,7 @@ class Shard:
         Args:
             before: When the tick was sent. Only deadlines strictly before this time fire.
             processed_at: The wall-clock time, used only to report delays. None in a simulation.
-            limit: The most to fire. Another call continues where this one stopped.
+            limit: The most deadlines and expiries to fire. Another call continues with the rest.
 
         Returns:
             What happened. Each output is dated at its deadline.
@@ -205,7 +205,7 @@ class Shard:
         return bool(self.deadlines.next(before) or self.gateways.next_expiry(before))
 
     def apply_outage(self, outage: Outage, at: int) -> Result:
-        """Stop the clocks of all turns and heartbeats, including those that start in the outage.
+        """Stop the clocks of all turns and TTLs, including those that start during the outage.
 
         Args:
             outage: A period in which the service could not run the shard. If it ends before it
@@ -262,11 +262,16 @@ class Shard:
     # -- Event handling
 
     def _apply(self, event: Event, arrival: int, result: Result) -> Admission | None:
-        """Apply an event. Return how it was admitted, unless it is a new table or gateway event."""
+        """Apply an event, and return how it was admitted.
+
+        Return None for an event about a whole table or gateway, unless the event is a duplicate.
+        """
         if event.name is Trigger.GATEWAY_HEARTBEAT:
             if self.gateways.has_lapsed(event, arrival, self.outages):
-                # A gateway that froze for 3 s can be back before any tick has fired its expiry. It
-                # has yet to notice the sockets that died, whose players would get no grace period.
+                # Expire the gateway now, before its heartbeat makes it live again. A gateway that
+                # froze for 3 s can be back before any tick has fired its expiry, and it has not yet
+                # noticed which sockets died meanwhile. Without the expiry, the players on those
+                # sockets would count as connected, and get no grace period.
                 self._expire_gateway(event.source, arrival, result)
             was_down = self.gateways.is_down(event.source)
             date = self._date(event, arrival)
@@ -282,7 +287,8 @@ class Shard:
     def _dispatch(self, event: Event, arrival: int, result: Result) -> Admission | None:
         """Apply an event to the state that seats share, and then to the actors that it affects."""
         actors = self._store.register_arrival(event, arrival)
-        if event.table_id:  # Whatever follows, the time of the last arrival has changed.
+        # Even a refused or ignored event has changed the time of the last arrival.
+        if event.table_id:
             result.changed.append(event.table_id)
         if event.seat is not None:
             result.changed.append((event.table_id, event.seat))
@@ -309,7 +315,7 @@ class Shard:
         return None if event.seat is None else admissions[0]
 
     def _ignore(self, seat: Seat, event: Event, arrival: int) -> Outcome:
-        """Return the step of a seat that a duplicate did not need to reach."""
+        """Return the outcome of a duplicate event, which leaves the seat unchanged."""
         context = self._context(seat.table_id)
         date = self._date(event, arrival)
         return Outcome(seat, seat, context, event, Instant(arrival), date, Admission.DUPLICATE)
@@ -382,7 +388,9 @@ class Shard:
             if isinstance(error, EventRefusedError) or not self._contain_errors:
                 raise
             result.steps.append(error)
-            if isinstance(cause, Event):  # It must precede the end of the turn's timeline.
+            # Add the refusal before the abandonment. The recorder writes the turn's timeline when
+            # it reaches the abandonment, and that record must show the event that failed.
+            if isinstance(cause, Event):
                 failure = internal_failure(cause.identity)
                 result.steps.append(Refusal(failure, at, user_of(cause), cause, actor.key))
             self._abandon(actor, at, "failed", result)
@@ -468,7 +476,7 @@ def internal_failure(identity: EventIdentity | None = None) -> EventRefusedError
 
 
 def decided_at(seat: Seat) -> int | None:
-    """Return when the decision that a seat's engine has yet to apply was made, if there is one."""
+    """Return when a seat's decision was made, or None if no decision awaits the engine."""
     turn = seat.turn
     if turn is None or turn.is_shadow or turn.decision is None:
         return None

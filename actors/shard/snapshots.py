@@ -92,8 +92,8 @@ def load_table(data: Sequence[Any]) -> SnapshotEntry[Table]:
 def dump_metadata(snapshot: ShardSnapshot, previous: ShardSnapshot | None) -> dict[str, Any]:
     """Return the fields, other than seats and tables, that differ from those of `previous`.
 
-    An item that `previous` also has is replaced by the distance that it moved. This preserves
-    order and removals, and compresses to almost nothing.
+    In a field that is a tuple, an item that `previous` also has is replaced by an integer: its old
+    index minus its new index. This preserves order and removals, and compresses to almost nothing.
     """
     changes = {}
     for name in _METADATA:

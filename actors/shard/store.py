@@ -1,4 +1,10 @@
-"""A shard's in-memory state: its tables and seat actors, and the deadline queue."""
+"""A shard's in-memory state: its tables and seat actors, and the deadline queue.
+
+The shard calls `SeatStore.find_idle` and `SeatStore.evict` about once per `SWEEP_INTERVAL`. A seat
+or table is evicted once it has had no events for one of three periods, depending on what it still
+holds: `EVICT_AFTER`, `EVICT_EMPTY_AFTER` or `EVICT_CLOSED_AFTER`. A table is evicted only after all
+its seats.
+"""
 
 import heapq
 import math
@@ -20,19 +26,23 @@ SWEEP_INTERVAL = 60 * SECOND
 EVICT_AFTER = 25 * 3600 * SECOND
 """Seats and tables are evicted after this long without events, unless a timer is running."""
 EVICT_EMPTY_AFTER = 3600 * SECOND
-"""The same if they are kept only to detect duplicates. Must be at least `STALE_AFTER`."""
-EVICT_CLOSED_AFTER = 900 * SECOND
-"""The same if the table has been closed. Fast-fold games close one after every hand.
+"""The idle time for seats and tables that are kept only to detect duplicates.
 
-It must be at least `STALE_AFTER`, or a repeated start would be decided again, and at least
-`late_reports.RETENTION`, or a disconnect that was reported late would get no audit record.
+It must be at least `STALE_AFTER`, the age at which a repeated `turn.started` is refused anyway.
+"""
+EVICT_CLOSED_AFTER = 900 * SECOND
+"""The idle time for a closed table and its seats. Fast-fold games close a table after every hand.
+
+It must be at least `STALE_AFTER`, or a repeated `turn.started` would be decided again. It must also
+be at least `late_reports.RETENTION`, or a disconnect that was reported late would get no audit
+record.
 """
 SETTLED_AFTER = 60 * SECOND
-"""A gateway's failure does not concern a closed table whose last event is this much older."""
+"""How long a closed table must have had no events for gateways' events to skip its seats."""
 
 
 _SLACK = 64
-"""Extra stale entries allowed, so that a small heap is not rebuilt constantly."""
+"""How many extra superseded deadlines the heap may hold, so that a small one is rarely rebuilt."""
 _NEW_TABLE = Table()
 
 Seats = dict[SeatKey, SnapshotEntry[Seat] | None]
@@ -57,15 +67,20 @@ class StoredTable(Struct, gc=False):
         return self.last_arrival < now - limit
 
     def has_finished(self, actor: SeatActor, before: int) -> bool:
-        """Return whether the table is closed, and was finished with a seat before a time."""
+        """Return whether a seat at a closed table is finished, with no event since `before`."""
         closed_at = self.state.closed_at
-        # A seat's last event can be minutes older than its last timeout. The table's is not.
+        # Test the table's last event too. The seat's own last event can be minutes older than its
+        # last timeout, whereas the table was closed after that timeout.
         if closed_at is None or max(self.last_arrival, actor.last_arrival) >= before:
             return False
         return actor.is_finished(closed_at)
 
     def is_idle(self, actor: SeatActor, now: int) -> bool:
-        """Return whether to evict a seat. One with something to remember stays with its table."""
+        """Return whether to evict a seat.
+
+        A seat whose timer is running is kept. Unless its table is closed, a seat that still has a
+        turn or a session is kept until the whole table has had no events for `EVICT_AFTER`.
+        """
         if self.has_finished(actor, before=now - EVICT_CLOSED_AFTER):
             return True
         if actor.last_arrival >= now - EVICT_EMPTY_AFTER or actor.seat.deadline is not None:
@@ -82,7 +97,7 @@ class SeatStore:
         self.state_counts = dict.fromkeys(State, 0)
         """The number of seats in each state."""
         self.seq_floor = 0
-        """The initial sequence number of new seats. Keeps numbers increasing after an eviction."""
+        """The initial `seq` of new seats. It keeps a seat's `seq` increasing across an eviction."""
         self.last_sweep = 0
         self._by_gateway = defaultdict[str, set[SeatKey]](set)
         """The seats that have a session of each gateway."""
@@ -121,8 +136,9 @@ class SeatStore:
         return [actor] if actor else []
 
     def _actors_of_gateway(self, event: Event) -> list[SeatActor]:
-        # A fast-fold pool has 60 seats at closed tables for each player. Stepping them all would
-        # hold up the worker for seconds, just when the gateway's players have been cut off.
+        # Skip the finished seats of tables that closed a while ago. A fast-fold pool has 60 such
+        # seats for each player. Stepping them all would hold up the worker for seconds, just when
+        # the gateway's players have been cut off.
         date = min(event.timestamp, self.last_sweep)  # The timestamp may be in the future.
         actors = []
         for table_id, number in self._by_gateway.get(event.gateway, ()):
@@ -144,7 +160,8 @@ class SeatStore:
     def register_arrival(self, event: Event, arrival: int) -> list[SeatActor]:
         """Record an event's arrival, and return the actors that it affects, which may be new.
 
-        A gateway's events keep no table in memory, because they continue after it is abandoned.
+        An event about a whole gateway does not count as an arrival at any table. Such events
+        continue after a table has been abandoned, and would keep the table in memory.
         """
         if not event.table_id:
             return self.affected_actors(event)
@@ -163,8 +180,9 @@ class SeatStore:
             actor = SeatActor(seat, arrival)
             table.seats[event.seat] = actor
             self.state_counts[seat.state] += 1
-        # The duplicate of a start that is dated in the future is not stale until after that date.
-        # If the seat were evicted before then, the duplicate would open the turn again.
+        # Count the seat's idle time from the event's timestamp, if that is in the future. The
+        # duplicate of such a `turn.started` is not refused as stale until after that time. If the
+        # seat were evicted earlier, the duplicate would open the turn again.
         dated = min(event.timestamp, arrival + EVICT_AFTER)
         actor.last_arrival = max(actor.last_arrival, arrival, dated)
         return [actor]
