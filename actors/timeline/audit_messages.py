@@ -1,7 +1,8 @@
 """The audit stream's messages: JSON arrays of CloudEvents, compressed with Zstandard.
 
-A message holds the outputs, timelines and other audit records of one commit. It starts
-with the text of every policy that they name, so it stays complete when older messages expire.
+A message holds the outputs, timelines and other audit records of one commit. It starts with the
+text of every policy that those records name, so that it can still be understood when older messages
+have expired.
 """
 
 from __future__ import annotations
@@ -32,8 +33,9 @@ MAX_BYTES = 4 << 20
 
 def collect(outgoing: Iterable[Message], records: Iterable[AuditRecord]) -> list[Any]:
     """Return a commit's CloudEvents. A decision is included even if its timeline was lost."""
-    # Binding the stream to the exchange instead of copying the outputs would make every decision
-    # routable, and so hide a missing engine queue.
+    # The outputs are copied into the audit stream, instead of binding the stream to their exchange.
+    # With such a binding the broker could route every decision, so the worker would not notice that
+    # an engine's queue is missing.
     events = []
     for message in outgoing:
         if message.exchange == DECISIONS:
@@ -62,7 +64,8 @@ def encode(records: Sequence[Mapping[str, Any]], policies: Mapping[str, Policy])
         half = len(records) // 2
         return encode(records[:half], policies) + encode(records[half:], policies)
     if is_too_large and len(records[0]["data"].get("entries", ())) > 1:
-        # The broker would reject this timeline forever. Only extremely long ids make it so large.
+        # Shorten the timeline, which the broker would otherwise reject at every retry. Only
+        # extremely long ids can make a single timeline so large.
         shorter = {**records[0], "data": _drop_largest_entry(records[0]["data"])}
         return encode([shorter], policies)
     return [Message("", AUDIT, compressed, "application/zstd", KIND)]

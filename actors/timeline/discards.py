@@ -1,4 +1,9 @@
-"""Record that a card choice did not count (clause D6b), which only the decision settles."""
+"""Record that a card choice did not count (clause D6b).
+
+Under some policies, a disconnected player's choice counts only if it was made before the discard
+timer started. A later choice is called a *late choice* here. Only the decision shows whether that
+rule applies, so the choice's entry is marked when the turn is decided.
+"""
 
 from msgspec.structs import replace
 
@@ -13,7 +18,7 @@ from statecharts.model.turn import CardChoice, Turn
 
 
 def mark_uncounted_choice(timeline: Timeline, outcome: Outcome) -> Timeline:
-    """Mark the last choice during a discard's timer, if the step's decision left those out."""
+    """Mark the player's last late choice, if the step's decision disregarded late choices."""
     turn = outcome.seat.turn
     if turn is None or turn.kind != "discard" or turn.decision is None:
         return timeline
@@ -25,7 +30,8 @@ def mark_uncounted_choice(timeline: Timeline, outcome: Outcome) -> Timeline:
         return timeline
 
     entries = list(timeline.entries)
-    # Any card qualifies. Otherwise the mark would show during the hand that the player holds it.
+    # Mark the choice even if the player does not hold its card. Otherwise the mark would reveal,
+    # during the hand, that the player holds that card.
     last = _find_last_late_choice(entries, turn)
     if last is not None:
         entries[last] = replace(entries[last], transition=CHOICE_NOT_COUNTED)
@@ -35,7 +41,7 @@ def mark_uncounted_choice(timeline: Timeline, outcome: Outcome) -> Timeline:
 
 
 def _find_last_late_choice(entries: list[Entry], turn: Turn) -> int | None:
-    """Return its index. As for the seat, the latest date wins within a source."""
+    """Return the index of the last late choice. Within one source, the latest date wins."""
     last = None
     latest_dates: dict[str, int] = {}
     for index, entry in enumerate(entries):
@@ -54,7 +60,11 @@ def _is_late_choice(entry: EventEntry, turn: Turn) -> bool:
 
 
 def _insert_choice(entries: list[Entry], choice: CardChoice) -> None:
-    """Add a choice that overtook the start, or was omitted. The seat lacks its id and arrival."""
+    """Add an entry for a choice that overtook the turn's start, or whose entry was dropped.
+
+    The seat stores neither the event's id nor its arrival, so the id is "?" and the arrival is an
+    estimate.
+    """
     events = {index: entry for index, entry in enumerate(entries) if isinstance(entry, EventEntry)}
     opened = min((event.arrival for event in events.values()), default=choice.date)
     arrival = max(choice.date, opened)

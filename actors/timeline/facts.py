@@ -1,4 +1,4 @@
-"""Work out a turn's `Facts`. They come from the seat, because a timeline may omit entries."""
+"""Work out a turn's `Facts`, from the seat and not from the timeline, which may omit entries."""
 
 from actors.contract.audit import Facts
 from actors.timeline.timeline import EventEntry, Timeline
@@ -38,22 +38,25 @@ def find_facts(seat: Seat, used: Reading, stopped: int = 0) -> Facts:
     """Return the facts of a seat's turn, which ends at the reading `used`.
 
     Args:
-        seat: The seat before the turn's end.
-        used: The reading at that end.
-        stopped: For how long the clock stood still because the player was cut off.
+        seat: The seat before the step that ended the turn.
+        used: The reading of the turn's clock when the turn ended.
+        stopped: For how long the cut-off stop has stopped the clock.
     """
     turn = seat.turn
     assert turn is not None  # noqa: S101 - the seat is from before the turn's end
     turn_time = turn.end
     extra_time = 0
-    if grace := turn.grace:  # Otherwise the player got only the buffer, which anyone gets.
+    # Without `grace`, the player got at most the buffer, which is not extra time.
+    if grace := turn.grace:
         turn_time += grace.extension
         counted = min(max(used, grace.extended_until), grace.end)
         if counted >= grace.start + grace.extension:
             extra_time = max(0, counted - turn_time)
 
     free_time = 0
-    if turn.impairment:  # All the time beyond the turn timer is free, and none of it is extra.
+    # In an impaired turn, all the time beyond the turn timer is reported as free time, and none of
+    # it as extra time.
+    if turn.impairment:
         beyond_timer = min(used, turn.end) + stopped - turn.timer_end
         free_time = max(0, beyond_timer) + extra_time
         extra_time = 0
@@ -76,7 +79,7 @@ def find_facts(seat: Seat, used: Reading, stopped: int = 0) -> Facts:
 
 
 def find_uncovered_facts(seat: Seat, timeline: Timeline) -> Facts:
-    """Return the facts of a turn that was left to the engine. Only its connection is followed."""
+    """Return the facts of a turn that was left to the engine, with the presence updated."""
     start = timeline.entries[0]
     engine_connected = None
     if isinstance(start, EventEntry):
@@ -96,7 +99,10 @@ def find_uncovered_facts(seat: Seat, timeline: Timeline) -> Facts:
 
 
 def used_time(outcome: Outcome) -> tuple[Reading, int]:
-    """Return `used` and `stopped` when a step ended the turn, without an action's transit time."""
+    """Return the arguments `used` and `stopped` of `find_facts`, for a step that ended a turn.
+
+    If an action ended the turn, neither includes the time that the action spent in transit.
+    """
     seat = outcome.before
     context = outcome.context
     assert seat.turn is not None  # noqa: S101 - the step ended it
@@ -108,7 +114,8 @@ def used_time(outcome: Outcome) -> tuple[Reading, int]:
 def find_protection_denial(outcome: Outcome, decision: DecisionMade) -> str | None:
     """Return the disconnect's reason, if that is why a decision gave no all-in protection.
 
-    A reader cannot work this out, because a disconnect before the turn is not in its timeline.
+    A reader of the timeline could not work this out, because the timeline has no entry for a
+    disconnect from before the turn.
     """
     # A player who was away before the turn is folded whatever the reason.
     if decision.action is not Action.FOLD or decision.rule is Rule.AWAY_BEFORE_TURN:

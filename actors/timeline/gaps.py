@@ -24,7 +24,7 @@ class Gap(NamedTuple):
     reason: GapReason
     queue: str
     since: int | None
-    """The last tick that the journal has, or None if it is empty."""
+    """The time of the last tick in the journal, or None if the journal is empty."""
     until: int
 
     def data(self) -> GapData:

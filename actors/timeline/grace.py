@@ -1,6 +1,7 @@
 """Record why a grace period had its length.
 
-A reader cannot work this out: a timeline has neither the policy's rules nor the player's account.
+A reader of the timeline could not work this out. A timeline has neither the policy's rules nor the
+player's account, which holds what the player has used of their limits.
 """
 
 from msgspec.structs import replace
@@ -17,14 +18,15 @@ from statecharts.model.turn import Turn
 
 
 def follow_grace_period(timeline: Timeline, outcome: Outcome) -> Timeline:
-    """Return a timeline with what a step did to the length of its turn's grace period."""
+    """Return the timeline, updated if a step set or moved the end of the turn's grace period."""
     before = outcome.before.turn
     turn = outcome.seat.turn
     if before is None or turn is None or turn.grace is None or turn.decision:
         return timeline
 
-    # The length is set when the extra time starts, and again when the turn is impaired. At other
-    # steps the account would mislead, because a reconnect or a refill may have lifted a limit.
+    # Describe the grace period only when its length is set: when the extra time starts, and again
+    # when the turn becomes impaired. At later steps, record only how far its end has moved. By
+    # then, a reconnect or a refill of the budget may have lifted the limit that set the length.
     if before.grace is None or before.impairment is not turn.impairment:
         context = outcome.context
         step = Step(
@@ -51,9 +53,12 @@ def _describe(step: Step) -> GracePeriod:
     tier = policy.grace[index]
     allowed = entitlements.grace_length(step)
     _, end = entitlements.grace_period(step)
-    # The wait for reports can outlast a short grace period, which is not due to a reconnect.
+    # The extra time lasts at least until the end of the buffer (`actions.start_grace`), which can
+    # be after the end of a short grace period. Do not count that difference in `moved_ms`, where it
+    # would look like the effect of a reconnect.
     end = max(end, min(step.grace.start, turn.buffer_end))
-    # If only a reconnect reveals the disconnect, the period counts from the end of the turn.
+    # The period can count from the disconnect only in an unimpaired turn whose player is still
+    # disconnected. If only a reconnect revealed the disconnect, it counts from the end of the turn.
     is_dated = not turn.impairment and step.seat.presence() is not Presence.CONNECTED
 
     period = GracePeriod(

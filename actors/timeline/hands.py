@@ -1,4 +1,4 @@
-"""Record the end of a hand with a discard, after which its cards may be shown to staff.
+"""Record the end of a hand that had a discard. Only then may staff see the hand's cards.
 
 Times are microseconds since the Unix epoch.
 """
@@ -39,7 +39,10 @@ class HandEnd(NamedTuple):
 
 
 def follow_hand(hand: DiscardHand | None, event: Event, date: int) -> DiscardHand | None:
-    """Return a table's hand after an applied event. A turn of a later hand also ends it."""
+    """Return the table's `DiscardHand` after an applied event, or None if there is none.
+
+    A hand ends with its `hand.ended`, with the table's closing, or with a turn of a later hand.
+    """
     if hand is not None and not _ends_hand(hand, event, date):
         return hand
     if isinstance(event.data, DiscardTurn):

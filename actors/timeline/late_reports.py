@@ -1,9 +1,9 @@
 """Detect disconnects and reconnects that are reported after a turn has timed out.
 
-An engine closes a turn as soon as it is decided, so such a report misses the turn's timeline. A
-seat therefore remembers its recent timeouts. A report that concerns one gets its own audit record,
-which readers merge into the turn's. Decisions never depend on this. Times are microseconds since
-the Unix epoch.
+An engine closes a turn as soon as it is decided, so such a report comes too late for the turn's
+timeline. The recorder therefore remembers each seat's recent timeouts. A report that concerns one
+of those timeouts gets its own audit record, which readers `merge` into the turn's record. Decisions
+never depend on this module. Times are microseconds since the Unix epoch.
 """
 
 from __future__ import annotations
@@ -64,15 +64,15 @@ class Timeout(Stored, frozen=True):
     ended_at: int
     """When the player's time ran out."""
     grace_after: int | None = None
-    """A disconnect after this time would have earned a grace period. None if none would."""
+    """A disconnect after this time would have earned grace. None if no disconnect would have."""
     unprotected_reasons: tuple[str, ...] | None = None
     """The disconnect reasons that all-in protection excludes. None if it was not available."""
     is_connected: bool = True
     """Whether the player appeared connected at `ended_at`, and no report has corrected that."""
     decided_at: int = 0
-    """The decision's deadline, or when the engine acted without one."""
+    """The decision's deadline or, if there was no decision, when the engine acted."""
     lost_at: int = 0
-    """When the service last lost contact with the player, if it has."""
+    """When the player's last session ended, or 0 if no session has ended."""
     reconnected_at: int | None = None
     """The date of the latest reconnect that was recorded, if there has been one."""
     is_lost: bool = False
@@ -82,18 +82,21 @@ class Timeout(Stored, frozen=True):
         """Return whether a session's connect is the player's return, and should be recorded."""
         if session.player != digest64(self.player_id):
             return False
-        if not session.is_live and date <= self.lost_at:  # Its disconnect has overtaken it.
+        # The disconnect of this session arrived before its connect, so the player is not back.
+        if not session.is_live and date <= self.lost_at:
             return False
         if self.reconnected_at is None:
             if self.is_lost or not self.is_connected:
                 return True
             # A player who appeared connected may have left a dead socket that nobody had noticed.
             return self.started_at < date <= self.decided_at
-        # A player who gave up on a stalled gateway is reported by the next one first.
+        # A reconnect after the decision has already been recorded. Record this one too if it was in
+        # time. That happens when a player gives up on a stalled gateway and connects to another:
+        # the second gateway reports its connect before the stalled gateway reports the earlier one.
         return date <= self.decided_at < self.reconnected_at
 
     def find_disconnect(self, sessions: Sessions) -> SessionEnd | None:
-        """Return the end of the last session, if all had ended when the player's time ran out."""
+        """Return how the player's last session ended, if they were disconnected at `ended_at`."""
         player = digest64(self.player_id)
         earlier = [item for item in sessions if (item.connected_at or 0) <= self.ended_at]
         if find_presence(earlier, player, None, self.ended_at) is Presence.CONNECTED:
@@ -102,7 +105,7 @@ class Timeout(Stored, frozen=True):
         return session.end if session else None
 
     def missed(self, end: SessionEnd) -> Missed:
-        """Return what this disconnect entitled the player to."""
+        """Return what the player would have got, had this disconnect been reported in time."""
         if self.grace_after is not None and end.date > self.grace_after:
             return "grace"
         excluded = self.unprotected_reasons
@@ -112,7 +115,7 @@ class Timeout(Stored, frozen=True):
 
 
 class LateReport(NamedTuple):
-    """A report that arrived at `at`, of a disconnect or reconnect that a timeout did not count."""
+    """A disconnect or reconnect that was reported at `at`, too late to affect a timeout."""
 
     table_id: str
     seat: int
@@ -125,7 +128,7 @@ class LateReport(NamedTuple):
     date: int
     """When the player's last session ended, or when their new one began."""
     missed: Missed | None = None
-    """What a disconnect cost the player. None for a reconnect."""
+    """What the player missed because a disconnect was reported late. None for a reconnect."""
     by_operator: bool = False
     """Whether a gateway's failure or restart caused the disconnect."""
 
@@ -133,7 +136,8 @@ class LateReport(NamedTuple):
         """Return the CloudEvent, as JSON types."""
         timeout = self.timeout
         type_ = RECONNECT_TYPE if self.missed is None else DISCONNECT_TYPE
-        # A turn has at most one disconnect, one reconnect in time and one after its deadline.
+        # `is_in_time` makes the id unique. A turn has at most three late reports: a disconnect, a
+        # reconnect dated by its deadline, and a reconnect dated after its deadline.
         is_in_time = self.missed is None and self.date <= timeout.decided_at
         id_ = digest128(
             type_, self.table_id, self.seat, timeout.turn_id, timeout.ended_at, is_in_time
@@ -204,7 +208,7 @@ def find_timeout(outcome: Outcome) -> Timeout | None:
 
 
 def _find_grace_after(step: Step, ended_at: int) -> int | None:
-    """Return the date after which a disconnect would have earned a grace period, if any would."""
+    """Return the date after which a disconnect would have earned grace, or None if never."""
     turn = step.turn
     if turn.grace:
         return None
@@ -263,7 +267,7 @@ def follow(
 
 
 def _find_missed_disconnect(timeout: Timeout, outcome: Outcome, event: Event) -> SessionEnd | None:
-    """Return the disconnect, if an event shows that a player had only appeared connected."""
+    """Return a disconnect that an event reveals, if the player had appeared to be connected."""
     if timeout.is_connected and _happened_by(outcome, event, timeout.ended_at):
         return timeout.find_disconnect(outcome.seat.sessions)
     return None
@@ -271,8 +275,9 @@ def _find_missed_disconnect(timeout: Timeout, outcome: Outcome, event: Event) ->
 
 def _happened_by(outcome: Outcome, event: Event, time: int) -> bool:
     """Return whether what an event reports is known to have happened by a time."""
-    # An expiry is dated at the last heartbeat that was read, but the gateway may have served its
-    # players throughout an outage that followed.
+    # A gateway's expiry is dated at the last heartbeat that the worker read. That date proves
+    # nothing about a time within an outage: the worker read no heartbeats then, and the gateway may
+    # have served its players throughout.
     is_inferred = event.name in (Trigger.GATEWAY_EXPIRED, Trigger.GATEWAY_FORGOTTEN)
     is_unobserved = any(start < time <= end for start, end in outcome.context.outages)
     return outcome.date <= time and not (is_inferred and is_unobserved)
@@ -291,8 +296,11 @@ def _find_opened(outcome: Outcome, event: Event) -> Session | None:
 def merge(turn: audit.TimelineRecord, reports: Iterable[audit.LateRecord]) -> audit.TimelineRecord:
     """Return a turn's record with its late disconnect and its late reconnect as further entries.
 
-    The archiver's database role can forge a report. So a report adds only its own fields, and only
-    to a turn that timed out, and a disconnect only if the player appeared connected.
+    Anyone with the archiver's database role could forge a report, so a report's effect is limited:
+
+    - It adds only its own entry, and changes nothing else in the record.
+    - It is added only to a turn that timed out.
+    - A disconnect is added only if the player appeared connected at the timeout.
     """
     data = turn["data"].copy()
     own = [report for report in reports if _identify(report["data"]) == _identify(data)]
@@ -309,9 +317,14 @@ def _identify(turn: audit.TurnIdentity) -> tuple[object, ...]:
 def _select_entries(
     data: audit.TurnData, reports: list[audit.LateRecord]
 ) -> Iterator[audit.LateDisconnectEntry | audit.LateReconnectEntry]:
-    """Yield the first disconnect, and the first reconnect in time or else the first one.
+    """Yield the entries for at most one late disconnect and one late reconnect.
 
-    A reconnect that arrived before the turn closed is left out if the timeline shows it as one.
+    The disconnect is the first that was reported. The reconnect is the first that is dated by the
+    turn's deadline or, if there is no such reconnect, the first that was reported.
+
+    A reconnect that arrived before the turn closed is already in the timeline as an event. It is
+    not repeated, unless the player appeared connected both at the timeout and in the turn's facts.
+    The event alone would then not show that the player had been away.
     """
     timeout = _find_recorded_timeout(data)
     if timeout is None:
@@ -332,7 +345,10 @@ def _select_entries(
 
 
 def _find_recorded_timeout(data: audit.TurnData) -> tuple[str, bool] | None:
-    """Return when any timer ended a turn, and whether the player appeared connected then."""
+    """Return when a turn timed out, and whether the player appeared connected then.
+
+    The timeout is the service's decision or else the engine's own. Return None if there is neither.
+    """
     for entry in data["entries"]:
         if entry["kind"] == "decision":
             return entry["deadline"], "connected_timeout" in data
@@ -350,7 +366,7 @@ def _ends_connected(data: audit.TurnData) -> bool:
 
 
 def _shows_reconnect(data: audit.TurnData, reconnect: audit.LateReconnectEntry) -> bool:
-    # An arrival time alone identifies nothing, because the events in a batch share it.
+    # Compare the date too, because all the events in a batch have the same arrival time.
     return any(
         entry["kind"] == "event"
         and entry["type"] == Trigger.PLAYER_CONNECTED

@@ -1,7 +1,7 @@
 """Turn a shard's results into audit records.
 
-The recorder keeps what is unfinished, such as the timeline of each open turn. The journal stores
-that beside the seat or table, so a new owner of the shard continues it.
+The recorder keeps the unfinished records, such as the timeline of each open turn. The journal
+stores them with their seat or table, so that a new owner of the shard can continue them.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -28,7 +28,7 @@ AuditRecord = Timeline | LateReport | Comparison | HandEnd | Gap
 
 @dataclass(frozen=True, slots=True)
 class RecorderSnapshot:
-    """The unfinished records of the seats and tables in a `ShardSnapshot` that have any."""
+    """The unfinished records of the seats and tables in a `ShardSnapshot`."""
 
     seats: Mapping[SeatKey, SeatRecording] = field(default_factory=dict)
     hands: Mapping[str, DiscardHand] = field(default_factory=dict)
@@ -38,11 +38,11 @@ class Recorded(NamedTuple):
     """What the recorder made of some steps."""
 
     records: list[AuditRecord]
-    """The audit records that they completed, in order."""
+    """The audit records that the steps completed, in order."""
     changed: list[Key]
     """The seats and tables whose unfinished records must be saved. Keys may repeat."""
     errors: list[Exception]
-    """Internal errors. Each costs one turn its timeline, and never its decision."""
+    """Internal errors. Each loses one turn's timeline, but never affects the turn's decision."""
 
 
 class Recorder:
@@ -89,7 +89,9 @@ class Recorder:
             if entry is None:
                 continue
             recording = copy(snapshot.seats.get(key) or SeatRecording())
-            # A timeline may have been unreadable, or belong to a turn that was dropped.
+            # Start an empty timeline if the turn's own was unreadable. If the seat has no turn, as
+            # after `recovery` has dropped it, `empty_timeline` returns None, which discards the old
+            # timeline.
             if entry.value.turn is None or recording.timeline is None:
                 recording.timeline = empty_timeline(entry.value)
             self._seats[key] = recording
@@ -100,7 +102,8 @@ class Recorder:
         if recording is None:
             recording = SeatRecording()
             self._seats[key] = recording
-        # A step that leaves the seat as it was still adds to these.
+        # Save the recording even if the step left the seat unchanged, because the step can still
+        # add to the unfinished records.
         if recording.timeline or recording.uncovered or recording.timeouts or recording.shadows:
             recorded.changed.append(key)
 
@@ -120,8 +123,9 @@ class Recorder:
             recorded.records.extend(self._follow_hand(outcome.cause, outcome.at, outcome.date))
 
     def _record_refusal(self, key: SeatKey, step: Refusal, recorded: Recorded) -> None:
-        # Only a seat's eviction frees its recording. A message that never reached the shard has
-        # created no seat, so a recording for it would stay in memory forever.
+        # Create a recording only if the message reached the shard, and so created a seat.
+        # Recordings are freed only when their seat is evicted, so a recording without a seat would
+        # stay in memory forever.
         if step.event and key not in self._seats:
             self._seats[key] = SeatRecording()
         recording = self._seats.get(key)
@@ -136,7 +140,10 @@ class Recorder:
             recorded.records.extend(self._follow_hand(step.event, step.at, date))
 
     def _follow_hand(self, event: Event, at: int, date: int) -> Iterator[HandEnd]:
-        """Update the hand of an event's table, which the shard has already marked as changed."""
+        """Update the `DiscardHand` of an event's table, and yield a record if that hand has ended.
+
+        The table need not be added to `Recorded.changed`, because the shard has already marked it.
+        """
         before = self._hands.pop(event.table_id, None)
         if after := follow_hand(before, event, date):
             self._hands[event.table_id] = after

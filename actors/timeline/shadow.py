@@ -1,9 +1,16 @@
 """Compare an engine's own timeouts with the policy, for the shadow mode report.
 
-When an engine times a player out, a copy of the seat keeps that turn open. The copy's forecast is
-the policy's answer. Later connection events are applied to the copy too, and if one changes the
-answer, a new revision of the audit record is written. Copies need no timers, publish nothing and
-affect no decision. Times are microseconds since the Unix epoch.
+In a *shadow turn*, the engine runs its own timer, and the service only observes. When the engine
+times the player out, the real seat closes the turn. A copy of the seat, called a `Shadow`, keeps
+the turn open. Running the copy's timers to their end shows what the policy would have done, and
+that result is a `Finding`.
+
+Later connection events, pauses and resumes are applied to the copy too. If such an event changes
+the finding, a new revision of the audit record is written. Copies need no real timers, publish
+nothing and affect no decision.
+
+In this module, *cut off* means that the engine's timeout came before the policy's. It has nothing
+to do with a gateway's failure. Times are microseconds since the Unix epoch.
 """
 
 import math
@@ -39,7 +46,10 @@ TYPE = "seatwarden.turn.comparison.v1"
 MAX_SHADOWS = 16
 """The number of timeouts that are followed at one seat at a time."""
 TOLERANCE = SECOND // 2
-"""An engine's timer and the service's never expire at quite the same instant."""
+"""By how much the policy's time must outlast the engine's for the result to be `CUT_OFF`.
+
+The engine's timer and the service's never expire at quite the same instant.
+"""
 _FOLLOWED = {*PRESENCE_TRIGGERS, Trigger.TABLE_PAUSED, Trigger.TABLE_RESUMED}
 
 
@@ -61,9 +71,9 @@ class Finding(Stored, frozen=True):
     deadline: int | None = None
     """When the policy would have decided."""
     returned_at: int | None = None
-    """When a player who was cut off reconnected in time, if so. They then need no decision."""
+    """For `CUT_OFF`, when the player reconnected, if that was in time to need no decision."""
     disconnected_at: int | None = None
-    """When the last session of a player who was cut off had ended, if that was reported."""
+    """For `CUT_OFF`, when the player's last session ended, if a disconnect was reported."""
 
 
 class Shadow(Stored, frozen=True):
@@ -73,7 +83,7 @@ class Shadow(Stored, frozen=True):
     closed_at: int
     engine_action: str | None
     time_ended: int = 0
-    """The last expiry, since `closed_at`, of a timer that was the player's time to act."""
+    """When the latest of the copy's timers expired, not counting the buffer. 0 if none has."""
     finding: Finding | None = None
     """The finding of the latest record."""
     revision: int = 0
@@ -176,7 +186,8 @@ def _step_all(shadows: tuple[Shadow, ...], outcome: Outcome) -> Iterator[tuple[S
         return
 
     for earlier in shadows:
-        # An event that waited in the queue is in time if it happened before the deadline.
+        # Fire deadlines up to the event's date or the last tick, and not up to its arrival. An
+        # event that waited in the queue is still in time if it happened before the deadline.
         shadow = _advance(earlier, max(outcome.date, context.last_tick or 0), context)
         turn = shadow.seat.turn
         if turn and event.name in _FOLLOWED and shadow.seat.state in OPEN_STATES:
@@ -203,7 +214,7 @@ def _advance(shadow: Shadow, before: float, context: ShardContext) -> Shadow:
 
 
 def _judge(shadow: Shadow, outcome: Outcome) -> Finding:
-    """Return the finding if no more events arrive after a step."""
+    """Return what the finding will be if no more events arrive after a step."""
     seat = shadow.seat
     end = _advance(shadow, math.inf, outcome.context)
     is_paused = end.seat.state in OPEN_STATES
@@ -215,7 +226,7 @@ def _judge(shadow: Shadow, outcome: Outcome) -> Finding:
         if was_lost and seat.presence() is Presence.CONNECTED:
             return replace(finding, returned_at=_find_return(seat, outcome))
     elif not decision or is_name_of(shadow.engine_action or "", decision.action):
-        # Without a decision, the policy leaves it to the engine.
+        # If the policy makes no decision, it leaves the action to the engine, so the two agree.
         finding = Finding(ComparisonResult.SAME_ACTION)
     else:
         finding = Finding(ComparisonResult.OTHER_ACTION)
@@ -239,7 +250,8 @@ def _find_return(seat: Seat, outcome: Outcome) -> int:
     """Return when a connected player came back, which may be before the engine's timeout."""
     own = (item for item in seat.sessions if item.player == seat.player and item.is_live)
     latest = max((session.since for session in own), default=0)
-    # The session is older if the player is back because its gateway has recovered.
+    # If the player is back because their gateway has recovered, the session is an old one, and its
+    # start is not the time of the return. Use the event's date instead.
     is_new = seat.turn is not None and latest > seat.turn.date
     if is_new and outcome.trigger is not Trigger.GATEWAY_HEARTBEAT:
         return latest

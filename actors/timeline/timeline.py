@@ -1,11 +1,13 @@
 """The timeline of a turn: its events, transitions and decision, in processing order.
 
-The recorder holds the timeline of each open turn. The journal stores it, so it survives a
-failover. Most timelines are discarded, so what every turn has is stored compactly, with times in
-microseconds since the Unix epoch. The rest is stored as it appears in the audit record.
+The recorder holds the timeline of each open turn. The journal stores the timeline, so it survives a
+handover. Most timelines are discarded without being written to the audit stream. So the entries
+that every turn has are stored compactly, with times in microseconds since the Unix epoch. The rarer
+entries (`JsonEntry`) are stored as they appear in the audit record.
 
-A turn is written to the audit stream when it is decided or left to the engine, and again when the
-engine closes it. The second record may only add to the first, which `actors.audit.turns` checks.
+A timeline is written to the audit stream when its turn is decided or left to the engine, and again
+when the engine closes the turn. The second record may only add to the first, which
+`actors.audit.turns` checks.
 """
 
 from __future__ import annotations
@@ -34,14 +36,16 @@ TYPE = f"seatwarden.{NAME}.v1"
 MAX_ENTRIES = 64
 PROTECTED_ENTRIES = MAX_ENTRIES // 2
 """The number of leading entries that are never dropped."""
-# The reasons in an `uncovered` entry for which the engine gets no `turn.uncovered`.
+# Two more reasons for an `uncovered` entry: the turn's start was refused, or the service lost the
+# turn. The engine gets no `turn.uncovered` in these cases.
 REFUSED = "refused"
 LOST = "lost"
 NOT_COVERED = ("format", "kind", "variant")
-"""The reasons for leaving a turn to the engine that are no fault."""
+"""The reasons for leaving a turn to the engine that mean only that its policy does not cover it."""
 NO_POLICY = ("", "")
 """The policy of a turn whose start was refused or never seen."""
-# The ids, in place of an `Admission`'s, of the events that are up to a turn's engine to apply.
+# The following values of `EventEntry.transition` take the place of an `Admission`'s id. The first
+# two mark events in a turn that was left to the engine, which must apply those events itself.
 LEFT_TO_ENGINE = "left-to-engine"
 ALREADY_PAUSED = "already-paused"
 CHOICE_NOT_COUNTED = "choice-not-counted"
@@ -68,8 +72,9 @@ class _Entry(Stored, frozen=True, tag=True):
 class EventEntry(_Entry, frozen=True):
     """An incoming event and how the seat handled it.
 
-    `name` and `timestamp` are None for a message that was refused before it reached the shard.
-    A pause or leave from before the turn has no `timestamp` either, and the start's `arrival`.
+    `name` and `timestamp` are None for a message that was refused before it reached the shard. The
+    entry for a pause or leave from before the turn is reconstructed. Its `timestamp` is None too,
+    and its `arrival` is that of the turn's start.
     """
 
     name: str | None
@@ -90,7 +95,10 @@ class EventEntry(_Entry, frozen=True):
     presence: Presence | None
     """For a connection event, the player's presence afterwards."""
     payload: Mapping[str, Any]
-    """An `audit.EventPayload`. With that type, a restore would drop a later release's fields."""
+    """An `audit.EventPayload`.
+
+    It is not declared as one, because a restore would then drop the fields of a later release.
+    """
     user: str | None = None
     """The broker user that published the event, if known."""
 
@@ -181,7 +189,7 @@ Entry = EventEntry | TransitionEntry | JsonEntry
 
 
 SessionUsers = tuple[tuple[int, str], ...]
-"""The broker user that reported each of a seat's sessions, by the digest of its id."""
+"""Pairs of a session id's digest and the broker user that reported the session."""
 
 
 class SessionSummary(Stored, frozen=True):
@@ -223,7 +231,7 @@ class Timeline(Stored, frozen=True):
     """An `audit.ConnectedTimeout`, if the player counted as connected when their time ran out."""
     facts: audit.Facts | None = None
     at: int = 0
-    """When the turn was decided, abandoned or closed, once it is."""
+    """When the turn was decided, abandoned or closed. 0 until then."""
     grace_period: dict[str, Any] | None = None
     """An `audit.GracePeriod`, once the player has got one."""
     cards: tuple[str, ...] = ()
@@ -245,14 +253,16 @@ class Timeline(Stored, frozen=True):
         return replace(self, entries=tuple(kept), omitted=omitted)
 
     def _find_least_important(self, entries: list[Entry]) -> int:
-        # The last two may be the event that closed the turn, and the closing itself.
+        # Never drop the last two entries, which may be the event that closed the turn and the
+        # transition that it caused.
         candidates = list(range(PROTECTED_ENTRIES, len(entries) - 2))
         if self.facts:
             late_change = _find_late_change(entries, self.facts["presence"])
             if late_change in candidates:
                 candidates.remove(late_change)
         leave = _find_final_leave(entries, self.player_id)
-        if leave in candidates:  # Without it, the facts would read as a lost connection.
+        # Keep the leave, or the record would suggest that the player lost their connection.
+        if leave in candidates:
             candidates.remove(leave)
         return min(candidates, key=lambda index: _importance(entries[index]))
 
@@ -285,7 +295,7 @@ class Timeline(Stored, frozen=True):
 
 
 def _remove_citation(entry: audit.Entry) -> None:
-    """Clear a clause number, which would be false under any policy but the cited one."""
+    """Clear a clause number, which is valid only for the policy with the digest `CITED_DIGEST`."""
     if entry["kind"] == "decision":
         entry["clause"] = None
     elif entry["kind"] == "transition":
@@ -293,7 +303,7 @@ def _remove_citation(entry: audit.Entry) -> None:
 
 
 def empty_timeline(seat: Seat) -> Timeline | None:
-    """Return an empty timeline for a seat's turn, if any, whose start was not recorded."""
+    """Return an empty timeline for a turn whose start was not recorded, or None without a turn."""
     turn = seat.turn
     if turn is None:
         return None
@@ -325,7 +335,7 @@ def _importance(entry: Entry) -> int:
 
 
 def _find_late_change(entries: list[Entry], presence: str) -> int:
-    """Return the index of the first connect or disconnect that missed the decision, or 0."""
+    """Return the index of the first event after the decision that changed the presence, or 0."""
     unchanged = (None, presence, Presence.UNKNOWN)
     is_decided = False
     for index, entry in enumerate(entries):
@@ -337,7 +347,7 @@ def _find_late_change(entries: list[Entry], presence: str) -> int:
 
 
 def _find_final_leave(entries: list[Entry], player_id: str) -> int:
-    """Return the index of the player's latest report if that is a leave, or 0."""
+    """Return the index of the player's latest connect or disconnect if it is a leave, or else 0."""
     leave = 0
     for index, entry in enumerate(entries):
         if not isinstance(entry, EventEntry) or entry.verdict != "applied":
