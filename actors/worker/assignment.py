@@ -1,9 +1,12 @@
 """Which worker should own each shard, after Kafka's cooperative sticky assignor.
 
-The assignment is *balanced*: the members' shard counts differ by at most one. It is *sticky*: no
-balanced assignment moves fewer shards. There is no group leader, so each member computes it from
-the roster, at a different moment. It therefore stays the same while its moves are carried out, in
-any order. Otherwise the first handover would redirect those that other members are about to make.
+The assignment is *balanced*: the numbers of shards that the members (the workers) get differ by at
+most one. It is *sticky*: no balanced assignment moves fewer shards.
+
+There is no group leader. Each member computes the assignment from the roster, at a different
+moment, so some of its handovers may already have happened. The result must be the same whichever of
+them have happened. Otherwise the first handover would change the targets of the handovers that
+other members are about to make.
 """
 
 from collections.abc import Collection, Mapping
@@ -17,10 +20,10 @@ class Assignment:
     assignee: str
     """The member that should own the shard."""
     successor: str | None
-    """The member that should take it over if the assignee leaves, unless there is no other."""
+    """The member that should take the shard over if the assignee leaves. None if it is alone."""
 
     def ahead_of(self, member: str) -> tuple[str, ...]:
-        """Return those that the broker should activate before `member`, in that order."""
+        """Return the members that the broker should activate before `member`, in that order."""
         if member == self.assignee:
             return ()
         if self.successor is None or member == self.successor:
@@ -33,7 +36,7 @@ def assign(owners: Mapping[int, str], members: Collection[str]) -> dict[int, Ass
 
     Args:
         owners: The current owner of each shard.
-        members: The ids of all workers, including those without a shard. There must be one.
+        members: The ids of all workers, including those without a shard. It must not be empty.
 
     >>> assign({0: "a", 1: "a", 2: "a", 3: "b"}, ["a", "b", "c"])[2]
     Assignment(assignee='c', successor='b')
@@ -57,7 +60,8 @@ def _balance(owners: Mapping[int, str], members: Collection[str]) -> dict[int, s
             owned[owner].append(shard)
 
     min_quota, remainder = divmod(len(owners), len(members))
-    # Not sorted by their counts, whose order changes with every handover.
+    # The members that already have more than `min_quota` get the larger quota first. They are not
+    # sorted by their exact counts, because that order changes with every handover.
     candidates = sorted(owned, key=lambda member: len(owned[member]) <= min_quota)
     with_max_quota = candidates[:remainder]
 

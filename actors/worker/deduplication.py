@@ -24,16 +24,17 @@ class Deduplicator:
 
     def __init__(self, restored: Record, prefetch: int) -> None:
         self.window = max(prefetch, restored.dedup_window)
-        """The number of keys to retain, which is the number of possible redeliveries."""
+        """The number of keys to retain. It is the most deliveries that can be redelivered."""
         self.uncommitted: list[str] = []
         """The keys that the next journal record must include."""
         self._recent = OrderedDict.fromkeys(restored.dedup_keys)
         """Oldest first."""
 
     def register(self, delivery: Delivery) -> bool:
-        """Mark a delivery as processed, and return whether it had not been before.
+        """Mark a delivery as processed, and return False if it is a duplicate.
 
-        Only a redelivery is a duplicate. A publisher's own retry is left to the statechart.
+        Only the broker's redelivery counts as a duplicate here. If a publisher sends an event
+        twice, the statechart recognizes the second copy.
         """
         key = dedup_key(delivery)
         is_duplicate = delivery.redelivered and key in self._recent

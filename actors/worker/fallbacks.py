@@ -1,7 +1,8 @@
 """Find the covered turns that engines end by fallback.
 
-A client also reports a fallback for every timeout of a turn that the policy does not cover, and
-may repeat any report. So a report counts only if it is the first, and its turn was owed a decision.
+A client also reports a fallback for every timeout of a turn that the policy does not cover, and it
+may repeat any report. So a report counts only if it is the first for its turn, and the service
+should have decided that turn (`was_owed_decision`).
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -19,7 +20,10 @@ from statecharts.messages.payloads import TurnActed
 from statecharts.policies.policy import Policies
 
 MAX_UNREPORTED = 1000
-"""Most turns that close without an action never get one, so a shard keeps only the latest."""
+"""The most closed turns that a shard remembers while waiting for the report of their action.
+
+Most turns that close without an action never get such a report, so the oldest are dropped.
+"""
 
 TurnKey = tuple[str, int, str]
 """A table id, a seat number and a turn id."""
@@ -33,8 +37,9 @@ class FallbackMonitor:
         self._unreported: dict[TurnKey, None] = {}
         """The covered turns that have closed and whose action is not yet known, oldest first.
 
-        Another process may close a table while its engine is cut off. The seat then ignores the
-        engine's report as it would a duplicate.
+        Another process may close a table while the table's engine cannot reach the broker. When the
+        engine's report of its fallback arrives, the seat ignores the report as it would a
+        duplicate. This set shows that the report is nevertheless the first.
         """
 
     def follow(self, result: Result, records: Sequence[AuditRecord]) -> Iterator[Event]:
@@ -80,21 +85,23 @@ class FallbackMonitor:
 
 
 def _may_be_retry(timeline: Timeline) -> bool:
-    """Return whether a start was refused before it could be recognized as a duplicate.
+    """Return whether a timeline's start was refused before it could be recognized as a duplicate.
 
-    Each retry of a stale start is refused again, and so begins another timeline of the same turn.
+    Each retry of a stale `turn.started` is refused again, and begins another timeline of the same
+    turn. Counting each of those timelines would count one fallback several times.
     """
     start = timeline.entries[0]
     return isinstance(start, EventEntry) and start.code not in (None, RefusalCode.TURN_ID_REUSED)
 
 
 def was_owed_decision(entries: Sequence[Entry], policies: Policies | None) -> bool:
-    """Return whether a turn is not known to be a shadow turn or outside its policy's coverage.
+    """Return True unless a turn is known to be a shadow turn, or not covered by its policy.
 
     Args:
         entries: The turn's timeline.
-        policies: The policies by which to judge a refused start, if they are known. After a long
-            outage, a tournament's starts are refused as stale before their coverage is tested.
+        policies: The policies, if they are known, by which to test whether a refused start was
+            covered. After a long outage, even a tournament's starts are refused as stale, so their
+            timelines do not show that they were uncovered.
     """
     if any(entry["kind"] == "uncovered" and entry["reason"] in NOT_COVERED for entry in entries):
         return False

@@ -5,7 +5,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 THRESHOLDS = (4000, 0, 1000)
-"""Keeps both young generations small, so that pauses are short, and makes full collections rare."""
+"""The arguments of `gc.set_threshold`.
+
+They keep both young generations small, so that pauses are short, and make full collections rare.
+"""
 
 
 class GarbageCollector:
@@ -23,9 +26,10 @@ class GarbageCollector:
     def collect(self) -> None:
         """Free the leases that have ended. Call it once their exceptions have been handled.
 
-        A lease and its shard are part of cycles, such as those of the traceback that ended it, and
-        have long been in the oldest generation. With `THRESHOLDS`, that is collected about once a
-        day, so each failure until then would add a copy of the state.
+        A lease and its shard are part of reference cycles, for example through the traceback of the
+        exception that ended the lease. By then they have long been in the oldest generation, which
+        `THRESHOLDS` causes to be collected only about once a day. Without this call, each failed
+        lease would leave a copy of its shard's state in memory until then.
         """
         gc.collect()
 

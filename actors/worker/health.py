@@ -56,7 +56,8 @@ _first_request: ContextVar[asyncio.TimerHandle] = ContextVar("first_request")
 class _Config(Config):
     """Limits the wait for the first request of an HTTP/2 connection, which Hypercorn does not.
 
-    It has no hook for new connections, but reads this setting in each one that turns to HTTP/2.
+    Hypercorn has no hook for new connections. But it reads `h2_max_concurrent_streams` in the task
+    of each connection that switches to HTTP/2, so that property starts the timer.
     """
 
     @property
@@ -218,7 +219,10 @@ def _collect(worker: Worker) -> CollectorRegistry:
 
 
 def _set_by_process(gauge: Gauge, by_source: Iterable[Mapping[str, int]]) -> None:
-    """Set a gauge to the shards' totals by process. The smallest share the label `other`."""
+    """Set a gauge to the shards' totals for each backend process.
+
+    Only the `MAX_PROCESS_LABELS` largest totals get their own label. The rest share `other`.
+    """
     totals = Counter[str]()
     for counts in by_source:
         for source, count in counts.items():

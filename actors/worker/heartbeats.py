@@ -1,10 +1,12 @@
 """Gateway heartbeats, which a worker reads and decodes once for all its shards.
 
-Sending them through the shards' queues would cost a message per gateway and shard each second.
-They come from one stream instead, and each shard applies them where they would have been in its
-queue: behind the deliveries that had arrived, and behind the ticks that were waiting in a backlog.
-If the stream fails, gateways expire, which can only give their players more time. None is
-forgotten until it is readable again.
+Sending heartbeats through the shards' queues would cost one message per gateway and shard each
+second. They come from one stream instead. Each shard applies a heartbeat where it would have been
+in the shard's queue: behind the deliveries that had already arrived, and behind the ticks that were
+still waiting in a backlog.
+
+If the stream fails, the gateways expire, which can only give their players more time. No gateway is
+forgotten until the stream is readable again (`GatewayMonitor.postpone_forgetting`).
 """
 
 from collections import deque
@@ -27,9 +29,17 @@ from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import Event, decode
 
 MAX_WAITING = 10_000
-"""In a longer backlog the oldest are dropped, and their gateways expire until the later ones."""
+"""The most heartbeats that wait for one shard.
+
+Beyond this, the oldest are dropped. Their gateways may then expire, until the shard reaches a later
+heartbeat.
+"""
 SKEW_SAMPLES = 3
-"""Their median disregards one delayed or misdated heartbeat, and soon follows a corrected clock."""
+"""The number of recent heartbeats from which the skew of a gateway's clock is estimated.
+
+The median of three disregards one delayed or misdated heartbeat, and soon follows a corrected
+clock.
+"""
 MAX_SOURCES = 10_000
 """The number of gateways whose skew is remembered. A publisher can invent any number of sources."""
 LOG_INTERVAL = 10 * SECOND
@@ -51,7 +61,7 @@ class HeartbeatDecoder:
         self._metrics = metrics
         self._logged_at = 0
         self._skews: dict[str, tuple[int, ...]] = {}
-        """How far ahead each gateway's last heartbeats were dated, least recently seen first."""
+        """By gateway, how far its last timestamps were ahead. The least recently seen is first."""
 
     def decode(self, stored: Delivery, stored_after: int, now: int) -> DecodedHeartbeat | None:
         """Return a valid heartbeat, or None for any other message.
@@ -86,10 +96,13 @@ class HeartbeatDecoder:
             self._log.error("invalid_heartbeats_dropped", reason=reason)
 
     def _date(self, event: Event, stored_after: int, now: int) -> int:
-        """Return when a heartbeat was sent, given how far ahead its gateway's clock has been.
+        """Estimate when a heartbeat was sent, by correcting its timestamp for the gateway's skew.
 
-        Only capping the timestamp at `now` would make a delayed heartbeat look new, which could
-        hide a crash. An estimate before `stored_after` means that the clock has been set back.
+        It is not enough to cap the timestamp at `now`. A delayed heartbeat from a gateway whose
+        clock is ahead would then look new, which could hide a crash.
+
+        An estimate before `stored_after` means that the gateway's clock has been set back. The old
+        skew no longer applies then, so the capped timestamp is used.
         """
         recent = self._skews.pop(event.source, ())
         skew = event.timestamp - now

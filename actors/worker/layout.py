@@ -1,7 +1,7 @@
 """Finding and creating the shards' queues and journals, and restoring deleted topology.
 
-The number of shards is kept only in the broker's definitions. A message in a stream would not do,
-because a power cut can lose it.
+The number of shards, called the *layout*, is stored only in the definitions of the broker's queues.
+It is not stored as a message in a stream, because a power cut can lose such a message.
 """
 
 from contextlib import suppress
@@ -32,7 +32,10 @@ from actors.broker.transport import (
 )
 
 REBIND_ROUNDS = 16
-"""AMQP cannot list bindings, so each is declared again once in this many checks."""
+"""The number of checks over which `restore_queues` declares every shard binding again.
+
+AMQP cannot list bindings, so the worker cannot look for the missing ones.
+"""
 
 
 class LayoutError(Exception):
@@ -43,8 +46,9 @@ async def find(connection: Connection) -> Layout | None:
     """Count the shards that have a queue or a journal. Return None on a new broker."""
     names = Layout(SLOTS)
     shards = 0
-    # `streams.exists` takes a slow answer for a yes. On a busy broker that would add shards to the
-    # count, and the first worker would claim that number instead of its setting.
+    # Do not use `streams.exists`, which assumes that a stream exists if the lookup is slow. On a
+    # busy broker that would count shards that do not exist, and the first worker would claim that
+    # number instead of its setting.
     lookup = connection.queue_stats
     while await lookup(names.queue(shards)) or await lookup(names.journal(shards)):
         shards += 1
@@ -67,8 +71,10 @@ async def require(connection: Connection) -> Layout:
 async def agree(connection: Connection, shards: int) -> Layout:
     """Return the layout that was claimed first, claiming one with `shards` on a new broker.
 
-    Counting is not enough for a writer. Workers with different settings may start together, and
-    each would bind the slots to different queues.
+    A *claim* is a queue whose arguments encode the number of shards, so the broker refuses to
+    declare it with any other number. Counting the shards, as `find` does, is not enough before
+    creating them. Workers with different settings may start together, and each would bind the slots
+    to different queues.
 
     Raises:
         TopologyConflictError: If another program has declared the queue that holds the claim.
@@ -120,7 +126,9 @@ async def create(connection: Connection, layout: Layout, audit: Retention) -> li
     """Declare and bind the missing queues and streams, and return their names."""
     # Shard 0 gets its journal last, so that `find` sees either no shards or all of them.
     journals = Topology(queues=layout.journals().queues[::-1])
-    # The queues come after the streams. Until they exist, there is no failover to hurry for.
+    # The queues are created after the streams. If the queues are missing, no shard is waiting for a
+    # new owner, so wait for slow lookups of streams. Otherwise a slow broker's missing streams
+    # would be assumed to exist.
     is_new = await connection.queue_stats(layout.queue(0)) is None
     created = []
     for topology in (shared_topology(audit), journals, layout.queues(), layout.bindings()):
@@ -155,7 +163,9 @@ async def restore_queues(
     """
     shared = shared_topology(audit)
     bindings = _shard_bindings(layout)[check % REBIND_ROUNDS :: REBIND_ROUNDS]
-    unwatched = {AUDIT, DEAD_LETTERS, HEARTBEATS}  # The main connection consumes the others.
+    # These need a check. The main connection consumes the other shared queues, and so notices their
+    # deletion.
+    unwatched = {AUDIT, DEAD_LETTERS, HEARTBEATS}
     queues = tuple(queue for queue in shared.queues if queue.name in unwatched)
     queues += layout.claim().queues
     created = await declare_missing(connection, Topology((), queues, shared.bindings + bindings))

@@ -13,9 +13,10 @@ from actors.worker.journal.writer import ELECTION_SECONDS
 class LeaseWatchdog:
     """Ends a lease after `seconds` without a commit, since another worker may have taken over.
 
-    Time spent waiting for a confirm does not count, up to `ELECTION_SECONDS`, and the timer
-    restarts while the broker blocks the connection. No other worker could commit then either.
-    Ending the lease would only add a restore of the shard to the outage, once the broker is back.
+    Two kinds of wait are excused, because no other worker could commit during them either. Time
+    spent waiting for a confirm does not count, up to `ELECTION_SECONDS`. And the timer restarts
+    while the broker blocks the connection. Ending the lease in these cases would only lengthen the
+    outage, because the shard would have to be restored once the broker is back.
     """
 
     def __init__(
@@ -28,7 +29,7 @@ class LeaseWatchdog:
 
     @property
     def seconds_left(self) -> float:
-        """The time in which the shard must commit, not counting waits for the broker."""
+        """The time left in which the shard must commit, without any extension for confirms."""
         return self._seconds - self._elapsed()
 
     def reset(self) -> None:

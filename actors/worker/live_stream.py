@@ -9,8 +9,12 @@ from actors.broker.topology import PROBE_TYPE, is_probe
 from actors.broker.transport import Connection, Delivery, Headers, Message, close_consumer
 
 WRITE_SECONDS = 1.0
+"""The *interval* at which the reader appends a message of its own."""
 MAX_UNREAD = 3
-"""Subscribe again when this many own messages are unread: readers can be dropped silently."""
+"""The reader subscribes again when this many of its own messages are unread.
+
+The broker can drop a stream's reader without notifying it.
+"""
 UNREADABLE_INTERVALS = 5
 """A stream is unreadable once it has not been read for this many intervals in a row."""
 PREFETCH = 5000
@@ -20,8 +24,9 @@ PREFETCH = 5000
 class LiveStream:
     """Reads a stream's new messages, and appends one every second to measure its own delay.
 
-    It recognizes its own messages by a random id, which only those who may read the stream know.
-    Their exchange or user would not do: a stream reports those as the publisher likes.
+    It recognizes its own messages by a random id, which only users who may read the stream can
+    know. It cannot use their exchange or user, because a publisher can make a stream report any
+    value for those.
 
     Args:
         name: The name of the stream.
@@ -31,7 +36,7 @@ class LiveStream:
 
     def __init__(self, name: str, clock: Clock, on_message: Callable[[Delivery], None]) -> None:
         self.read_until = 0
-        """A time before the broker stored any message that is still unread."""
+        """The broker stored every message that is still unread after this time."""
         self._name = name
         self._clock = clock
         self._on_message = on_message
@@ -53,11 +58,14 @@ class LiveStream:
 
     @property
     def is_readable(self) -> bool:
-        """Whether one of the last intervals that `watch` has counted was read whole and in time."""
+        """Whether the stream was read without gaps or delay during one of the recent intervals."""
         return self._unread_intervals <= UNREADABLE_INTERVALS
 
     async def watch(self) -> None:
-        """Count the intervals until cancelled. `run` cannot: it may fail or wait for the broker."""
+        """Count the intervals for `is_readable`, until cancelled.
+
+        `run` cannot count them, because it may fail or be waiting for the broker.
+        """
         while True:
             await asyncio.sleep(WRITE_SECONDS)
             self._unread_intervals += 1
@@ -98,8 +106,9 @@ class LiveStream:
         if headers.get("writer") == self._id:
             self._read_back = int(headers["number"])
             self.read_until = int(headers["time"])
-            # A reader that is dropped every second still gets each subscription's first message,
-            # but may miss all of another writer's.
+            # A subscription's first own message does not show that the stream is readable. A reader
+            # that is dropped every second still gets that message each time, but may miss all the
+            # messages of other writers.
             if self._read_back > self._first and not self.is_delayed:
                 self._unread_intervals = 0
         elif not is_probe(delivery):

@@ -42,7 +42,8 @@ _SOURCE = re.compile(rb'"source"\s*:\s*("(?:[^"\\]|\\.){1,2048}+")')
 
 def output_message(output: Output, gateways: Iterable[str] = ()) -> Message:
     """Return the message that publishes an output, with a copy for each of these gateways."""
-    # Subscribing to state changes is optional, and a return doubles the cost of a publish.
+    # `seat.changed` is not mandatory, because subscribing to it is optional. The broker would
+    # return each message that has no subscriber, which doubles the cost of a publish.
     mandatory = not isinstance(output, SeatChanged)
     bcc = tuple(map(gateway_key, gateways))
     event = output.cloudevent()
@@ -55,7 +56,7 @@ def output_message(output: Output, gateways: Iterable[str] = ()) -> Message:
 
 
 def merge_batches(messages: Iterable[Message]) -> list[Message]:
-    """Join each engine's batches of decisions, within the limits of a batch.
+    """Join each engine's batches of decisions into as few as the size limits allow.
 
     A joined batch takes the place and the id of its first decision, so no decision is delayed.
     """
@@ -87,8 +88,9 @@ def _join(group: list[Message]) -> Message:
 def refusal_message(notice: EventRefused, refused: Delivery) -> Message:
     """Return the message that sends a refusal to its publisher's queue.
 
-    A gateway can name an engine's source and turn, and that engine would then give the turn up. So
-    only what came through the engines' exchange is refused to an engine.
+    The refusal is sent to an engine only if the refused message came through the engines' exchange.
+    Otherwise a gateway could send an invalid event with an engine's source and turn id, and the
+    engine would give that turn up when it received the refusal.
     """
     if roles.role_of(refused) is Role.ENGINE:
         return output_message(notice)
@@ -153,7 +155,8 @@ def dead_letter(delivery: Delivery, refusal: EventRefusedError, received: int) -
     }
     if delivery.user is not None:
         headers[PUBLISHER] = delivery.user
-    delivery = truncate_oversized(delivery)  # An element of a batch is still complete.
+    # An oversized element of a batch has not been truncated yet.
+    delivery = truncate_oversized(delivery)
     size = delivery.headers.get(TRUNCATED)
     if isinstance(size, int):
         headers[TRUNCATED] = size
@@ -166,8 +169,9 @@ def dead_letter(delivery: Delivery, refusal: EventRefusedError, received: int) -
 def select_owned(delivery: Delivery, slots: range) -> Delivery | None:
     """Return the part of a delivery that belongs to the shard with `slots`, or None.
 
-    Shards that share a slot group each receive its messages. Every element belongs to exactly one
-    of them: the owner of its table or, if it is unreadable or misrouted, of the group's first slot.
+    A batch can be routed to a group of slots (see `broker.slots`), and every shard that owns a part
+    of the group then receives it. Each element belongs to exactly one of those shards: the shard of
+    its table. An unreadable or misrouted element belongs to the shard of the group's first slot.
     """
     group = GROUPS.get(delivery.routing_key)
     if group is None or (group[0] in slots and group[-1] in slots):
@@ -198,7 +202,8 @@ def _slot_in_group(body: bytes, group: range) -> int:
 
 def unbatch(delivery: Delivery, element: bytes) -> Message:
     """Return a message that republishes one element of a batch to its slot or slot group."""
-    # A batch routed by a CC header can have an unbound key, which would be retried forever.
+    # Replace an unknown routing key with slot 0. A batch that a CC header routed here can have a
+    # key that no queue is bound to, and the outbox would retry such a message forever.
     key = delivery.routing_key
     is_broadcast = key == BROADCAST_KEY and roles.role_of(delivery) is Role.GATEWAY
     if not is_broadcast and key not in _TABLE_KEYS:
@@ -212,6 +217,6 @@ def reroute(delivery: Delivery, table_id: str) -> Message:
 
 
 def _republish(delivery: Delivery, body: bytes, key: str, headers: Headers) -> Message:
-    """Keep the publisher's role and user. The delivery must have a role."""
+    """Return a message that keeps the publisher's role and user. The delivery must have a role."""
     headers = {**headers, ORIGINAL_PUBLISHER_HEADER: delivery.user or ""}
     return Message(delivery.exchange, key, body, headers=headers)

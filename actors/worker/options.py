@@ -18,8 +18,9 @@ class Options:
     prefetch: ClassVar[int] = 1000
     """The most unacknowledged deliveries per shard.
 
-    It is not a setting. After a lower value, a queue can redeliver its messages in another order,
-    which looks like a rollback of the journal and drops the open turns.
+    It is not a setting, because it must not be lowered between two owners of a shard. The queue
+    could then redeliver its messages in another order. `recovery.find_gap` would mistake that for a
+    rollback of the journal, and the open turns would be dropped.
     """
 
     commit_batch_size: int = 256

@@ -1,10 +1,10 @@
 """Poison messages, which crash every worker that applies them.
 
 A crash redelivers every unacknowledged message, so a high delivery count only makes a message a
-*suspect*. To find the one that is to blame, a lease journals an *attempt* at its suspects before it
-applies them. Its next record leaves that attempt out again. An attempt that a new owner finds in
-the journal has therefore failed. That message is then retried alone, and dead-lettered once it has
-failed `MAX_ATTEMPTS` times.
+*suspect*. To find the message that is to blame, a lease journals an *attempt* at its suspects
+before it applies them. If the worker survives, its next record omits that attempt. An attempt that
+a new owner finds in the journal has therefore failed. The message is then retried alone, and is
+dead-lettered once it has failed `MAX_ATTEMPTS` times.
 """
 
 import asyncio
@@ -26,7 +26,7 @@ MAX_ATTEMPTS = 5
 MAX_SUSPECTS = 4096
 """The most suspects whose attempts a journal record holds."""
 RETRY_SECONDS = 0.25
-"""How long after a takeover a suspect is retried. Doubles with each failed attempt."""
+"""The base of the delay between a takeover and a suspect's retry. Each failure doubles it."""
 
 
 class PoisonGuard:
@@ -58,26 +58,32 @@ class PoisonGuard:
     def needs_isolation(self, delivery: Delivery) -> bool:
         """Return whether a delivery must have a batch of its own.
 
-        Suspects share a batch on their first attempt. A few crashes make a whole prefetch suspect,
-        and two commits for each message would hold the shard up. Later attempts are isolated, or
-        one poison message would take the valid events in its batch to the dead letters with it.
+        Suspects share a batch on their first attempt. After a few crashes, every prefetched message
+        is a suspect, and two commits for each of them would hold the shard up. Later attempts are
+        made alone. Otherwise the valid events in a poison message's batch would be dead-lettered
+        with it.
         """
         return self._count_failures(delivery) > 0 and self.is_suspect(delivery)
 
     @asynccontextmanager
     async def permit_attempt(self, suspects: Sequence[Delivery]) -> AsyncIterator[None]:
-        """Wait until some suspects may be attempted. Commit both records inside the context."""
+        """Wait until these suspects may be attempted.
+
+        Inside the context, commit both the record of the attempt and the record of its result.
+        """
         await self._delay_retry(suspects)
-        # One shard at a time. A crash counts against every attempt that is under way, so another
-        # shard's poison message could otherwise get a player's valid action dead-lettered.
+        # Only one shard at a time may make an attempt. A crash counts against every attempt that is
+        # under way, so another shard's poison message could otherwise get a player's valid action
+        # dead-lettered.
         async with self._context.poison_lock:
             yield
 
     def attempts(self, suspects: Iterable[Delivery]) -> dict[str, int]:
         """Return the attempts for a journal record, including one at each of these suspects.
 
-        That attempt is not remembered. A batch that does not fit into one commit is put back in
-        part, and those messages would otherwise be isolated as if they had crashed a worker.
+        The new attempts are not added to `_failures`. If a batch does not fit into one commit, some
+        of its messages are put back into the mailbox. Those messages would otherwise be retried
+        alone, as if they had crashed a worker.
         """
         attempts = dict(self._failures)
         distinct_keys = dict.fromkeys(dedup_key(delivery) for delivery in suspects)

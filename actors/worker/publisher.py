@@ -1,7 +1,8 @@
 """The connection on which a worker's outboxes publish to exchanges.
 
-These messages reach queues that the service does not control. On a connection of their own,
-whatever those queues do to it cannot delay a tick, a commit or an audit record.
+These messages reach queues that the service does not control, and such a queue can make the broker
+block the connection. Because the messages have a connection of their own, that cannot delay a tick,
+a commit or an audit record.
 """
 
 import asyncio
@@ -29,7 +30,7 @@ RENEW_AFTER = 30 * SECOND
 
 
 class OutputPublisher:
-    """Publishes for all of a worker's shards, and outlives both their leases and its connection."""
+    """Publishes for all of a worker's shards. It outlives their leases, and can reconnect."""
 
     def __init__(self, transport: Transport, clock: Clock, log: FilteringBoundLogger) -> None:
         self.positions = itertools.count(1)
@@ -56,16 +57,16 @@ class OutputPublisher:
         """Open a connection in the background, unless there is one.
 
         Args:
-            renew: Also replace one that is older than `RENEW_AFTER`. The broker may never answer
-                what it routed to a queue without a leader, even once that queue has been deleted,
-                and the channel would then stay unusable.
+            renew: Also replace an open connection that is older than `RENEW_AFTER`. The broker may
+                never confirm a message that it routed to a queue without a leader, even once that
+                queue has been deleted. The message's channel would then stay unusable.
         """
         is_due = renew and abs(self._clock.now() - self._connected_at) > RENEW_AFTER
         if is_due or self.problem:
             self._is_requested.set()
 
     async def publish(self, message: Message) -> PublishResult:
-        """Publish a message, again on each new connection, until the broker answers."""
+        """Publish a message, and repeat it on each new connection until the broker answers."""
         while True:
             connection = self._connection
             if connection is not None:
@@ -98,7 +99,8 @@ class OutputPublisher:
         self._connect_error = ""
         self.answered.clear()
         self._is_requested.clear()
-        self._has_connected.set()  # Wakes those that wait now. Later ones wait for the next.
+        # Wake the publishes that are waiting now. Later ones will wait for the next connection.
+        self._has_connected.set()
         self._has_connected.clear()
         if old is not None:
             if old.lost.done():

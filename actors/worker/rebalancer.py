@@ -2,18 +2,23 @@
 
 A worker cannot choose who gets a shard. The broker activates the consumer that has waited longest,
 which would usually be the same worker's for every shard. So the workers keep each shard's consumers
-in order: the assignee, the successor, and then the rest.
+in order: first the *assignee*, which should own the shard, then its *successor*, and then the rest.
+A consumer that is waiting to be activated is a *standby*.
+
+About once a second, each worker makes a *check*: it computes a *plan* for each shard from the
+roster. It acts only on a plan that has stayed the same for several checks.
 
 - A standby that may be ahead of its place resubscribes, which makes it the last.
-- An assignee on standby then requests the shard, and the owner revokes only that one.
-- A worker that reconnects gives those that belong ahead of it a head start.
-- A worker that stops first gives a rebalance in progress time to finish.
+- An assignee on standby then requests the shard, and the owner releases only that shard.
+- A worker that reconnects gives a head start to the workers that belong ahead of it.
+- A worker that is stopping first waits for a rebalance in progress to finish.
 
-Whatever the roster contains, every running worker soon subscribes to every shard again. A wrong
-roster can therefore cost only balance, a head start, or the broker's timeout for a silent consumer.
+Whatever the roster contains, every running worker soon subscribes to every shard again. At worst, a
+wrong roster leaves the shards unbalanced, or makes a shard wait for a head start or for the broker
+to time out a dead consumer.
 
-The assignee decides when a handover is safe, because the owner may be too busy to tell. Behind a
-backlog, its event loop stalls for seconds, so its peers would seem gone and the broker slow.
+The assignee, and not the owner, decides when a handover is safe. An owner with a backlog has an
+event loop that stalls for seconds, so to the owner its peers would seem gone and the broker slow.
 """
 
 import asyncio
@@ -33,19 +38,29 @@ from actors.worker.supervisor import ShardSupervisor, create_report
 
 REBALANCE_SECONDS = 1.0
 ORDER_CHECKS = 2
-"""Checks with the same plan before standbys resubscribe. One alone may catch a handover midway."""
+"""The checks with the same plan before standbys resubscribe.
+
+A single check may see a handover that is only half done.
+"""
 REQUEST_CHECKS = ORDER_CHECKS + 2
-"""Checks with the same plan before a shard is requested, by when its standbys are in order."""
+"""The checks with the same plan before a shard is requested. By then its standbys are in order."""
 RETRY_CHECKS = 60
-"""The same for a shard that has failed on this worker. Each attempt interrupts its decisions."""
+"""Replaces `REQUEST_CHECKS` for a shard that has failed on this worker.
+
+It is much higher, because each attempt to take the shard over interrupts the shard's decisions.
+"""
 HANDOVER_SECONDS = 2.5
-"""Nothing is requested while subscribing takes longer, as it can for as long as a node is down."""
+"""A worker requests no shard while subscribing to a stream takes longer than this.
+
+Subscribing can be that slow for as long as a broker node is down.
+"""
 HEAD_START_SECONDS = 2.5
-"""How long to wait for a worker to reconnect. It may have died in the same failure."""
+"""How long to wait for another worker to reconnect, which may have died in the same failure."""
 LEAVE_SECONDS = 12.0
 """The longest that a stopping worker waits for a rebalance.
 
-One takes 5 or 6 s, and `REQUEST_CHECKS` more checks if a change of plan restarts their count.
+A rebalance takes 5 or 6 s. It takes `REQUEST_CHECKS` more checks if a change of plan restarts the
+count.
 """
 POLL_SECONDS = 0.1
 
@@ -68,7 +83,7 @@ class _HeadStart:
 
     worker: str
     seconds_waited: float = 0.0
-    """Kept across connections. If each one were cut after 2 s, the wait would never end."""
+    """The total over all connections, or the wait would never end if each were lost after 2 s."""
 
 
 class Rebalancer:
@@ -106,7 +121,8 @@ class Rebalancer:
             report = self._roster.peers.get(head_start.worker)
             if report and (report.owns(shard) or shard in report.standby):
                 return
-            # A successor that is back may itself be waiting for an assignee that is not.
+            # Wait twice as long for a worker that has reconnected but not yet subscribed. It may be
+            # a successor that is itself giving a head start to an absent assignee.
             limit = 2 * HEAD_START_SECONDS if report else HEAD_START_SECONDS
             if head_start.seconds_waited >= limit:
                 return
@@ -117,8 +133,9 @@ class Rebalancer:
     async def prepare_to_leave(self, supervisors: Sequence[ShardSupervisor]) -> None:
         """Wait until no handover is due, and this worker's shards would go to their successors.
 
-        If workers are restarted seconds apart, the standbys are otherwise never in order. Each
-        worker's shards would then go to the next one, until the last had them all.
+        Without this wait, the standbys would never be in order when workers are restarted seconds
+        apart. Each worker's shards would then all go to the next worker, until the last had every
+        shard.
         """
         with suppress(TimeoutError):
             async with asyncio.timeout(LEAVE_SECONDS):
@@ -158,15 +175,16 @@ class Rebalancer:
                 if plan.subscription and checks >= required:
                     requests[plan.shard] = plan.owner
             if self._outputs.problem:
-                continue  # It would take a working shard, and publish none of its decisions.
+                continue  # Request no shard, because this worker could not publish decisions.
             if requests and await _can_subscribe_quickly(connection):
                 self._requests = requests
 
     async def _wait_for_reports(self) -> None:
         """Wait for an interval, and until every peer has reported again or has expired.
 
-        A worker that has just gone silent is still on the roster. Counting checks meanwhile would
-        put the other standbys behind its consumers, which would then get the revoked shards.
+        A worker that has just died is still on the roster. If checks were counted meanwhile, the
+        other standbys would move behind the dead worker's consumers, and the broker would give the
+        released shards to those consumers.
         """
         since = asyncio.get_running_loop().time()
         while True:
@@ -205,9 +223,12 @@ def _make_plans(roster: Roster, supervisors: Sequence[ShardSupervisor]) -> list[
 def _find_owners(reports: Mapping[str, WorkerReport], shards: int) -> dict[int, str] | None:
     """Return the owner of each shard that has one, or None if a worker may be gone.
 
-    If a shard has two owners, one report is outdated. If every member is its standby, the active
-    consumer is that of a worker which is not reporting, and a revoked shard could go there too.
-    A shard that the members are failing to run shows neither, and does not hold the others up.
+    There are two signs of that. If a shard has two owners, one of their reports is outdated. If
+    every member is a standby for a shard, its active consumer belongs to a worker that is not
+    reporting, and a released shard could go to that worker too.
+
+    A shard that the members are failing to run shows neither sign. It is left out of the result, so
+    that the other shards can still be rebalanced.
     """
     owners = {}
     for shard in range(shards):

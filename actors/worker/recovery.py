@@ -1,10 +1,15 @@
 """Noticing that the broker has lost part of a shard, and continuing without it.
 
 RabbitMQ syncs quorum queues to disk, but not streams. A power cut can therefore roll a journal back
-by half a minute, while the queue remembers every acknowledgement. The two check each other: an
-owner leaves its latest committed delivery unacknowledged, so the next owner's first delivery is one
-that the journal has processed. If it is an unknown redelivery instead, an owner has moved on with a
-commit that no longer exists. If it is not a redelivery, the queue was purged or recreated.
+by half a minute, while the queue remembers every acknowledgement.
+
+The journal and the queue are used to check each other. An owner leaves its latest committed
+delivery unacknowledged, so the next owner's first delivery should be a redelivery whose key is in
+the journal. There are two other cases:
+
+- It is a redelivery, but its key is not in the journal. An owner acknowledged the earlier
+  deliveries after a commit that no longer exists, so the journal was rolled back.
+- It is not a redelivery. The queue was purged or recreated.
 """
 
 from collections.abc import Iterable
@@ -25,7 +30,11 @@ from statecharts.model.seat import Seat
 from statecharts.model.table import Table
 
 LOST_OUTPUTS = 10_000
-"""More than a seat can have published in the lost commits. Readers ignore a `seq` that is old."""
+"""What is added to each seat's `seq` after a rollback of the journal.
+
+It is more than the number of outputs that a seat can have published in the lost commits. Without
+it, new outputs would repeat old numbers, and their readers would ignore them.
+"""
 
 
 def find_gap(restored: Record, deliveries: Iterable[Delivery]) -> GapReason | None:
@@ -37,8 +46,9 @@ def find_gap(restored: Record, deliveries: Iterable[Delivery]) -> GapReason | No
         return None
     if dedup_key(first) in restored.dedup_keys:
         return None
-    # An owner that has committed no delivery has acknowledged none. An empty journal may mean that
-    # too, but it is also what a power cut leaves of a new installation.
+    # If the journal has an owner but no keys, that owner committed no delivery, and so acknowledged
+    # none. Nothing is lost. A journal without any record does count as rolled back, because that is
+    # what a power cut leaves of a new installation.
     if restored.owner and not restored.dedup_keys:
         return None
     return GapReason.JOURNAL_ROLLED_BACK
@@ -52,7 +62,9 @@ def forget_uncertain(restored: Record) -> Record:
     - A pause may have ended, and would otherwise stop every later turn at its table.
     - A budget may have been refilled, or a protection restored.
 
-    Sessions are kept, because a player without one counts as connected. Gateways restate them.
+    Sessions are kept, because a disconnected player who has no session could count as connected.
+    The gateways correct outdated sessions, by reporting all their sessions again when they
+    reconnect.
     """
     shard = restored.changes
     if not restored.dedup_keys:
@@ -77,7 +89,9 @@ def forget_uncertain(restored: Record) -> Record:
 
 def _without_turn(seat: Seat) -> Seat:
     idle = structs.replace(seat, state=State.IDLE, turn=None, seq=seat.seq + LOST_OUTPUTS)
-    if seat.turn:  # A repeated start must not get a second decision either.
+    # Remember the turn as closed, so that a repeated `turn.started` cannot lead to a second
+    # decision.
+    if seat.turn:
         idle.remember_closed(seat.turn.turn_id, seat.turn.fingerprint)
     return idle
 

@@ -6,10 +6,14 @@ from collections.abc import Iterator, Sequence
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 
 MIN_EVENT_BYTES = 64
-"""The required attributes of an event alone are longer than this."""
+"""An element that is shorter than this cannot be an event: the required attributes need more."""
 MAX_SEPARATE = 16
+"""The most refusals in one batch that are reported separately."""
 BYTES_PER_SEPARATE = 200
-"""About the size of a small valid event, so that invalid bytes cost little more than valid ones."""
+"""A batch may have one more separate refusal for each this many bytes of its size.
+
+This is about the size of a small valid event, so invalid bytes cost little more than valid ones.
+"""
 
 
 class BatchRefusals:
@@ -25,7 +29,11 @@ class BatchRefusals:
         self._details: dict[RefusalCode, str] = {}
 
     def group_short(self, elements: Sequence[bytes]) -> Sequence[int]:
-        """Group many elements that are too short to be events, and return the others' indexes."""
+        """Return the indexes of the elements to process.
+
+        If more than `MAX_SEPARATE` elements are too short to be events, they are left out, and are
+        refused as one group.
+        """
         short = [element for element in elements if len(element) < MIN_EVENT_BYTES]
         if len(short) <= MAX_SEPARATE:
             return range(len(elements))

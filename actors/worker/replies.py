@@ -17,14 +17,19 @@ MAX_PENDING = 10_000
 CONFIRM_SECONDS = 2.0
 _MAX_PROPERTY_BYTES = 255
 _REPLY_ADDRESS = re.compile(r"amq[._][ -~]+")
-"""A worker may write to every queue, so a requester must not be able to name just any."""
+"""The permitted reply addresses.
+
+A worker may write to every queue, so a requester must not be able to direct a reply to any queue
+that it likes.
+"""
 
 
 def can_reply(delivery: Delivery) -> bool:
     """Return whether a delivery has a permitted reply address."""
     if not _REPLY_ADDRESS.fullmatch(delivery.reply_to or ""):
         return False
-    # Replacing invalid UTF-8 may have made the id too long to send back.
+    # If the correlation id was invalid UTF-8, its bad bytes have been replaced, which may have made
+    # it too long to send back.
     correlation_id = delivery.correlation_id or ""
     return len(correlation_id.encode()) <= _MAX_PROPERTY_BYTES
 
@@ -81,7 +86,8 @@ class ReplyPublisher:
                 try:
                     if connection is None or connection.lost.done():
                         connection = await self._transport.connect()
-                    # The results are no use: RabbitMQ 3.10 returns even a delivered direct reply.
+                    # Ignore the results. RabbitMQ 3.10 reports a direct reply as returned even if
+                    # it was delivered.
                     async with asyncio.timeout(CONFIRM_SECONDS):
                         await asyncio.gather(*(connection.publish(reply) for reply in replies))
                 except (TransportError, TimeoutError) as error:

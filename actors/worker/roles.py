@@ -1,9 +1,13 @@
 """Who published an event, and whether their role may send it.
 
-Engines and gateways are trusted within their role. Each role has an exchange, and a delivery names
-it only if a user with write permission published or dead-lettered the message to it. An exchange
-binding or an alternate exchange keeps the name of the first exchange. A publisher can choose its
-`source`, its headers and its routing key, so none of them says anything about its role.
+Engines and gateways are trusted within their role. Each role has an exchange, and the exchange that
+a delivery names determines its role. A delivery names an exchange only if a user with permission to
+write to that exchange published or dead-lettered the message to it. A message that is forwarded by
+an exchange binding or an alternate exchange keeps the name of its first exchange, so forwarding
+cannot give it a role.
+
+A publisher can choose its `source`, its headers and its routing key, so none of those is evidence
+of its role.
 """
 
 from msgspec import structs
@@ -23,7 +27,8 @@ _HEADER_PREFIX = "seatwarden-"
 def role_of(delivery: Delivery) -> Role | None:
     """Return the role of a delivery from a queue, or None if it came through another exchange.
 
-    Never pass a stream's delivery: it takes its exchange from a header that a publisher can repeat.
+    Never pass a delivery from a stream. A stream reads the exchange's name from a header, which a
+    publisher can forge by sending a header of the same name.
     """
     return _ROLES.get(delivery.exchange)
 
@@ -31,8 +36,9 @@ def role_of(delivery: Delivery) -> Role | None:
 def resolve_publisher(delivery: Delivery, service_user: str) -> Delivery:
     """Return a new delivery with its original publisher as `user`.
 
-    A worker that republishes an event names its publisher in a header. The broker validates
-    `user_id`, so the service's headers count only if that is the workers' own user.
+    A worker that republishes an event names the original publisher in a header. Anyone could send
+    such a header, but the broker validates `user_id`. So the service's headers are trusted only if
+    the message comes from the workers' own broker user, and are otherwise removed.
     """
     if not delivery.headers:
         return delivery

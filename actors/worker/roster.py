@@ -24,18 +24,18 @@ EXPIRY_REPORTS = 3
 
 
 class WorkerReport(msgspec.Struct, frozen=True):
-    """A worker's report of its shards. Those that it is failing to run are left out."""
+    """A worker's report of its shards. It omits the shards that the worker is failing to run."""
 
     worker: str
     live: dict[int, int]
     """The `restore_offset` of each live shard's journal."""
     acquiring: list[int] = []
-    """The shards that it is restoring, or whose backlog it is still clearing."""
+    """The shards that the worker is restoring, or whose backlog it is still clearing."""
     stalled: list[int] = []
     standby: dict[int, int] = {}
-    """The number of its subscription to each shard that it waits for."""
+    """For each shard that the worker waits for, the number of its subscription."""
     requests: dict[int, str] = {}
-    """The shards that it is ready to take over, each with the owner that should revoke it."""
+    """The shards that the worker is ready to take over, each with its current owner."""
 
     def owns(self, shard: int) -> bool:
         """Return whether the worker is the shard's active consumer."""
@@ -67,7 +67,7 @@ class Roster:
         self._on_report = on_report
         self._latest: dict[str, _Peer] = {}
         self.restore_offsets: dict[int, int] = {}
-        """The last offset reported for each shard, which outlives its owner."""
+        """The last `restore_offset` reported for each shard. It is kept after its owner stops."""
 
     @property
     def peers(self) -> dict[str, WorkerReport]:

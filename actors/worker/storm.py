@@ -2,15 +2,20 @@
 
 All of a worker's shards share one event loop and one channel for outputs. A shard that has decided
 its own turns would fill both with its countdowns and the engine's replies, and the other shards'
-last decisions would wait behind those. So during a *storm*, the outboxes send only urgent messages,
-and a shard without an overdue deadline *gives way*. The order within a shard does not change.
+last decisions would wait behind that work.
+
+A tick *overflows* if it has more turns to decide than fit into one commit. That starts a *storm*.
+During a storm, the outboxes send only urgent messages. A shard without an overdue deadline *gives
+way*, which means that it waits before each batch. The order of events within a shard does not
+change.
 
 Every wait has a limit, so that nothing starves:
 
 - A storm ends `LULL` after its last decision, so a shard that cannot commit holds up no other.
-- It lasts at most `MAX_DURATION`, and the next one needs a `CALM` first. Under a sustained
-  overload, the shards therefore share the worker equally again.
-- Before each batch, a shard gives way for at most `MAX_WAIT` and a small part of its lease.
+- A storm lasts at most `MAX_DURATION`, and the next can start only after `CALM` without an
+  overflow. Under a sustained overload, the shards therefore share the worker equally again.
+- Before each batch, a shard gives way for at most `MAX_WAIT`, and for at most
+  `lease.GIVE_WAY_SHARE` of the time in which it must commit.
 
 Times are in microseconds since the epoch.
 """
@@ -23,7 +28,10 @@ from statecharts.base.time import MILLISECOND, SECOND
 
 LULL = 200 * MILLISECOND
 MAX_DURATION = 5 * SECOND
-"""Well below the 15 s by which a client's fallback follows the last deadline that it was sent."""
+"""The longest that a storm lasts, and so holds back countdowns.
+
+It is well below the 15 s by which a client's fallback follows the last deadline that it was sent.
+"""
 MAX_WAIT = 500 * MILLISECOND
 """How long a batch may give way. A longer wait would make queries time out and pauses late."""
 CALM = MAX_DURATION
@@ -31,7 +39,7 @@ CALM = MAX_DURATION
 
 
 class Storm:
-    """Whether a worker's shards are still deciding turns that *overflowed* a commit."""
+    """Tracks whether a worker is in a storm."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -43,7 +51,8 @@ class Storm:
     def until(self) -> int | None:
         """When the storm ends unless more of its turns are decided, or None if there is none."""
         end = min(self._decided_at + LULL, self._started_at + MAX_DURATION)
-        # Without the lower bound, a clock that is set back would prolong the storm by as much.
+        # The lower bound ends the storm if the clock is set back. The storm would otherwise last
+        # longer by the size of that step.
         if self._decided_at <= self._clock.now() < end:
             return end
         return None
@@ -55,7 +64,8 @@ class Storm:
             if not self._started_at <= now < self._overflowed_at + CALM:
                 self._started_at = now
             self._overflowed_at = now
-        # If later ticks counted too, the decisions of ordinary play would keep a storm going.
+        # Only ticks that were sent before the latest overflow prolong the storm. If later ticks
+        # counted too, the decisions of ordinary play would keep the storm going.
         if has_more or tick <= self._overflowed_at <= now:
             self._decided_at = now
 
@@ -63,7 +73,8 @@ class Storm:
         """Wait until the storm ends or a shard's deadline is due, for at most `max_wait`."""
         started = self._clock.now()
         limit = started + min(max_wait, MAX_WAIT)
-        # Gateways' expiries do not count. Behind a backlog they only seem to be due.
+        # Only the turns' deadlines end the wait, and not the gateways' expiries. In a backlog an
+        # expiry only seems to be due, because the gateway's next heartbeat is still waiting.
         if earliest := deadlines.next():
             due, _ = earliest
             limit = min(limit, due)

@@ -16,16 +16,24 @@ from statecharts.messages.payloads import TurnActed, TurnExtended
 from statecharts.model.seat import Seat
 
 MAX_DELAY = 2 * SECOND
-"""Two things that happen within this time of each other may have crossed in transit."""
+"""How long a decision may take to reach its engine.
+
+If the engine closes the turn within this time, its event and the decision may have crossed.
+"""
 
 
 class DecisionMonitor:
-    """Follows a shard's decisions, and yields the seat of each unapplied one once.
+    """Follows a shard's decisions, and yields the seat of each unapplied decision once.
 
-    A decision is unapplied if its engine ends the turn in another way although it could have had
-    the decision, or leaves the turn open for `ENGINE_TIMEOUT`. An engine may hold a decision that
-    missed its pause or extension, and the player may act meanwhile, so neither of those counts.
-    Nor does a fallback, which has its own alert and would page again after every outage.
+    A decision is unapplied in two cases:
+
+    - Its engine ends the turn in another way, although it could have received the decision.
+    - Its engine leaves the turn open for `ENGINE_TIMEOUT`.
+
+    An engine may hold a decision that was made without its pause or extension, and the player may
+    act meanwhile. Neither the hold nor the player's action makes a decision unapplied. Nor does a
+    fallback, which has its own alert: counting it here would page the operator twice after every
+    outage.
 
     Args:
         shard: The shard.
@@ -42,7 +50,8 @@ class DecisionMonitor:
             due = find_due_time(entry.value, restored)
             if due is None:
                 continue
-            is_reported = restored.changes.last_tick - due >= ENGINE_TIMEOUT  # By a past owner.
+            # A previous owner has already reported a decision that was overdue at its last tick.
+            is_reported = restored.changes.last_tick - due >= ENGINE_TIMEOUT
             if not is_reported:
                 self._waiting[key] = due, entry.value
 
@@ -67,7 +76,11 @@ class DecisionMonitor:
                 self._waiting[key] = after, step.seat
 
     def expire(self, tick: int) -> Iterator[Seat]:
-        """Yield the seats that are overdue at a tick, which follows any report in a backlog."""
+        """Yield the seats whose decisions are overdue at a tick.
+
+        The tick's time is used, and not the clock, because in a backlog the engine's report may
+        still be waiting in the queue. A report that was sent before the tick has been applied.
+        """
         resumed = max((end for _, end in self._shard.outages), default=0)
         for key, (due, seat) in list(self._waiting.items()):
             if self._shard.is_paused(seat.table_id):
@@ -107,7 +120,10 @@ def find_due_time(seat: Seat, state: Record) -> int | None:
 
 
 def _ignores_decision(closing: object, delay: int) -> bool:
-    """Return whether a payload that closed a turn `delay` after its decision was due ignores it."""
+    """Return whether the event that closed a turn shows that the engine ignored the decision.
+
+    `closing` is the event's payload, and `delay` is its date minus the decision's due time.
+    """
     if isinstance(closing, TurnActed):
         return closing.by == "engine" and delay >= 0
     return delay > MAX_DELAY

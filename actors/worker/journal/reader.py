@@ -1,8 +1,13 @@
 """Reading a journal: the fencing rule, and restoring a shard from committed records.
 
-A marker starts an epoch, identified by the marker's offset. A record part is valid only if it
-carries the epoch of the latest preceding marker and the next sequence number. Anything an owner
-writes after its successor's marker is therefore ignored, even if the broker confirmed it.
+Each new owner writes a *marker*, which starts an *epoch*. The epoch is identified by the marker's
+offset. A record is stored as one or more messages, called *parts*. The fencing rule is that a part
+is valid only if it carries the epoch of the latest preceding marker, and the next sequence number.
+Anything that an owner writes after its successor's marker is therefore ignored, even if the broker
+confirmed it.
+
+A restore finds the last committed record, and merges all the records from that record's
+`restore_offset` onwards.
 """
 
 import asyncio
@@ -32,7 +37,7 @@ from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies, Policy
 
 FIRST_WINDOW = 8
-"""The number of messages in which to look for the last record first."""
+"""How many messages at the end of a journal are searched first for its last record."""
 YIELD_EVERY = 200
 """The number of seats to restore before yielding to the event loop."""
 RECOVERY_HINT = (
@@ -58,9 +63,10 @@ class CommittedRecord(NamedTuple):
 class FencingFilter:
     """Applies the fencing rule to consecutive journal messages.
 
-    A reader that starts within an epoch may have missed a newer marker. Its first record is
-    therefore held back until the next one of that epoch begins: an owner only writes a record after
-    committing the previous one.
+    A reader that starts in the middle of the journal may have missed a newer marker, so the first
+    record that it reads may be fenced. That record is therefore held back until the next record of
+    the same epoch begins. This proves that the first record was committed, because an owner writes
+    a record only after it has committed the previous one.
 
     Args:
         known_committed: Whether the first record is already known to be committed.
@@ -264,7 +270,8 @@ class _StateBuilder:
 
         if data["all_keys"]:
             self._dedup_keys = []
-        if data["all_keys"] or self._metadata:  # Changes before the first full copy are obsolete.
+        # Skip the changes to metadata before its first full copy, which includes them.
+        if data["all_keys"] or self._metadata:
             snapshots.merge_metadata(self._metadata, data["metadata"])
         self._dedup_keys += data["dedup_keys"]
         del self._dedup_keys[: -data["dedup_window"]]
@@ -285,7 +292,8 @@ class _StateBuilder:
         seats = {}
         recordings = {}
         for count, key in enumerate(list(self._seats), 1):
-            seat = pydantic_core.from_json(self._seats.pop(key))  # Its memory can then be reused.
+            # Pop each seat's JSON, so that its memory can be reused.
+            seat = pydantic_core.from_json(self._seats.pop(key))
             seats[key] = snapshots.load_seat(seat, policies)
             if recording := records.load_recording(seat, policies):
                 recordings[key] = recording

@@ -4,6 +4,11 @@ A record holds the result of one commit batch: state changes, outgoing messages 
 keys. It is encoded as a JSON array, compressed and split into messages of at most `MAX_PART_BYTES`.
 The epoch and sequence number are headers, so a reader can apply the fencing rule without decoding
 the body.
+
+A record has only some of the shard's *entries*, which are its seats and tables: those that changed,
+and a few unchanged ones that `Checkpoint` chooses to rewrite. Likewise, most records have only the
+new deduplication keys, the changed metadata and the new policies. From time to time, a record has a
+*full copy* of those three, and is marked `all_keys`.
 """
 
 from base64 import b64decode, b64encode
@@ -30,7 +35,11 @@ from statecharts.model.seat import SnapshotError, dump_model
 from statecharts.policies.policy import Policies, Policy
 
 VERSION = 11
-"""The format of a record. Other versions are rejected, so adding a field must not change it."""
+"""The version of the record format.
+
+A worker rejects records of any other version. So do not change the version when you add a field, or
+workers of different releases could not hand shards to each other.
+"""
 
 MAX_PART_BYTES = MAX_MESSAGE_BYTES
 RECORD = "seatwarden.record"
@@ -45,22 +54,32 @@ MORE = "more"
 MAX_EXPANDED_BYTES = 64 << 20
 """The limit on decompression. A larger record is stored uncompressed."""
 MIN_REWRITTEN_ENTRIES = 32
-"""Unchanged entries are rewritten in groups, which compress better."""
+"""Unchanged entries are rewritten in groups of at least this many, which compress better."""
 MIN_REWRITTEN_BYTES = 64 << 10
-"""Fewer entries are a group too, once they have this size."""
+"""A group may have fewer than `MIN_REWRITTEN_ENTRIES` if it has about this many bytes."""
 CHECKPOINT_RECORDS = 512
-"""All entries are rewritten over this many records, at a rate of 1 to 8 per record."""
-REWRITTEN_SHARE = 0.2
-"""The least share of the journal's bytes that are rewrites, which raises that rate in a busy shard.
+"""The number of records over which an idle shard aims to rewrite all its entries.
 
-Every entry has then been rewritten by the time that the journal has grown by five times the state.
+The resulting rate is kept between 1 and 8 entries per record.
+"""
+REWRITTEN_SHARE = 0.2
+"""The least share of the journal's bytes that are rewrites. It raises the rate in a busy shard.
+
+With 0.2, every entry has been rewritten by the time that the journal has grown by five times the
+size of the shard's state.
 """
 ALL_KEYS_INTERVAL = 256
 """The most records between full copies of the deduplication keys, metadata and policies."""
 ALL_KEYS_STATES = 3
-"""A restore reads everything since the last copy, so one is also due after this many states."""
+"""A full copy is also due once the journal has grown by this many times the shard's state.
+
+This limits the cost of a restore, which reads everything since the last full copy.
+"""
 ALL_KEYS_MIN_BYTES = 1_200_000
-"""A small shard waits for this much, or the copies would be a large part of its journal."""
+"""The least growth for which `ALL_KEYS_STATES` makes a full copy due.
+
+Without this minimum, the copies would be a large part of a small shard's journal.
+"""
 
 _FIELDS = (
     "version", "restore_offset", "owner", "last_tick", "metadata", "seats", "removed_seats",
@@ -68,7 +87,7 @@ _FIELDS = (
     "dedup_window", "attempts", "unfinished_tick",
 )  # fmt: skip
 _DEFAULTS: Mapping[str, object] = {}
-"""The values of the last `_FIELDS` in records that were written before those were added."""
+"""Defaults for fields at the end of `_FIELDS`, which the records of an older release lack."""
 _ENCODER = msgspec.json.Encoder(enc_hook=dump_model)
 
 
@@ -99,14 +118,14 @@ class Record:
     dedup_keys: tuple[str, ...] = ()
     """Deduplication keys of the processed events and ticks."""
     dedup_window: int = 0
-    """The number of keys to retain, which is the number of possible redeliveries."""
+    """The number of keys to retain. It is the most deliveries that can be redelivered."""
     last_tick: int | None = None
     """The send time of the last tick or, before the first, when the shard was first owned."""
     attempts: Mapping[str, int] = field(default_factory=dict)
     """Attempt counts of suspected poison messages, by deduplication key."""
     owner: Owner | None = None
     unfinished_tick: int | None = None
-    """The send time of a tick that has more deadlines to fire, before anything else happens."""
+    """The send time of a tick that has more deadlines to fire, which must precede any delivery."""
     recordings: RecorderSnapshot = field(default_factory=RecorderSnapshot)
     """The unfinished audit records of the seats and tables in `changes`."""
 
@@ -155,9 +174,12 @@ class _WrittenEntry(NamedTuple):
 class Checkpoint:
     """Tracks the oldest journal offset that a restore still needs.
 
-    There are no full snapshots. Instead, records also rewrite some of the least recently
-    written entries, so that offset keeps advancing. It must keep pace in bytes as well as in
-    records: a busy shard's records hold a hundred times as much as those of an idle one.
+    The journal has no full snapshots, so a restore must read back to the least recently written
+    entry. To keep that offset advancing, records also rewrite some of the least recently written
+    entries. The rate of rewriting depends on the bytes written, as well as on the number of
+    records, because a busy shard's records are a hundred times as large as an idle shard's.
+
+    A restore also needs the oldest record with unconfirmed messages, and the last full copy.
     """
 
     def __init__(self) -> None:
@@ -171,7 +193,9 @@ class Checkpoint:
         self._all_keys_offset: int | None = None
         self._records_since_all_keys = 0
         self._bytes_since_all_keys = 0
-        self._rewrites_due: float = MIN_REWRITTEN_ENTRIES  # Even a brief owner makes progress.
+        # The first record rewrites a group at once, so that even a brief ownership advances the
+        # offset.
+        self._rewrites_due: float = MIN_REWRITTEN_ENTRIES
 
     @property
     def needs_all_keys(self) -> bool:
@@ -200,7 +224,10 @@ class Checkpoint:
     def restore_offset(
         self, writing: Collection[Key], sent_through: int, *, all_keys: bool
     ) -> int | None:
-        """Return the oldest offset needed after the next record, or None if none is needed."""
+        """Return the oldest offset that a restore will need once the next record is written.
+
+        Return None if that record will suffice by itself.
+        """
         needed = []
         for entry, written in self._entries.items():
             if entry not in writing:
@@ -291,7 +318,7 @@ def encode(
         "removed_tables": [
             table_id for table_id, entry in snapshot.tables.items() if entry is None
         ],
-        # With every key, because a default can depend on other keys and on the release.
+        # Store defaults too, because a default can depend on other keys and on the release.
         "policies": {digest: policy.model_dump(mode="json") for digest, policy in policies.items()},
         "outbox": [_dump_outbox_entry(entry) for entry in record.outbox],
         "sent_through": record.sent_through,
@@ -351,7 +378,9 @@ def parse(body: bytes) -> dict[str, Any]:
 
 
 def parse_lazily(body: bytes) -> LazyRecord:
-    """Parse a record, except for its seats and tables. A restore needs only their last versions.
+    """Parse a record, except for its seats and tables.
+
+    A restore needs only the last version of each seat and table, so it decodes them later.
 
     Raises:
         SnapshotError: As for `parse`.

@@ -95,7 +95,8 @@ class Journal:
         nonce: A unique value that identifies this epoch's marker.
         timeout: Seconds to wait for a confirmed record to be read back. No timeout applies while
             the broker blocks the connection.
-        restore_offset: The previous owner's `restore_offset`, if known. It only saves time.
+        restore_offset: The previous owner's `restore_offset`, if known. It only speeds up the
+            restore, by letting `open` start to read earlier.
     """
 
     def __init__(
@@ -159,7 +160,9 @@ class Journal:
         """
         if check_writable:
             await self._wait_for(self._send_test(), ELECTION_SECONDS)
-        # While a node is down, each subscription takes seconds, so they should not be consecutive.
+        # Read the old records while the epoch is being started. Each of the two needs a
+        # subscription to the stream, and while a broker node is down, each subscription takes
+        # seconds.
         expected = self.restore_offset
         reading = asyncio.create_task(self._read_tail())
         try:
@@ -192,13 +195,19 @@ class Journal:
     async def _subscribe(self) -> None:
         if not await streams.exists(self._connection, self._stream):
             await self._connection.declare(Topology(queues=(journal_stream(self._stream),)))
-        self._send_test()  # The first write can be as slow as subscribing, so let them overlap.
+        # The first write can be as slow as subscribing, so send a test message meanwhile.
+        self._send_test()
         self._consumer = await self._connection.consume(
             self._stream, self._on_delivery, since="next", prefetch=READ_AHEAD
         )
 
     async def _read_tail(self) -> list[Delivery]:
-        """Return the messages from before `restore_offset` up to this epoch's marker, or none."""
+        """Return the messages that the restore is likely to need, or an empty list.
+
+        They start a little before `restore_offset`, and end at this epoch's marker. The list is
+        empty if that offset is unknown, the read times out, or the messages exceed
+        `MAX_TAIL_BYTES`.
+        """
         if self.restore_offset is None or not await streams.exists(self._connection, self._stream):
             return []
         since = max(0, self.restore_offset - reader.FIRST_WINDOW)
@@ -348,7 +357,7 @@ class Journal:
             self.lost.set_result((LeaseLossReason.WRITE_REJECTED, detail))
 
     async def _write(self, messages: list[Message], read_back: asyncio.Future[int]) -> int:
-        """Send messages and wait for `read_back`. The timeout starts at the last one's confirm."""
+        """Send messages and wait for `read_back`, whose timeout starts at the last confirm."""
         confirms = [self._send(message) for message in messages]
         await self._wait([confirms[-1], read_back], ELECTION_SECONDS)
         return await self._wait_for(read_back, self._timeout)
@@ -383,7 +392,9 @@ def _entries(snapshot: ShardSnapshot) -> dict[Key, object]:
 
 
 async def is_readable(connection: Connection, stream: str) -> bool:
-    """Return whether a journal has no last record or one of this version. No owner is fenced.
+    """Return whether a journal is empty, or its last record has a format that this release reads.
+
+    This writes no epoch marker, so it does not fence the owner.
 
     Raises:
         ConnectionLostError: If the connection closes.

@@ -1,10 +1,11 @@
 """A lane: the unconfirmed messages of one channel, and the order in which they are sent.
 
-A message is `put` into a lane, is *in flight* once `take` has returned it, and leaves when it is
-`settle`d. If the broker rejects it, it waits in `failed` for `retry_failed`.
+A message is added to a lane by `put`, is *in flight* once `take` has returned it, and is removed by
+`settle`. If the broker rejects the message, it waits in `failed` until `retry_failed` is called.
 
-Messages are sent in commit order, with a limited number in flight. An urgent message may overtake
-the others, so that countdowns cannot delay a decision, but its first attempt is never overtaken.
+Messages are sent in commit order, with a limited number in flight. An *urgent* message, which is a
+decision or a rerouted event, may overtake the others, so that countdowns cannot delay a decision.
+No other kind of message overtakes an urgent message's first attempt.
 """
 
 import asyncio
@@ -21,9 +22,9 @@ from actors.worker.outbox.routing import REFUSAL_LANES, is_urgent
 URGENT_WINDOW = 128
 """The most decisions or republished events in flight per lane."""
 MAX_WINDOW = 16
-"""The limit for other messages, which compete with ticks and journal records for the event loop."""
+"""The most other messages in flight. They compete with ticks and commits for the event loop."""
 REFUSAL_WINDOW = 2
-"""The limit for refusals and dead letters, which any publisher can cause in any number."""
+"""The most refusals or dead letters in flight. Any publisher can cause any number of them."""
 
 
 @dataclass(slots=True, eq=False)
@@ -35,12 +36,15 @@ class Copy:
     message: Message
     committed_at: int
     sent_at: float = math.inf
-    """When it was first sent, or last moved up in its channel."""
+    """When it was first sent, or when `StallDetector.note_progress` last restarted its wait."""
     position: int = 0
-    """Its place among all shards' messages, which shows what is ahead of it in a shared channel."""
+    """Its place in the order in which all shards' messages were sent, since they share channels."""
     failures: int = 0
     was_returned: bool = False
-    """Whether the last attempt found no queue. It is then kept until the worker has restored it."""
+    """Whether the last attempt found no queue. The copy then does not expire (`DROP_AFTER`).
+
+    It waits for the worker to restore the queue.
+    """
 
 
 class _SendQueue:
@@ -73,14 +77,15 @@ class Lane:
     Args:
         name: The name of the lane and its channel.
         recipient: The `source` of the engine or gateway, if the lane is isolated.
-        answered: The highest position that the broker has answered on the channel.
+        answered: The highest `Copy.position` that the broker has *answered* on the channel, by
+            confirming, rejecting or returning the message.
     """
 
     def __init__(self, name: str, recipient: str | None, answered: int) -> None:
         self.name = name
         self.recipient = recipient
         self.answered = answered
-        """How far the broker had answered the channel at the last check."""
+        """The highest position that the broker had answered at the last check for stalls."""
         self.is_stalled = False
         self.failed: list[Copy] = []
         """The messages that await their next retry."""
@@ -101,7 +106,7 @@ class Lane:
 
     @property
     def has_first_attempts(self) -> bool:
-        """Whether the broker has yet to answer any message for the first time."""
+        """Whether any message is waiting for its first attempt, or for the answer to it."""
         return bool(self._urgent or self._others)
 
     def put(self, copy: Copy) -> None:
@@ -114,7 +119,8 @@ class Lane:
     def take(self, *, only_urgent: bool) -> list[Copy]:
         """Return the messages to publish next, in order, and count them as in flight.
 
-        Retries are never held back. They may be decisions, and their wait would look like a stall.
+        Retries are returned even with `only_urgent`. They may be decisions, and if they waited, the
+        lane would seem to have stalled.
         """
         copies = self._urgent.take()
         if not only_urgent:

@@ -8,8 +8,9 @@
 The shard's next owner calls `restore`, and republishes everything after `sent_through` with the
 same id and body. So a message is published at least once, and consumers can deduplicate it.
 
-Three kinds are given up: outputs that match no queue, what a stalled lane has held for too long
-(see `stalls`), and refusals beyond `MAX_REFUSALS`. Audit records and rerouted events never are.
+Three kinds of message are dropped: outputs that match no queue, messages that a stalled lane has
+held for too long (see `stalls`), and refusals beyond `MAX_REFUSALS`. Audit records and rerouted
+events are never dropped.
 """
 
 import asyncio
@@ -44,9 +45,12 @@ from statecharts.messages.batches import load_all
 MIN_RETRY_SECONDS = 0.2
 MAX_RETRY_SECONDS = 5.0
 MAX_UNCONFIRMED = 10_000
-"""The shard pauses at this many unconfirmed messages, not counting refusals or isolated outputs."""
+"""The shard stops processing while this many messages are unconfirmed.
+
+Refusals, and the outputs in the lanes of isolated recipients, do not count.
+"""
 MAX_REFUSALS = 10_000
-"""Further ones are dropped while this many are waiting, so that they never pause the shard."""
+"""The most refusals and dead letters that may wait. More are dropped, and never stop the shard."""
 
 
 class Outbox:
@@ -200,11 +204,14 @@ class Outbox:
             while True:
                 await self._clock.wait(self._to_send, held_until)
                 self._to_send.clear()
-                # A lease that waits for confirms would expire, or delay its handover, in a storm.
+                # In a storm, hold back the messages that are not urgent, unless the lease is
+                # waiting for confirms. The lease would otherwise expire, or its handover would be
+                # delayed.
                 held_until = None if self._is_awaited else self._storm.until
-                # A channel sends one message per pass of the event loop, and a pass is long while
-                # shards fire deadlines. Behind their own countdowns, a storm's decisions would wait
-                # for its end.
+                # Also hold those messages back if decisions are about to be committed. A channel
+                # sends one message per pass of the event loop, and a pass is long while shards fire
+                # deadlines. If a storm's decisions were queued behind countdowns, they would not be
+                # sent until the storm had ended.
                 decisions_follow = any(is_decision(entry.message) for entry in self._uncommitted)
                 only_urgent = decisions_follow or held_until is not None
                 for lane in self._lanes.values():
@@ -248,7 +255,8 @@ class Outbox:
 
         self._publisher.answered[lane] = max(self._publisher.answered[lane], copy.position)
         if _is_final(copy.message, result):
-            # It stays in flight until the rest of its round is answered, but is not overdue.
+            # The copy stays in flight until the rest of its round is answered. Clear `sent_at`, so
+            # that the copy does not make the lane seem stalled meanwhile.
             copy.sent_at = math.inf
         if result is PublishResult.CONFIRMED:
             self._report_confirm(copy.message, loop.time() - started)
@@ -276,7 +284,8 @@ class Outbox:
     def _report_confirm(self, message: Message, seconds: float) -> None:
         self._metrics.confirms.observe(seconds)
         if is_decision(message):
-            # Read the deadlines from the body, since a previous owner may have decided them.
+            # Read the deadlines from the body, because a previous owner may have made these
+            # decisions.
             for decision in load_all(message.body):
                 lateness = self._clock.now() - from_rfc3339(decision["time"])
                 self._metrics.lateness_until_confirmed.observe(lateness / SECOND)
@@ -293,11 +302,12 @@ class Outbox:
     # -- Reacting to stalls
 
     def tick_confirmed(self) -> None:
-        """Find the lanes that have stalled, now that the broker has shown that it works."""
+        """Look for stalled lanes, now that a confirmed tick shows that the broker is working."""
         is_check_due = self._stalls.count_tick(self._clock.now())
         if is_check_due:
             self._check_lanes()
-        # This replaces a lost connection, or one whose stalled channel may never answer again.
+        # Reconnect if the connection is lost. After a stall, also renew the connection, because the
+        # stalled channel may never be answered again.
         self._publisher.connect(renew=self._stalls.is_isolating or bool(self.stalled))
 
     def _check_lanes(self) -> None:

@@ -1,7 +1,8 @@
 """Which lane an outgoing message takes.
 
-A queue without a leader holds up everything behind its first message on a channel. So messages that
-must not delay each other take different *lanes*, and each lane has a channel of its own.
+Once a channel has sent a message to a queue without a leader, all later messages on that channel
+are held up. So messages that must not delay each other take different *lanes*, and each lane has a
+channel of its own.
 
 | Messages                   | Lane                  | If it stalls                     |
 | -------------------------- | --------------------- | -------------------------------- |
@@ -10,9 +11,9 @@ must not delay each other take different *lanes*, and each lane has a channel of
 | Refusals and dead letters  | `REFUSAL_LANES`       | The oldest are dropped           |
 | Audit and rerouted events  | `LOSSLESS_LANES`      | They wait, and the shard may too |
 
-Sharing one lane keeps the turns' outputs in order, and takes one publish for all recipients. While
-they are *isolated*, each gateway gets its own copies in its own lane, and each engine one lane for
-decisions and one for the rest.
+Sharing one lane keeps the turns' outputs in order, and takes one publish for all recipients. If
+that lane stalls, the recipients are *isolated* for a while. Each gateway then gets its own copies
+in its own lane, and each engine gets one lane for decisions and one for its other outputs.
 """
 
 from dataclasses import replace
@@ -50,8 +51,9 @@ def find_routes(message: Message, *, isolate: bool) -> list[Route]:
 
 def _route_to_engine(message: Message) -> Route:
     _, _, engine = message.routing_key.rpartition(".")
-    # A gateway that observes a table binds its `seat.changed`, and so can stall the lane in which
-    # the engine receives those. It cannot bind decisions.
+    # Decisions get a lane of their own. A gateway that observes a table binds its queue to the
+    # table's `seat.changed` messages, and so can stall the lane in which the engine receives those
+    # messages. A gateway cannot bind its queue to decisions.
     kind = DecisionMade.name if is_decision(message) else "engine"
     return Route(f"{kind}.{engine}", replace(message, bcc=()), unquote(engine))
 

@@ -11,11 +11,17 @@ from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.model.context import TICK_INTERVAL
 
 CHECK_INTERVAL = TICK_INTERVAL // 2
-"""The least uptime between checks. Every deadline has a tick of its own, so there can be many."""
+"""The least uptime between checks for stalls.
+
+Checking at every tick would be too often, because every deadline has a tick of its own.
+"""
 STALL_AFTER = 1500 * MILLISECOND
 """A lane is stalled once a message that it has sent stays unconfirmed for longer than this."""
 DROP_AFTER = 90 * SECOND
-"""The age at which a stalled lane drops an output. Until then, a restore must read its record."""
+"""The age at which a stalled lane drops an output.
+
+Until the output is dropped, every restore must read back to the journal record that holds it.
+"""
 ISOLATE_FOR = 60 * SECOND
 """How long recipients stay isolated after the last stall. It outlasts `publisher.RENEW_AFTER`."""
 MAX_STALLED = 10_000
@@ -51,10 +57,11 @@ class StallDetector:
         self._isolated_until = self.uptime + ISOLATE_FOR
 
     def note_progress(self, lane: Lane, answered: int) -> None:
-        """Restart the wait of the messages that are only queued behind others that are moving.
+        """Restart the wait of messages that are only queued behind others in a working channel.
 
-        All shards share the channel, and in a storm a message can wait in it for seconds. Isolating
-        the recipients would then multiply the messages of a worker that is already behind.
+        All shards share the channel, and in a storm a message can wait in it for seconds. That must
+        not count as a stall, because isolating the recipients would multiply the messages of a
+        worker that is already behind.
 
         Args:
             lane: The lane.

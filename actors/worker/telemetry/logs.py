@@ -12,7 +12,8 @@ from actors.worker.telemetry import standard_error
 from statecharts.base.formatting import escape_unprintable
 
 _TRACEBACKS = structlog.processors.ExceptionRenderer(
-    structlog.tracebacks.ExceptionDictTransformer(show_locals=False)  # May hold cards or secrets.
+    # Local variables are left out, because they may hold cards or secrets.
+    structlog.tracebacks.ExceptionDictTransformer(show_locals=False)
 )
 
 

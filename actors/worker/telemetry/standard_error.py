@@ -1,4 +1,4 @@
-"""A standard error that drops what it cannot write, so that a broken log stops nothing.
+"""A standard error stream that drops what it cannot write, so that logging never stops a process.
 
 It replaces `sys.stderr`, and so also covers `logging`, warnings and the flush at exit.
 """
@@ -31,12 +31,14 @@ class LossyFile(io.FileIO):
         self.max_wait_seconds: float | None = None
         self._is_cut_short = False
         self._second = -math.inf
-        """When the second began in which `_waited` seconds have been spent waiting."""
+        """The start of the current one-second period, of which `_waited` was spent waiting."""
         self._waited = 0.0
 
     def write(self, data: Any) -> int:  # noqa: ANN401 - any buffer
         text = bytes(data)
-        if self._is_cut_short:  # Otherwise this line would continue the last, and be unreadable.
+        # End the last line if it was written only in part. Otherwise the new line would continue
+        # it, and be unreadable.
+        if self._is_cut_short:
             self._is_cut_short = bool(self._write_some(b"\n"))
         rest = text
         if not self._is_cut_short:
@@ -46,11 +48,12 @@ class LossyFile(io.FileIO):
         return len(text)
 
     def unblock_terminal(self) -> None:
-        """If this is a terminal, open it again with O_NONBLOCK, which no other process then shares.
+        """If this file is a terminal, open it again with O_NONBLOCK.
 
-        A terminal counts as writable with room for one byte, and would block on the rest.
+        `select` reports a terminal as writable if it has room for one byte, so a longer write could
+        block. Opening the terminal again keeps the flag from affecting other processes.
         """
-        with suppress(OSError):  # It is no terminal, or belongs to another user.
+        with suppress(OSError):  # It is not a terminal, or belongs to another user.
             name = os.ttyname(self.fileno())
             descriptor = os.open(name, os.O_WRONLY | os.O_NONBLOCK | os.O_NOCTTY)
             os.dup2(descriptor, self.fileno())
@@ -58,8 +61,9 @@ class LossyFile(io.FileIO):
 
     def _write_some(self, rest: bytes) -> bytes:
         """Write as much as possible, and return what is left."""
-        # A pipe that has room takes only this much without blocking. O_NONBLOCK is no
-        # alternative: it would also apply to every other process that shares the pipe.
+        # Write at most `PIPE_BUF` bytes at a time to a pipe, which is all that a writable pipe is
+        # sure to take without blocking. Setting O_NONBLOCK instead would also affect every other
+        # process that shares the pipe.
         size = len(rest) if self.seekable() else select.PIPE_BUF
         with suppress(OSError):
             while rest and self._wait_for_room():
@@ -85,7 +89,7 @@ def install() -> None:
     if sys.stderr:
         descriptor = sys.stderr.fileno()
         encoding = sys.stderr.encoding
-    else:  # It is closed. A read-only file takes its place, so that no socket or database does.
+    else:  # Closed. Occupy its descriptor, so that no socket or database gets it instead.
         descriptor = os.open(os.devnull, os.O_RDONLY)
         encoding = "utf-8"
     file = LossyFile(descriptor)
