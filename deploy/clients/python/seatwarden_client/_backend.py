@@ -5,12 +5,15 @@ from inspect import isawaitable
 
 
 class Backend:
-    """Runs callbacks on the client's event loop. The blocking clients substitute their threads."""
+    """Runs the backend's callbacks on the client's event loop.
+
+    The blocking clients use the subclass `sync._Threads`, which runs callbacks in other threads.
+    """
 
     websockets_module = "websockets.asyncio.connection"
 
     def check(self, name: str, function: object) -> None:
-        """Raise `TypeError` unless an argument is a function that this backend can run, or None."""
+        """Raise `TypeError` unless an argument is None, or a function that `call` can run."""
         if function is not None and not callable(function):
             raise TypeError(f"{name} must be a function, not {type(function).__name__}")
 
@@ -22,5 +25,5 @@ class Backend:
         return result
 
     async def wait_until_running(self) -> None:
-        """Wait for as long as the backend cannot run any callback."""
+        """Wait until the backend can run a callback, which it cannot do during a stall."""
         await self.call(lambda: None)

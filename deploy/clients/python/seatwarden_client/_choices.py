@@ -1,7 +1,7 @@
 """The cards that players have chosen through this engine, to be discarded if their time runs out.
 
-The service knows them too. The engine needs its own copy for a fallback, and for a decision that
-was made while a choice was still on its way.
+The service also keeps the choices. The engine needs its own copy for a fallback, and to correct a
+decision that was made while a choice was still on its way to the service.
 """
 
 import asyncio
@@ -39,7 +39,11 @@ class CardChoices:
         confirmation: asyncio.Future[str],
         open_turn: events.TurnStarted | None,
     ) -> None:
-        """Remember a choice, unless it does not fit the seat's open discard."""
+        """Remember a choice.
+
+        If the seat has an open discard turn, ignore a choice for another turn, hand or set of
+        cards.
+        """
         if isinstance(open_turn, events.DiscardTurn):
             is_for_turn = event.turn_id in (None, open_turn.turn_id)
             if not (is_for_turn and _fits(event, open_turn)):
@@ -64,7 +68,10 @@ class CardChoices:
         return turn.cards[-1]
 
     def confirmed_at(self, turn: events.DiscardTurn) -> float | None:
-        """Return when a turn's choice was confirmed: infinity if not yet, or None without one."""
+        """Return when the broker confirmed the turn's choice.
+
+        The result is infinity if the choice is unconfirmed, and None if there is no choice.
+        """
         if choice := self._find(turn):
             return choice.confirmed_at
         return None
@@ -77,7 +84,7 @@ class CardChoices:
 
 
 def _fits(choice: events.CardChosen, turn: events.DiscardTurn) -> bool:
-    """Return whether a choice is for the turn's hand, and names one of its cards or none."""
+    """Return whether a choice is for the turn's hand, and is one of its cards or is cleared."""
     if choice.hand_id != turn.hand_id:
         return False
     return not choice.card or choice.card in turn.cards

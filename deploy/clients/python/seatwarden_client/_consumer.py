@@ -1,4 +1,7 @@
-"""The process's own queue, and the handling of its outputs, once and in order for each table."""
+"""Reads the service's messages, called outputs, from the process's own queue.
+
+Duplicates are dropped, and each table's outputs are handled in the order of their arrival.
+"""
 
 import asyncio
 import re
@@ -30,7 +33,11 @@ EXCHANGE = "seatwarden.decisions"
 EXPIRES_MS = 300_000
 PREFETCH = 256
 OUTPUTS_PER_PASS = 64
-"""Applying a storm's batches in one pass of the event loop would stall it, and so hold them."""
+"""How many outputs are applied before the consumer yields to the event loop.
+
+When many turns time out together, their decisions arrive in large batches. Applying them all in one
+pass would stall the loop, and `_turns` would then hold those decisions because of the stall.
+"""
 MAX_TOKEN_BYTES = 96
 REMEMBERED_IDS = 100_000
 MAX_BACKLOG = 1000
@@ -49,8 +56,9 @@ def token(value: str) -> str:
 
 def _decode(message: Delivery) -> list[OutputEvent]:
     """Return a message's outputs, or log why it is discarded."""
-    # Over AMQP 1.0, RabbitMQ lets any backend reach this queue from an exchange of its own, so a
-    # gateway could forge a fold. Only the service may use the default exchange.
+    # Accept only the service's exchange, and the default exchange, which only the service may use.
+    # Over AMQP 1.0, RabbitMQ lets any backend reach this queue through the exchange to which that
+    # backend publishes. Without this check, a gateway could forge a fold.
     if message.exchange not in (EXCHANGE, ""):
         log.error("discarding a forged message from the exchange %r", message.exchange)
         return []
@@ -68,8 +76,9 @@ class Consumer:
     exception is logged. Messages are acknowledged on receipt, because no other process will read
     this queue.
 
-    It has its own connection, because RabbitMQ closes one that tries to consume a queue without a
-    leader. The client can then still publish, and gets its decisions by querying.
+    The consumer has its own connection, because RabbitMQ closes a connection that tries to consume
+    a queue without a leader. While the queue is unavailable, the client can therefore still
+    publish, and gets its decisions by querying.
     """
 
     def __init__(
@@ -93,9 +102,11 @@ class Consumer:
         """Consume on the node of a publishing link, and reconnect for as long as that link lasts.
 
         Args:
-            publishing: The link. Only a denial during start-up fails it.
-            may_publish: Set at once if the queue has ever been bound, and otherwise after one
-                attempt, so that the outputs of the first events are not lost.
+            publishing: The publishing link. This method fails that link only if the broker denies
+                the consumer access during start-up.
+            may_publish: Set when the client may start publishing. That is at once if the queue has
+                ever been bound, and otherwise after one attempt to bind it. If the client published
+                earlier, the outputs for its first events would be lost.
         """
         url = publishing.url
         source = self._connector.source
@@ -107,7 +118,8 @@ class Consumer:
         while True:
             try:
                 async with open_link(url, f"{source} outputs", self._connector.resolver) as link:
-                    async with broker_timeout(2 * CONNECT_TIMEOUT_SECONDS):  # It may be electing.
+                    # Allow extra time, because the queue may be electing a leader.
+                    async with broker_timeout(2 * CONNECT_TIMEOUT_SECONDS):
                         await self._subscribe(link, self._role, source)
                     backoff.reset()
                     last_error = None
@@ -125,8 +137,10 @@ class Consumer:
                 last_error = cause
             may_publish.set()
 
-            # `_use_link` cancels this task when the link fails, unless it is being cancelled
-            # already. A timeout above that is still unwinding looks the same, but ends up here.
+            # When the publishing link fails, `Client._use_link` cancels this task, unless the task
+            # is already being cancelled. An expiring `broker_timeout` also cancels the task, but
+            # only to raise `TimeoutError`. In that case the task survives, and must end itself
+            # here.
             if publishing.failed:
                 return
             await backoff.sleep()
@@ -144,12 +158,13 @@ class Consumer:
         async def read() -> None:
             while True:
                 await asyncio.sleep(0)
-                # After a failure, they would overtake messages that are waiting for redelivery.
+                # Once the link has failed, drop the unread messages. They would overtake the
+                # messages that are waiting for redelivery.
                 if link.failed or not unread:
                     return
                 last_tag = self._receive_some(unread)
                 try:
-                    # Acknowledging each message would slow down the clearing of a backlog.
+                    # Acknowledge the messages together, which clears a backlog faster.
                     await channel.basic_ack(last_tag, multiple=True, wait=False)
                 except CONNECTION_EXCEPTIONS as error:
                     link.fail(error)
@@ -168,7 +183,8 @@ class Consumer:
         channel.on_consumer_cancel_callbacks.add(
             lambda _: link.fail(ConnectionError("the broker cancelled the consumer"))
         )
-        # A lost node keeps its consumers until it times out, so the newest one must outrank them.
+        # Give the newest consumer the highest priority. After the client has left a failed node,
+        # RabbitMQ keeps the old consumer there until a timeout, and would deliver messages to it.
         priority = time_ns() // 1_000_000
         await channel.basic_consume(queue, deliver, arguments={"x-priority": priority})
 

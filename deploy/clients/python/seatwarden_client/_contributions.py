@@ -1,7 +1,8 @@
 """Detects an engine that sends only the current street's bets as `contributed`.
 
-A player's total for a hand never falls, but their bets on the current street do. An engine with
-this mistake makes it in most hands that reach the flop, so a sample of the players is enough.
+`contributed` must be the player's total for the whole hand, which never falls. Their bets on the
+current street do fall when a new street begins, so a fall reveals the mistake. It shows in most
+hands that reach the flop, so it is enough to watch a sample of the players.
 """
 
 from collections import deque
@@ -12,12 +13,18 @@ from time import monotonic
 from seatwarden_client import events
 
 SAMPLE_SIZE = 1000
-"""A full sample ignores other players. If it evicted the oldest instead, an engine with 2,000 busy
-tables would forget every player before their next turn."""
+"""The most players that the sample holds. A player counts once for each hand.
+
+A full sample ignores further players. If it evicted its oldest player instead, an engine with 2,000
+busy tables would forget every player before their next turn.
+"""
 SAMPLE_SECONDS = 600
-"""How often a new sample starts, because the hands in the old one may not have reached the flop."""
+"""How long a sample is kept before it is emptied.
+
+The hands in a full sample may all have ended before the flop, and would never reveal a fall.
+"""
 REMEMBERED_TURNS = 16
-"""How many of a player's turns in a hand are recognized if the engine starts them again."""
+"""How many turn ids are kept for each player in the sample, to recognize a repeated turn."""
 
 
 @dataclass
@@ -49,7 +56,9 @@ class ContributionSample:
                 self._players[key] = _Player(turn.contributed, turn_ids)
             return None
         if turn.turn_id in player.turn_ids:
-            return None  # A repeat of an earlier turn has that turn's amount, which may be lower.
+            # The engine has started an earlier turn again. The repeat has that turn's amount, which
+            # may be lower than the latest amount without being a mistake.
+            return None
 
         previous = player.contributed
         player.contributed = turn.contributed
@@ -60,7 +69,8 @@ class ContributionSample:
 
 
 def _has_fallen(previous: events.Amount, current: events.Amount) -> bool:
-    # 300 in minor units may be the same as "3.00". Only 0 can be compared with either unit.
+    # An integer and a decimal string cannot be compared: 300 in minor units may be the same as
+    # "3.00". The exception is 0, which is the same in either unit.
     is_same_unit = isinstance(previous, int) == isinstance(current, int)
     is_comparable = is_same_unit or Decimal(current) == 0
     return is_comparable and Decimal(current) < Decimal(previous)

@@ -1,7 +1,12 @@
-"""The countdown that a player sees, before whose end no decision or fallback ends their turn.
+"""The countdown that a player sees. No decision or fallback is applied before its end.
 
-This turn has 20 seconds and a time bank of 10. The player disconnects, and returns at 45 s, which
-under this policy leaves them 10 seconds. Each row gives the times that change:
+The countdown starts with the turn timer, and the engine's pauses and extensions move it at once.
+Each message from the service then *offers* a new end. A later end is always accepted. An earlier
+end is counted from the message's arrival, so that the message's delay costs the player no time. If
+the countdown runs out and no message follows, the service is *overdue*, and no countdown is shown.
+
+For example, a turn has 20 seconds and a time bank of 10. The player disconnects, and returns at
+45 s, which under this policy leaves them 10 seconds. Each row gives the times that change:
 
     at  event                           bank_end  state_end  offered_end   end  shown_end
      0  the turn starts                       30         20           20    20         20
@@ -14,8 +19,8 @@ under this policy leaves them 10 seconds. Each row gives the times that change:
     55  the decision arrives
 
 The message that shortens the countdown is 4 seconds late, so the player gets their 10 seconds from
-its arrival, and the decision is held until 59 s. Had none come, the service would have been overdue
-at 60.5 s, and no countdown would be shown.
+its arrival, and the decision is held until 59 s. If no decision had come, the service would have
+been overdue at 60.5 s, and no countdown would be shown.
 
 Times are in seconds on the monotonic clock.
 """
@@ -25,9 +30,15 @@ from datetime import UTC, datetime, timedelta
 from time import monotonic
 
 NOTICE_SECONDS = 1.5
-"""The least time that remains when a countdown is shortened, and how late the service may be."""
+"""The least time that the player has left after their countdown is shortened.
+
+It is also how late a message from the service may be before the service counts as overdue.
+"""
 JITTER_SECONDS = 0.25
-"""A countdown ignores smaller changes, which come from latency or the hosts' clocks."""
+"""The smallest change of a countdown that is shown to the player.
+
+Smaller changes come from latency, or from differences between the hosts' clocks.
+"""
 
 
 class Countdown:
@@ -37,7 +48,7 @@ class Countdown:
         end: When the time that the player currently has ends. The turn lasts at least until then.
         bank_end: When the turn's timer and the time bank have both run out.
         paused_at: When the engine paused the table, if it is paused.
-        is_overdue: Whether the service's next deadline is late. If so, none is shown.
+        is_overdue: Whether the service's next message is late. If so, no countdown is shown.
         date: What the player is shown.
     """
 
@@ -62,14 +73,14 @@ class Countdown:
         return self.paused_at is not None
 
     def postpone(self, seconds: float) -> None:
-        """Move every time, for an extension or at the end of a pause."""
+        """Move all the deadlines, for an extension or at the end of a pause."""
         self.bank_end += seconds
         self._state_end += seconds
         self._offered_end += seconds
         self.extend_to(self.end + seconds)
 
     def extend_to(self, time: float) -> None:
-        """Give the player at least until a time."""
+        """Move the countdown's end to `time`, unless the end is already later."""
         self.end = max(self.end, time)
         if self.end > monotonic():
             self.is_overdue = False
@@ -78,8 +89,9 @@ class Countdown:
         """Apply the service's latest message, which took `delay` seconds to arrive."""
         offered = self._find_offered_end(state, until, act_by)
         if offered < self._offered_end - JITTER_SECONDS:
-            # "10 seconds from now" may arrive 12 seconds late. Taking its date would end the turn
-            # at once, although the player has been shown the earlier, longer countdown.
+            # Shorten the countdown, but add the message's delay. A message that gives the player 10
+            # more seconds may arrive 12 seconds late. Its deadline would end the turn at once,
+            # although the player still sees the earlier, longer countdown.
             shortened = max(offered + delay, monotonic() + NOTICE_SECONDS)
             self.end = min(self.end, shortened)
 
@@ -99,13 +111,15 @@ class Countdown:
         was_prolonged = self._state == state and until > self._state_end + NOTICE_SECONDS
         if self.is_overdue or was_prolonged:
             return until  # A failure has stopped the clock, and the player can use that time.
-        # The buffer only waits for messages in transit. Showing it would count 2, 1, 0, 3, 2, 1, 0.
+        # Leave the buffer out of the countdown, because it only waits for events in transit. If it
+        # were shown, the player would see 2, 1, 0, 3, 2, 1, 0.
         return min(self._offered_end, until)
 
     def check_overdue(self, now: float, *, is_answering: bool) -> float:
         """Set `is_overdue` if the service's next message is late. Return when to check again."""
         due = self.end
-        if now >= due and is_answering:  # Wait for the message only if one is likely.
+        # Allow the next message some extra time, unless the service is known to be down.
+        if now >= due and is_answering:
             due = max(due, self._state_end) + NOTICE_SECONDS
         if now >= due:
             self.is_overdue = True
@@ -117,7 +131,9 @@ class Countdown:
         if self.is_overdue or self.is_paused:
             end = math.inf
         if math.isclose(end, self._shown_end, rel_tol=0, abs_tol=JITTER_SECONDS):
-            if end < math.inf:  # The player still sees the old end, which may be the later one.
+            # The change is too small to show, so the player still sees the old end. If the old end
+            # is the later one, the turn must last until then.
+            if end < math.inf:
                 self.end = max(end, self._shown_end)
             return False
 

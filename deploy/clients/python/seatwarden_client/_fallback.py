@@ -1,4 +1,4 @@
-"""How long the client allows for a decision, and what it does if none comes."""
+"""How long the client waits for a decision, and what it does if no decision comes."""
 
 from seatwarden_client import events, outputs
 from seatwarden_client._choices import CardChoices
@@ -6,7 +6,7 @@ from seatwarden_client._outcome import Outcome, Reason
 
 
 class Allowances:
-    """The most that each policy can add after a turn and its time bank."""
+    """Each policy's allowance: the most time that it can add after the turn timer and time bank."""
 
     def __init__(self, default_seconds: float) -> None:
         self._default_seconds = default_seconds
@@ -18,7 +18,7 @@ class Allowances:
         return self._reply is not None
 
     def learn(self, reply: outputs.TableState) -> None:
-        """Use the policies that the reply to a query lists."""
+        """Use the allowances that the reply to a query lists."""
         self._reply = reply
 
     def seconds(self, turn: events.TurnStarted, *, is_refused: bool = False) -> float:
@@ -28,7 +28,9 @@ class Allowances:
 
         by_policy = {allowance.policy: allowance for allowance in self._reply.allowances}
         policy = turn.policy or self._reply.default_policy
-        # Until the turn is refused, its worker may have a policy that the probed one lacks.
+        # The reply may come from another worker than the turn's, so a policy that it does not list
+        # may still exist. Such a turn gets the client's default allowance. Once the service has
+        # refused the turn, use the default policy's allowance instead.
         if is_refused and policy not in by_policy:
             policy = self._reply.default_policy
 

@@ -1,7 +1,10 @@
 """The backend's own stalls, during which it neither prompts players nor reads actions.
 
-After a stall, the backend *catches up*: it must run for as long as it has stalled. A stall from
-19 s to 25 s has been caught up at 31 s.
+A timer takes a *sample* every 0.1 seconds. The *lag* is how late that timer runs, and a lag of over
+half a second is a *stall*.
+
+After a stall, the backend is *catching up* until it has run for as long as it was stalled. After a
+stall from 19 s to 25 s, it has caught up at 31 s. `_turns` lets no turn time out before then.
 """
 
 import asyncio
@@ -16,12 +19,12 @@ from seatwarden_client._connection import log, start_task
 
 SAMPLE_SECONDS = 0.1
 MIN_LAG_SECONDS = 0.05
-"""A healthy event loop's timers can be this late."""
+"""The longest lag that `is_lagging` ignores, because a healthy loop's timers can be this late."""
 STALL_SECONDS = 0.5
-"""A longer lag is a stall."""
+"""The longest lag that does not count as a stall."""
 MAX_CATCH_UP_SECONDS = 15
 REMEMBERED_STALLS = 10_000
-"""Enough for a turn of 100 minutes that consists of stalls."""
+"""How many stalls are kept: enough for a turn of 100 minutes that consists only of stalls."""
 WARNING_INTERVAL_SECONDS = 60
 
 
@@ -29,7 +32,7 @@ class LoopLag:
     """Measures how long the backend has failed to run, while `is_needed` returns true.
 
     Under gevent, a blocking call stalls the backend but not this event loop, which has its own
-    thread. Each sample therefore also waits for the backend.
+    thread. Each sample therefore also waits until the backend can run a callback.
     """
 
     def __init__(
@@ -76,12 +79,14 @@ class LoopLag:
         now = monotonic()
         if now - self._due <= STALL_SECONDS:
             return []
-        # It began at some time after the last sample. The player gets the benefit of the doubt.
+        # The stall began at some time after the last sample. Count it from that sample, which
+        # favours the player.
         return [(self._due - SAMPLE_SECONDS, now)]
 
     def catch_up_seconds(self) -> float:
-        """Return how much longer the backend must run to have run for as long as it has stalled."""
-        # After a stall, a turn's timer may run before the sample's, and must already see the lag.
+        """Return how much longer the backend is catching up, or 0 if it has caught up."""
+        # Include a stall that has not been sampled yet. After a stall, a turn's timer may run
+        # before the sampling timer, and would otherwise end the turn at once.
         lag = monotonic() - self._due
         if lag > STALL_SECONDS:
             earlier = max(0, self._caught_up_at - self._due)
@@ -109,7 +114,10 @@ class LoopLag:
             self._warn_of_stalls()
 
     def _warn_of_stalls(self) -> None:
-        """Log the stalls, which no record shows. A player may be causing them to save time bank."""
+        """Log the stalls, because the service's records do not show them.
+
+        A player may be causing stalls on purpose, in order to be charged less of their time bank.
+        """
         if not self._unlogged_seconds or monotonic() < self._warned_at + WARNING_INTERVAL_SECONDS:
             return
         log.warning(

@@ -1,4 +1,9 @@
-"""Confirmed publishing that keeps each table's events in order across connection failures."""
+"""Confirmed publishing that keeps each table's events in order across connection failures.
+
+A table's id hashes to one of 256 *slots*, and 32 consecutive slots form a *slot group*. Each slot
+group has a buffer of unconfirmed events. A single event is routed by its slot, and a batch by its
+slot group. Events that belong to no table, such as a gateway's reset, form the group `all`.
+"""
 
 import asyncio
 import json
@@ -38,7 +43,9 @@ CLOCK_TOLERANCE = timedelta(seconds=1)
 SLOTS = 256
 GROUP_SIZE = 32
 MAX_EVENT_BYTES = 64 * 1024
-MAX_BATCH_BYTES = MAX_EVENT_BYTES  # A worker's prefetch limit counts messages, not bytes.
+# A batch may be no larger than one event, because a worker's prefetch limit counts messages, not
+# bytes.
+MAX_BATCH_BYTES = MAX_EVENT_BYTES
 MAX_BATCH_EVENTS = 256
 DROPS_PER_LOG_LINE = 1000
 
@@ -109,7 +116,9 @@ class _PendingEvent(NamedTuple):
     table_id: str | None
     body: bytes
     confirmation: asyncio.Future[str]
-    settled: asyncio.Event  # Unlike the confirmation, the caller cannot cancel it.
+    # Set once the event is confirmed or discarded. `flush` waits for this and not for
+    # `confirmation`, which the caller of `publish` can cancel.
+    settled: asyncio.Event
 
 
 def _batch_length(buffer: deque[_PendingEvent]) -> int:
@@ -128,7 +137,7 @@ class Publisher:
     """Publishes events and retries them until the broker confirms them.
 
     Each slot group has at most one message in flight, so a retry cannot reorder a table's events.
-    The events that accumulate behind it form the next batch.
+    The events that accumulate behind that message form the next batch.
     """
 
     def __init__(
@@ -181,8 +190,9 @@ class Publisher:
     ) -> asyncio.Future[str]:
         """Queue an event behind the earlier events of its table.
 
-        If the buffer is full, the returned future has already failed. `force` exceeds the limit,
-        for an event that closes what a queued event opened, which bounds their number.
+        If `max_pending` events are unconfirmed, the event is dropped, and the returned future has
+        already failed. `force` ignores that limit. It is for events that end something, such as a
+        turn or a session. Each of those follows an accepted event, so their number is bounded too.
         """
         event_id = event_id or uuid4().hex
         time = time or self.now()
@@ -247,7 +257,8 @@ class Publisher:
 
     async def request(self, query: TableQuery) -> OutputEvent:
         """Send a query after its table's queued events, and repeat it until there is a reply."""
-        # A busy backend's slot group is never empty, so only the table's own events are awaited.
+        # Wait only for this table's events. On a busy backend, the buffer of the whole slot group
+        # is never empty.
         for event in reversed(self._buffers.get(group_key(query.table_id), ())):
             if event.table_id == query.table_id:
                 await event.settled.wait()
@@ -264,7 +275,7 @@ class Publisher:
                 with suppress(TimeoutError):  # Replies are lost with a connection or a worker.
                     async with asyncio.timeout(retry_seconds):
                         return await replies.get()
-                # Unanswered queries stay in the service's queue.
+                # Unanswered queries stay in the service's queue, so ask less and less often.
                 retry_seconds = min(2 * retry_seconds, MAX_QUERY_RETRY_SECONDS)
         finally:
             del self._replies[correlation_id]
@@ -277,8 +288,9 @@ class Publisher:
 
     def now(self) -> datetime:
         """Return the time for an event."""
-        # The service orders a source's events by time, so a small backward step is smoothed over.
-        # A larger one is followed, or a corrected clock would leave events dated in the future.
+        # The service orders a source's events by time, so keep the times increasing if the clock is
+        # set back slightly. If it is set back by `CLOCK_TOLERANCE` or more, follow the clock.
+        # Otherwise events would be dated in the future after a fast clock had been corrected.
         now = datetime.now(UTC)
         if now <= self._last_time < now + CLOCK_TOLERANCE:
             now = self._last_time + datetime.resolution
@@ -298,9 +310,9 @@ class Publisher:
     async def _send_group(self, link: Link, group: str) -> None:
         buffer = self._buffers[group]
         backoff = Backoff(max_seconds=2)
-        # The first event, and the first after a failure, goes alone. Its confirm proves that the
-        # service has finished binding the group to all of its shards. Before that, a batch could
-        # be confirmed although only some of its shards had received it.
+        # Send the first event alone, and also the first event after a failure. Its confirm proves
+        # that the service has finished binding the slot group to all of its shards. Before that, a
+        # batch could be confirmed although only some of its shards had received it.
         count = 1
         while buffer:
             if count == 1:
@@ -335,9 +347,10 @@ class Publisher:
         message.user_id = self._user_id or link.user
         try:
             async with broker_timeout(self._confirm_seconds):
-                # Waiting for the socket to drain holds the channel for two passes of the event
-                # loop. A busy backend's slot groups would take turns, and its heartbeats, which
-                # wait for all of them, would be seconds apart.
+                # `wait=False` skips waiting for the socket to drain, which would lock the channel
+                # for two passes of the event loop. A busy backend's slot groups would then publish
+                # one after another. Its heartbeats wait for all the groups, and would be seconds
+                # apart.
                 await link.channel.basic_publish(
                     message.body,
                     exchange=self._exchange,
@@ -360,7 +373,7 @@ class Publisher:
         return False
 
     def fail_pending(self, error: ClientError) -> None:
-        """Discard the unconfirmed events, and raise an error from their futures."""
+        """Discard the unconfirmed events, and make their futures fail with `error`."""
         for buffer in self._buffers.values():
             for event in buffer:
                 event.settled.set()

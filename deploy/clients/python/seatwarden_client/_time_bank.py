@@ -1,7 +1,9 @@
-"""The time bank used by covered turns that ended with an action.
+"""How much time bank to charge for a covered turn that ended with an action.
 
-The engine cannot measure it, because only the service knows whether a failure has made a turn free.
-It only deducts its own stalls, which the service cannot see.
+The engine cannot measure that time, because only the service knows whether a failure has made the
+turn free. So the engine waits for the service's *figure*: the `time_bank_used_ms` of the
+`seat.changed` that closes the turn. From the figure it subtracts its own stalls, which the service
+cannot see.
 """
 
 import asyncio
@@ -12,8 +14,11 @@ from seatwarden_client import events, outputs
 WAIT_SECONDS = 1.5
 """How long to wait for the service's figure. Without one, the turn is free."""
 STEP_SECONDS = 0.1
-"""The wait is counted in steps. With one timer, a stall just after the action would outlast it, and
-make the whole turn free."""
+"""The length of each of the steps in which the wait for the figure is counted.
+
+A stall delays only one step. With a single timer, a stall just after the action could use up the
+whole wait before the figure was read, and the turn would be free.
+"""
 
 _Key = tuple[str, str]
 
@@ -30,7 +35,7 @@ class PendingCharges:
         self._waiting: dict[_Key, _Charge] = {}
 
     def add(self, turn: events.TurnStarted, used_ms: asyncio.Future[int], lost_ms: int) -> None:
-        """Resolve `used_ms` with the service's figure less `lost_ms`, or with 0 if that is late."""
+        """Resolve `used_ms` with the figure minus `lost_ms`, or with 0 if the figure is late."""
         key = turn.table_id, turn.turn_id
         self._settle(key, 0)  # If a `turn_id` is reused, its earlier turn must not wait for ever.
         self._waiting[key] = _Charge(used_ms, lost_ms)
@@ -38,7 +43,8 @@ class PendingCharges:
 
     def observe(self, change: outputs.SeatChanged) -> None:
         """Take the figure from the message that closes a turn."""
-        # A decision that crossed the action has a figure too, which may yet be refunded.
+        # Accept only the change to `idle`. If the service decided while the action was on its way,
+        # the change for that decision has a figure too, but the service may yet refund it.
         if change.to == "idle" and change.time_bank_used_ms is not None:
             self._settle((change.table_id, change.turn_id), change.time_bank_used_ms)
 

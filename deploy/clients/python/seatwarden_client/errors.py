@@ -6,7 +6,7 @@ class ClientError(Exception):
 
 
 class BufferFullError(ClientError):
-    """Too many events are unconfirmed. The new event was dropped."""
+    """The new event was dropped, because `max_pending` events are still waiting for the broker."""
 
 
 class ClientClosedError(ClientError):
@@ -14,7 +14,10 @@ class ClientClosedError(ClientError):
 
 
 class AccessDeniedError(ClientError):
-    """At start-up, every node refused the login, or the user lacks the role's permissions."""
+    """At start-up, every broker node refused the client.
+
+    Either the login is wrong, or the broker user lacks the permissions of an engine or a gateway.
+    """
 
 
 class UnavailableError(ClientError, TimeoutError):

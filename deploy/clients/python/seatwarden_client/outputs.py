@@ -11,12 +11,14 @@ from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, field_validator
 
 
 class OutputEvent(BaseModel):
-    """Base class of what `on_event` receives. A type that the client does not know has this class.
+    """Base class of the service's messages, called outputs, which `on_event` receives.
+
+    An output of a type that this client does not know is an instance of this class itself.
 
     Attributes:
-        event_id: The id, which a duplicate shares.
+        event_id: The output's id. A duplicate of the output has the same id.
         name: The short type, such as `seat.changed`.
-        time: When the service created it.
+        time: When the service created the output.
     """
 
     model_config = ConfigDict(frozen=True, extra="allow")
@@ -39,10 +41,14 @@ class TurnOutput(OutputEvent):
 
 
 class Decision(TurnOutput):
-    """The service's action for a player whose time has run out. Apply only the turn's `Outcome`.
+    """The service's action for a player whose time has run out.
+
+    Never apply a decision that you see in `on_event`. Wait for the turn's `Outcome` instead,
+    because the client may hold the decision, and the player may still act meanwhile.
 
     Attributes:
-        action: `check`, `fold`, `discard`, `post`, `stand_pat` or `protect`, which adds no chips.
+        action: `check`, `fold`, `discard`, `post`, `stand_pat` or `protect`. `protect` is all-in
+            protection: the player stays in the hand, and adds no chips.
         rule: The id of the rule that applied, such as `grace-expired`.
         connected: Whether the player was known to be connected at the deadline.
         deadline: When the player's time ran out.
@@ -60,9 +66,10 @@ class Decision(TurnOutput):
 
 
 class SeatChanged(TurnOutput):
-    """The seat's state or deadline changed. Use it to show the table that a grace period runs.
+    """The seat's state or deadline changed. Use it to show that a grace period is running.
 
-    By default it is not sent for a turn that starts on time and ends within its own timer.
+    By default, the service does not send it for an ordinary turn, whose start reaches the service
+    on time and which ends before its turn timer does.
 
     Attributes:
         from_: The previous state.
@@ -85,11 +92,12 @@ class SeatChanged(TurnOutput):
 class SeatAdvice(TurnOutput):
     """The player reached the policy's timeout limit, and should sit out or leave the seat.
 
-    It repeats until they act. Ignore it if `player_id` is gone, and a `sit_out` if they sit out.
+    The service repeats the advice at further timeouts, until the player acts. Ignore the advice if
+    the player `player_id` has left the seat. Ignore `sit_out` if they are already sitting out.
 
     Attributes:
         advice: `sit_out` or `vacate`.
-        when: `at_once` or `hand_end`.
+        when: When to apply the advice: `at_once` or `hand_end`.
     """
 
     advice: str
@@ -151,7 +159,10 @@ class SeatState(BaseModel):
 
 
 class Allowance(BaseModel):
-    """A policy adds at most `seconds + turn_time_factor * turn_seconds` after the time bank."""
+    """The most extra time that a policy can give after the turn timer and the time bank.
+
+    For a given turn, that time is `seconds + turn_time_factor * turn_seconds`.
+    """
 
     model_config = OutputEvent.model_config
 

@@ -42,7 +42,7 @@ class Seatwarden:
 
     Attributes:
         amqp_url: The URL for engines and gateways.
-        console_url: The web console, or None if the service lacks the `http` extra.
+        console_url: The web console, or None if the service was installed without the `http` extra.
         archive_url: The test's archive, for `seatwarden explain --archive`.
         policy: The name of the default policy.
         time_scale: The factor by which policy durations are divided.
@@ -70,7 +70,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.fixture(scope="session")
 def seatwarden_environment() -> Mapping[str, str]:
-    """Override this fixture to pass variables, such as `SEATWARDEN_POLICIES`, to the service."""
+    """Override this fixture to set the service's environment, such as `SEATWARDEN_POLICIES`."""
     return {}
 
 
@@ -108,7 +108,8 @@ class _DevProcess:
             name: config.getini(f"seatwarden_{name}") for name in _OPTIONS
         }
         self._root = config.rootpath
-        # With PYTHONPATH, the backend's own `actors` module would replace the service's.
+        # Do not inherit PYTHONPATH. If the backend has its own module called `actors`, that module
+        # would replace the service's.
         inherited = {
             name: value
             for name, value in os.environ.items()
@@ -207,7 +208,9 @@ class _DevProcess:
                     if selector.select(_TIMEOUT_SECONDS):
                         reply = process.stdout.readline()
         finally:
-            if not reply:  # Also after an interruption, or the next test would get this reply.
+            # Stop the process even if the wait was interrupted, as by a test's timeout. Otherwise
+            # the next test would read the reply that was meant for this test.
+            if not reply:
                 self.close()
         if not reply:
             cause = self.read_log()
