@@ -1,7 +1,7 @@
 // The cards that players have chosen through this engine, to be discarded if their time runs out.
 //
-// The service knows them too. The engine needs its own copy for a fallback, and for a decision that
-// was made while a choice was still on its way.
+// The service also keeps the choices. The engine needs its own copy for a fallback, and to correct a decision that
+// was made while a choice was still on its way to the service.
 import { now } from './countdown.js';
 
 /** The latest choice at each seat of one table. A player may choose before their turn. */
@@ -12,7 +12,10 @@ export class CardChoices {
     return this.#bySeat.size;
   }
 
-  /** Remember a choice and when the broker confirms it, unless it does not fit the seat's open discard. */
+  /**
+   * Remember a choice and when the broker confirms it. If the seat has an open discard turn, ignore a choice for
+   * another turn, hand or set of cards.
+   */
   record(fields, confirmed, openTurn) {
     if (openTurn?.kind === 'discard') {
       const isForTurn = !fields.turn_id || fields.turn_id === openTurn.turn_id;
@@ -48,7 +51,7 @@ export class CardChoices {
   }
 }
 
-/** Return whether a choice is for a discard's hand, and names one of its cards or none. */
+/** Return whether a choice is for the turn's hand, and is one of its cards or is cleared. */
 function fits(choice, turn) {
   if (turn.kind !== 'discard' || choice.hand_id !== turn.hand_id) return false;
   return !choice.card || turn.cards.includes(choice.card);

@@ -15,9 +15,12 @@ const DROPS_PER_LOG_LINE = 1000;
 const DEFAULTS = { timeoutMs: 10_000, maxPending: 100_000, allowanceSeconds: 300, timeScale: 1, logger: console };
 
 /**
- * What engines and gateways share. `index.d.ts` documents the public methods, and those with an
- * underscore are for the other modules. A subclass implements `_run`, which does the role's periodic
- * work, and `_onClose`, which buffers its last events.
+ * What engines and gateways share. `index.d.ts` documents the public methods. The methods with an underscore are
+ * for this package's other modules. A subclass implements `_run`, which does the role's periodic work, and
+ * `_onClose`, which buffers its last events.
+ *
+ * The service's messages are called *outputs*. A *denial* is a broker node's refusal of the client's login or
+ * permissions. Unconfirmed events are buffered by *slot group*, which messages.js defines.
  */
 export class Client {
   #stop = new AbortController();
@@ -27,10 +30,10 @@ export class Client {
   #backlogs = new Map(); // Unhandled outputs by table.
   #seenIds = new Set();
   #queries = new Map();
-  // Start-up has succeeded, or has met any failure but a denial. Waiting for each silent node in turn
-  // would keep a gateway's players out.
+  // Resolves when `start` may return: after a success, or after the first failure that is not a denial. If `start`
+  // waited for each dead node in turn, a gateway could not accept players meanwhile.
   #startupEnded = deferred();
-  #opened = deferred(); // The next connection has opened.
+  #opened = deferred(); // Resolves when the next publishing connection opens.
   #hasStarted = false;
   #urls;
   #connection;
@@ -94,8 +97,9 @@ export class Client {
   }
 
   /**
-   * Buffer an event and return it, with `isDropped` if the buffer is full. `force` exceeds the limit,
-   * for an event that closes what a buffered one opened, which bounds their number.
+   * Buffer an event and return it. If `maxPending` events are unconfirmed, the event is dropped, and has
+   * `isDropped` set. `force` ignores that limit. It is for events that end something, such as a turn or a session.
+   * Each of those follows an accepted event, so their number is bounded too.
    */
   _queue(type, fields, { force, ...attributes } = {}) {
     const { promise: confirmed, resolve, reject } = deferred();
@@ -147,12 +151,15 @@ export class Client {
     }
   }
 
-  /** Wait briefly for the service. Publishing also reveals a denied key or a partitioned node. */
+  /**
+   * Query the service, and wait briefly for its reply. Publishing the query also reveals whether the broker denies
+   * the client permission to publish, or whether the node is partitioned from its cluster.
+   */
   async _probe() {
     await this._query('probe', PROBE_MS).catch(() => {}); // The connection logs its own failures.
   }
 
-  /** Return the whole `table.state` event. */
+  /** Query a table, and return the whole `table.state` event, not only its data. */
   async _query(table_id, timeoutMs) {
     const id = randomUUID();
     const reply = new Promise((resolve) => this.#queries.set(id, resolve));
@@ -217,8 +224,9 @@ export class Client {
   }
 
   /**
-   * Try each URL in turn, which amqplib's own recovery cannot. Only `start` takes a denial as final:
-   * a node with a full disk refuses correct passwords, and giving up would abandon the open turns.
+   * Connect to each URL in turn, which amqplib's own recovery cannot do. Give up only if every node denies the
+   * client during `start`. A later denial is retried, because a node with a full disk refuses correct passwords,
+   * and giving up would abandon the open turns.
    */
   async #stayConnected() {
     const denials = [];
@@ -235,8 +243,9 @@ export class Client {
 
       const error = await connection.ended;
       if (this.#stop.signal.aborted) return;
-      // The consumer moves too. An isolated node would keep it connected and deliver nothing, which
-      // only a missing confirm reveals.
+      // Stop the consumer too, so that it moves to the next node. A node that is isolated from its cluster would
+      // keep the consumer connected and deliver nothing. Only a missing confirm on the publishing connection
+      // reveals such a node.
       this.#outputs?.destroy();
       const denied = denial(error);
       if (!denied) {
@@ -263,9 +272,12 @@ export class Client {
   }
 
   /**
-   * Consume on the node of a publishing connection, and reconnect for as long as that lasts. RabbitMQ
-   * closes a connection that tries to consume a queue without a leader, so the two are separate. Until
-   * the queue has been bound once, publishing waits for one attempt, or its outputs would be lost.
+   * Consume the queue on the same node as a publishing connection, and reconnect for as long as that connection
+   * lasts. The consumer has its own connection, because RabbitMQ closes a connection that tries to consume a queue
+   * without a leader.
+   *
+   * Until the queue has been bound once, `allowPublishing` is called only after an attempt to bind it. If the
+   * client published earlier, the outputs for its first events would be lost.
    */
   async #consume(url, publishing, allowPublishing) {
     if (this.#wasBound) allowPublishing();
@@ -299,14 +311,19 @@ export class Client {
     }
   }
 
-  /** Keep one message in flight, so that retries cannot reorder. Waiting events form a batch. */
+  /**
+   * Send a slot group's events, with only one message in flight, so that a retry cannot reorder them. The events
+   * that accumulate behind that message form the next batch.
+   */
   async #sendGroup(group, events) {
     this.#outgoing.set(group, events);
     try {
       for (let isFirst = true; events.length; isFirst = false) {
         const count = await this.#retry('Publishing', async (failures) => {
           const connection = await this._connected();
-          // A single event's confirm proves that the group is bound to all of its shards.
+          // Send the first event alone, and also the first event after a failure. Its confirm proves that the
+          // service has finished binding the slot group to all of its shards. Before that, a batch could be
+          // confirmed although only some of its shards had received it.
           const goesAlone = isFirst || failures > 0;
           const message = goesAlone ? events[0] : encodeBatch(events);
           await connection.send(message);
@@ -323,7 +340,7 @@ export class Client {
 
   /** Send a query after the table's earlier events, and repeat it, because a reply can be lost. */
   async #ask(table_id, correlationId) {
-    // A busy backend's slot group is never empty, so only the table's own events are awaited.
+    // Wait only for this table's events. On a busy backend, the buffer of the whole slot group is never empty.
     const lastEvent = this.#outgoing.get(groupKey(table_id))?.findLast((event) => event.tableId === table_id);
     await lastEvent?.settled;
 
@@ -338,8 +355,9 @@ export class Client {
   }
 
   #receive({ content, fields: { exchange }, properties: { correlationId } }) {
-    // Over AMQP 1.0, RabbitMQ lets any backend reach this queue from an exchange of its own, so a
-    // gateway could forge a fold. Only the service may use the default exchange.
+    // Accept only the service's exchange, and the default exchange, which only the service may use. Over AMQP 1.0,
+    // RabbitMQ lets any backend reach this queue through the exchange to which that backend publishes. Without this
+    // check, a gateway could forge a fold.
     if (exchange && exchange !== OUTPUTS) {
       this._log('error', `Discarding a forged message from the exchange ${JSON.stringify(exchange)}`);
       return;

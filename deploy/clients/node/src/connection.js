@@ -15,13 +15,14 @@ const QUEUE_ARGUMENTS = { 'x-queue-type': 'quorum', 'x-expires': 300_000 };
 const REFUSED_HOST = "Check that the URL's virtual host exists, is running, admits this user and is not full";
 const START_A_WORKER = 'start a worker on this virtual host with `seatwarden run`';
 const PREFETCH = 1000;
-// By message, because amqplib gives handshake errors no code.
+// The errors by which the broker denies access: a pattern, the ClientError's code, and the fix. They are recognized
+// by their text, because amqplib gives handshake errors no code.
 const DENIALS = [
   [/^Handshake terminated by server: 403/, 'authentication', 'Check the user name and password in the URL'],
   [/ACCESS_REFUSED/, 'permission', "Connect as a user with the permissions of this client's role"],
   [/user_id property/, 'permission', 'Set userId to the authenticated user'],
 ];
-/** By a client's URL, the limit for looking up its host, once that has outgrown `timeoutMs`. */
+/** The time limit for the DNS lookup of each URL's host. A URL has an entry only after a lookup has timed out. */
 const lookupLimits = new WeakMap();
 
 function isValidUrl(text) {
@@ -29,7 +30,10 @@ function isValidUrl(text) {
   return new URL(text).port !== '0';
 }
 
-/** Return the broker's URLs, with a default heartbeat. The error omits them, to hide the password. */
+/**
+ * Return the broker's URLs, with a default heartbeat. The error for an invalid URL omits the URL, to hide its
+ * password.
+ */
 export function parseUrls(role, url) {
   const texts = [url].flat();
   if (!texts.length || !texts.every(isValidUrl)) {
@@ -41,8 +45,9 @@ export function parseUrls(role, url) {
       refuse(role, 'certificates are always verified: to trust a private CA, set socketOptions.ca');
     }
     if (!parsed.searchParams.has('heartbeat')) parsed.searchParams.set('heartbeat', '5');
-    // A proxy's HTTP error looks like a huge frame. If it arrived with the end of the handshake, amqplib
-    // would reject it before anyone could listen for errors, which would end the process.
+    // Turn off amqplib's limit on the size of a frame. A proxy's HTTP error looks like a huge frame. If that error
+    // arrived with the end of the handshake, amqplib would reject the frame before any error listener was attached,
+    // which would end the process.
     parsed.searchParams.set('maxFrameSize', '0');
     return parsed;
   });
@@ -59,7 +64,8 @@ export function denial(error) {
 /** Return the error that ended a connection, with the fix if it is a common mistake. */
 function explain(error) {
   if (!error) return new Error('The connection closed');
-  // Not a denial: amqplib drops the reason, so a wrong virtual host looks like one that is stopped or full.
+  // A refused virtual host is retried, unlike a denial. amqplib drops the broker's reason, so a wrong name looks
+  // the same as a virtual host that is stopped, or has reached its connection limit.
   if (/got <ConnectionClose/.test(error.message)) return new Error(REFUSED_HOST);
   if (/NOT_FOUND - no exchange/.test(error.message)) return new Error(`${error.message}: ${START_A_WORKER}`);
   return error;
@@ -77,7 +83,7 @@ export class Connection {
   /** Resolves with the error that ended the connection. */
   ended = once(this.#abort.signal, 'abort').then(() => this.#abort.signal.reason);
   isOpen = false;
-  /** Whether the broker has confirmed a message. Connecting alone proves little. */
+  /** Whether the broker has confirmed a message. Connecting alone does not prove that publishing works. */
   hasWorked = false;
   hasBound = false;
 
@@ -90,7 +96,10 @@ export class Connection {
     return this.#abort.signal.aborted;
   }
 
-  /** Connect for publishing and replies, and open after `prepare`. A failure is reported through `ended`. */
+  /**
+   * Connect for publishing and replies, and set `isOpen` once `prepare` has finished. A failure is reported through
+   * `ended`.
+   */
   open(onReply, prepare) {
     return this.#open(async () => {
       await this.#guard(this.#createPublisher(onReply), 'connection');
@@ -152,7 +161,10 @@ export class Connection {
     });
   }
 
-  /** Give a lookup its own limit, which doubles when exceeded. With a fixed one, every attempt might fail. */
+  /**
+   * Wait for the DNS lookup, under a time limit of its own that doubles whenever it is exceeded. With a fixed
+   * limit, slow name servers could make every attempt fail.
+   */
   async #guardLookup(lookedUp, connected) {
     const { hostname } = this.#url;
     if (hostname.startsWith('[') || isIP(hostname)) return; // An address needs no lookup.
@@ -189,7 +201,8 @@ export class Connection {
       clientProperties: { connection_name: name },
       ...this.#options.socketOptions,
       lookup,
-      // No option or environment variable may let an impostor steal the password.
+      // Always verify the certificate, whatever the options or the environment contain. Otherwise an impostor could
+      // steal the password.
       rejectUnauthorized: true,
       checkServerIdentity,
       signal: this.#abort.signal,
@@ -233,7 +246,8 @@ export class Connection {
         this.destroy(error); // The redelivery will be recognized as a duplicate.
       }
     };
-    // A lost node keeps its consumers until it times out, so the newest one must outrank them.
+    // Give the newest consumer the highest priority. After the client has left a failed node, RabbitMQ keeps the
+    // old consumer there until a timeout, and would deliver messages to it.
     await channel.consume(queue, receive, { priority: Date.now() });
   }
 }

@@ -1,15 +1,18 @@
 // Detects an engine that sends only the current street's bets as `contributed`.
 //
-// A player's total for a hand never falls, but their bets on the current street do. An engine with
-// this mistake makes it in most hands that reach the flop, so a sample of the players is enough.
+// `contributed` must be the player's total for the whole hand, which never falls. Their bets on the current street
+// do fall when a new street begins, so a fall reveals the mistake. It shows in most hands that reach the flop, so
+// it is enough to watch a sample of the players.
 import { toExact } from './validation.js';
 
-// A full sample ignores other players. If it evicted the oldest instead, an engine with 2,000 busy
-// tables would forget every player before their next turn.
+// The most players that the sample holds. A player counts once for each hand. A full sample ignores further
+// players. If it evicted its oldest player instead, an engine with 2,000 busy tables would forget every player
+// before their next turn.
 const SAMPLE_SIZE = 1000;
-// How often a new sample starts, because the hands in the old one may not have reached the flop.
+// How long a sample is kept before it is emptied. The hands in a full sample may all have ended before the flop,
+// and would never reveal a fall.
 const SAMPLE_MS = 600_000;
-// How many of a player's turns in a hand are recognized if the engine starts them again.
+// How many turn ids are kept for each player in the sample, to recognize a repeated turn.
 const REMEMBERED_TURNS = 16;
 
 /** The latest `contributed` of a limited number of players, each in one hand. */
@@ -30,7 +33,8 @@ export class ContributionSample {
       if (this.#players.size < SAMPLE_SIZE) this.#players.set(key, { contributed, turnIds: [turn_id] });
       return undefined;
     }
-    // A repeat of an earlier turn has that turn's amount, which may be lower.
+    // The engine has started an earlier turn again. The repeat has that turn's amount, which may be lower than the
+    // latest amount without being a mistake.
     if (player.turnIds.includes(turn_id)) return undefined;
 
     const previous = player.contributed;
@@ -42,7 +46,8 @@ export class ContributionSample {
 }
 
 function hasFallen(previous, current) {
-  // 300 in minor units may be the same as "3.00". Only 0 can be compared with either unit.
+  // An integer and a decimal string cannot be compared: 300 in minor units may be the same as "3.00". The exception
+  // is 0, which is the same in either unit.
   const isComparable = typeof previous === typeof current || toExact(current) === 0n;
   return isComparable && toExact(current) < toExact(previous);
 }

@@ -14,7 +14,7 @@ export class ClientError extends Error {
   }
 }
 
-/** Return the cause of a failure. A failed connection to several addresses has only a code. */
+/** Describe an error. A failure to connect to several addresses has no message, only a code. */
 export const describe = (error) => error?.message || error?.code || String(error);
 
 /** Return a promise with its `resolve` and `reject`. Awaiting it is optional. */
@@ -39,10 +39,12 @@ export function withTimeout(promise, milliseconds, makeError) {
 }
 
 /**
- * Like `withTimeout`, but without counting this process's own lag. An answer takes several passes of the event
- * loop, each of which is long while the backend catches up. If it reconnected for that, its gateway would restate
- * every session, and it would fall further behind. So the time is counted in steps, and a late step counts as a
- * punctual one.
+ * Like `withTimeout`, but without counting this process's own lag.
+ *
+ * The time is counted in short steps, and a step that runs late counts only as its nominal length. Reading the
+ * broker's answer takes several passes of the event loop, and each pass is long while the backend is overloaded.
+ * With an ordinary timeout, the client would then reconnect. A gateway would report every session again, and the
+ * backend would fall further behind.
  */
 export function withBrokerTimeout(promise, milliseconds, makeError) {
   let timer;

@@ -1,6 +1,6 @@
-// How long the client allows for a decision, and what it does if none comes.
+// How long the client waits for a decision, and what it does if no decision comes.
 
-/** The most that each policy can add after a turn and its time bank. */
+/** Each policy's allowance: the most time that it can add after the turn timer and time bank. */
 export class Allowances {
   #defaultMs;
   #reply;
@@ -14,7 +14,7 @@ export class Allowances {
     return this.#reply !== undefined;
   }
 
-  /** Use the policies that the reply to a query lists. */
+  /** Use the allowances that the reply to a query lists. */
   learn(reply) {
     this.#reply = reply;
   }
@@ -24,7 +24,9 @@ export class Allowances {
     if (!this.areKnown) return this.#defaultMs;
 
     let allowance = this.#find(turn.policy || this.#reply.default_policy);
-    // Until the turn is refused, its worker may have a policy that the probed one lacks.
+    // The reply may come from another worker than the turn's, so a policy that it does not list may still exist.
+    // Such a turn gets the client's default allowance. Once the service has refused the turn, use the default
+    // policy's allowance instead.
     if (!allowance && isRefused) allowance = this.#find(this.#reply.default_policy);
 
     if (!allowance) return this.#defaultMs;

@@ -2,20 +2,25 @@ import { Client } from './client.js';
 import { Session } from './session.js';
 import { checkCall } from './validation.js';
 
+// The time between heartbeats and between pings, and the number of those intervals for which a heartbeat is valid.
 // See "Timing limits" in the protocol reference.
 const INTERVAL_MS = 1000;
 const TTL_INTERVALS = 2.5;
-// After this long without a confirmed heartbeat, the sessions are restated. The service ends them after 300 s of
-// silence. Restating them takes seconds, so doing it for one late heartbeat would make the next one late.
+// The longest time without a confirmed heartbeat that does not count as a *gap*. After a gap, the gateway
+// *restates* its sessions: it publishes a reset, and reports each session again. The service ends a silent
+// gateway's sessions only after 300 seconds. Until then, a heartbeat is enough to restore them. Restating the
+// sessions takes seconds, so doing it after one late heartbeat would make the next heartbeat late too.
 const GAP_MS = 60_000;
-const SYNC_MS = 60_000; // A broker has written to disk what it confirmed this long ago.
+// How long a closed session is kept, so that its disconnect can be repeated after a broker's power cut. A broker
+// has written to disk whatever it confirmed this long ago.
+const SYNC_MS = 60_000;
 const NO_PONGS =
   'No session has ever received a pong, so every player counts as disconnected. If you passed a ' +
   'function to watch, check that it reaches the player and that you call session.pong() for each answer';
 
 /** Reports the presence of players and receives their countdowns. */
 export class Gateway extends Client {
-  #sessions = new Set(); // Those that are open, and those whose disconnects a power cut could undo.
+  #sessions = new Set(); // The open sessions, and those that closed within about SYNC_MS.
   #isFirstPing = true;
 
   constructor(url, options) {
@@ -34,7 +39,7 @@ export class Gateway extends Client {
     return session;
   }
 
-  /** Learn whether a ping was answered in time. */
+  /** Record whether a ping was answered in time, and log an error if the very first result is a timeout. */
   _onPing(isAnswered) {
     if (this.#isFirstPing && !isAnswered) this._log('error', NO_PONGS);
     this.#isFirstPing = false;
@@ -49,10 +54,12 @@ export class Gateway extends Client {
     const hasGap = () => performance.now() - confirmedAt > GAP_MS;
 
     while (true) {
-      // The interval includes the waits below, which would add to a busy backend's silence.
+      // Measure the interval from here, so that it includes the waits below. Otherwise those waits would lengthen
+      // the time between a busy backend's heartbeats.
       const startedAt = performance.now();
 
-      // A heartbeat keeps sessions open. If it overtook a disconnect, that player would be folded as connected.
+      // Wait for the queued events. If the heartbeat overtook a stuck disconnect, that player would count as
+      // connected, and be folded without a grace period.
       await this._flush();
       const connection = await this._connected();
       if (this._isClosing) return;
@@ -62,7 +69,7 @@ export class Gateway extends Client {
         if (this._isClosing) return;
         previousConnection = connection;
         confirmedAt = performance.now();
-        // With this key, the heartbeat waits in every shard's queue. A worker that starts later might
+        // With the key `all`, the heartbeat waits in every shard's queue. A worker that starts later might
         // otherwise read the sessions but no heartbeat, and would never notice that this gateway has crashed.
         routingKey = 'all';
       }
@@ -71,20 +78,25 @@ export class Gateway extends Client {
       if (isConfirmed && !hasGap()) {
         confirmedAt = performance.now();
         routingKey = 'heartbeat';
-        // Not from the confirm, which a stalled process may read long after a power cut.
+        // Count from when this heartbeat was started, not from its confirm. A stalled process may read the confirm
+        // long after a broker's power cut, and would forget disconnects that it still has to repeat.
         this.#forgetSessionsClosedBefore(startedAt - SYNC_MS);
       }
       await this._sleep(startedAt + this.#intervalMs - performance.now());
     }
   }
 
-  /** Report the operator's shutdown. Disconnects would be charged to the players. */
+  /** Report the shutdown with a reset. Disconnects, unlike a reset, would be charged to the players. */
   _onClose() {
-    for (const session of this.#sessions) session.close(); // They report nothing any more.
+    // This reports no disconnects, because the gateway is closing.
+    for (const session of this.#sessions) session.close();
     this.#reset();
   }
 
-  /** After a gap, the broker may have lost events, or the service may have ended the sessions. */
+  /**
+   * Report every session again. During a gap, the broker may have lost events, or the service may have ended the
+   * sessions.
+   */
   async #restate() {
     this.#reset();
     for (const session of this.#sessions) session._restate();

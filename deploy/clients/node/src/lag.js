@@ -1,13 +1,17 @@
 // Detection of the backend's own stalls, during which it neither prompts players nor reads actions.
 //
-// After a stall, the backend *catches up*: it must run for as long as it has stalled. A stall from
-// 19 s to 25 s has been caught up at 31 s.
+// A timer takes a *sample* every 0.1 seconds. The *lag* is how late that timer runs, and a lag of over half a
+// second is a *stall*.
+//
+// After a stall, the backend is *catching up* until it has run for as long as it was stalled. After a stall from
+// 19 s to 25 s, it has caught up at 31 s. turns.js lets no turn time out before then.
 import { now } from './countdown.js';
 
 const SAMPLE_MS = 100;
-const STALL_MS = 500; // A longer lag is a stall.
+const STALL_MS = 500; // The longest lag that does not count as a stall.
 const MAX_CATCH_UP_MS = 15_000;
-const REMEMBERED_STALLS = 10_000; // Enough for a turn of 100 minutes that consists of stalls.
+// How many stalls are kept: enough for a turn of 100 minutes that consists only of stalls.
+const REMEMBERED_STALLS = 10_000;
 const WARNING_INTERVAL_MS = 60_000;
 
 /** Measures how long the event loop has failed to run, while `isNeeded` returns true. */
@@ -31,9 +35,10 @@ export class LoopLag {
     setTimeout(() => this.#sample(), SAMPLE_MS).unref();
   }
 
-  /** Return how much longer the loop must run to have run for as long as it has stalled. */
+  /** Return how much longer the backend is catching up, or 0 if it has caught up. */
   catchUpMs() {
-    // After a stall, a turn's timer may run before the sample's, and must already see the lag.
+    // Include a stall that has not been sampled yet. After a stall, a turn's timer may run before the sampling
+    // timer, and would otherwise end the turn at once.
     const lag = now() - this.#dueAt;
     if (lag <= STALL_MS) return Math.max(0, this.#caughtUpAt - now());
     const earlier = Math.max(0, this.#caughtUpAt - this.#dueAt);
@@ -56,7 +61,7 @@ export class LoopLag {
   #unsampledStall() {
     const end = now();
     if (end - this.#dueAt <= STALL_MS) return undefined;
-    // It began at some time after the last sample. The player gets the benefit of the doubt.
+    // The stall began at some time after the last sample. Count it from that sample, which favours the player.
     return { start: this.#dueAt - SAMPLE_MS, end };
   }
 
@@ -73,7 +78,10 @@ export class LoopLag {
     this.#warnOfStalls();
   }
 
-  /** Log the stalls, which no record shows. A player may be causing them to save time bank. */
+  /**
+   * Log the stalls, because the service's records do not show them. A player may be causing stalls on purpose, in
+   * order to be charged less of their time bank.
+   */
   #warnOfStalls() {
     if (!this.#unloggedMs.length || now() < this.#warnedAt + WARNING_INTERVAL_MS) return;
     const count = this.#unloggedMs.length;

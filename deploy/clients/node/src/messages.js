@@ -1,4 +1,7 @@
 // The wire format and the routing keys, as in the protocol reference.
+//
+// A table's id hashes to one of 256 *slots*, and 32 consecutive slots form a *slot group*. A single event is routed
+// by its slot, and a batch by its slot group.
 import { createHash, randomBytes, randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { crc32 } from 'node:zlib';

@@ -8,12 +8,15 @@ export interface ServiceOptions {
 /**
  * Start a private broker, which serves one test at a time. The service's warnings go to standard error.
  *
- * @param options `command` is the path of `seatwarden`. `environment` holds its settings.
+ * @param options `command` is the path of `seatwarden`. `environment` holds environment variables for it.
  */
 export function startSeatwarden(
   options?: ServiceOptions & { command?: string; environment?: Record<string, string> },
 ): Promise<{
-  /** Replace the previous service with one on an empty virtual host. The console needs the `http` extra. */
+  /**
+   * Replace the previous service with a new service on an empty virtual host. `consoleUrl` is null if seatwarden
+   * was installed without the `http` extra.
+   */
   newService(options?: ServiceOptions): Promise<{
     amqpUrl: string; consoleUrl: string | null; archiveUrl: string; timeScale: number;
   }>;

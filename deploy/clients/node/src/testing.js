@@ -10,15 +10,15 @@ const SETTINGS = { SEATWARDEN_OUTAGE_THRESHOLD_SECONDS: '60', SEATWARDEN_LOG_LEV
 /** Run `seatwarden dev` for a backend's tests. `testing.d.ts` documents the options. */
 export async function startSeatwarden(options) {
   const { command = 'seatwarden', environment, ...defaults } = checkCall('startSeatwarden', {}, options);
-  // The shell's settings may describe a real broker.
+  // Do not inherit the shell's settings, which may point to a real broker.
   const inherited = Object.entries(process.env).filter(([name]) => !/^(SEATWARDEN_|PYTHONPATH$)/.test(name));
   const env = { ...Object.fromEntries(inherited), ...SETTINGS, ...environment };
 
-  // It exits when its input closes, so it does not outlive a test runner that is killed.
+  // The process exits when its input closes, so it does not outlive a test runner that is killed.
   const child = spawn(command, ['dev', '--json', '--stdin'], { env, stdio: ['pipe', 'pipe', 'inherit'] });
   const exited = new Promise((resolve) => child.on('close', resolve));
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
-  child.stdin.on('error', () => {}); // The missing reply reports that it has exited.
+  child.stdin.on('error', () => {}); // If the process has exited, `readReply` reports that.
   await once(child, 'spawn').catch((error) => {
     const fix = "Install the service with `pipx install 'path/to/seatwarden[http]'`, or set the option command";
     throw new ClientError('invalid', fix, error);

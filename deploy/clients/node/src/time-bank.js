@@ -1,10 +1,13 @@
-// The time bank used by covered turns that ended with an action. The engine cannot measure it, because only
-// the service knows whether a failure has made a turn free. It only deducts its own stalls, which the
-// service cannot see.
+// How much time bank to charge for a covered turn that ended with an action.
+//
+// The engine cannot measure that time, because only the service knows whether a failure has made the turn free. So
+// the engine waits for the service's *figure*: the `time_bank_used_ms` of the `seat.changed` that closes the turn.
+// From the figure it subtracts its own stalls, which the service cannot see.
 
 const WAIT_MS = 1500; // How long to wait for the service's figure. Without one, the turn is free.
-// The wait is counted in steps. With one timer, a stall just after the action would outlast it, and make
-// the whole turn free.
+// The length of each of the steps in which the wait for the figure is counted. A stall delays only one step. With a
+// single timer, a stall just after the action could use up the whole wait before the figure was read, and the turn
+// would be free.
 const STEP_MS = 100;
 
 const keyOf = ({ table_id, turn_id }) => `${table_id}/${turn_id}`;
@@ -13,7 +16,7 @@ const keyOf = ({ table_id, turn_id }) => `${table_id}/${turn_id}`;
 export class PendingCharges {
   #waiting = new Map();
 
-  /** Call `resolve` with the service's figure less `lostMs`, or with 0 if that is late. */
+  /** Call `resolve` with the figure minus `lostMs`, or with 0 if the figure is late. */
   add(turn, resolve, lostMs) {
     const key = keyOf(turn);
     this.#settle(key, 0); // If a `turn_id` is reused, its earlier turn must not wait for ever.
@@ -23,7 +26,8 @@ export class PendingCharges {
 
   /** Take the figure from the `seat.changed` that closes a turn. */
   observe(change) {
-    // A decision that crossed the action has a figure too, which may yet be refunded.
+    // Accept only the change to `idle`. If the service decided while the action was on its way, the change for that
+    // decision has a figure too, but the service may yet refund it.
     if (change.to === 'idle' && typeof change.time_bank_used_ms === 'number') {
       this.#settle(keyOf(change), change.time_bank_used_ms);
     }

@@ -11,7 +11,10 @@ const AMOUNT = 'must be an integer from 0 to 2**53 - 1, or a decimal string such
 const TIME_SCALE = 'must be a number from 1 to 1000. It shortens times in tests, so omit it in production';
 const TRACEPARENT = /^00-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}$/;
 
-/** An object with only these fields, so that a misspelt one is not ignored. A blank option is absent. */
+/**
+ * An object with only these fields, so that a misspelt field is refused and not ignored. An optional field whose
+ * value is in `blanks` counts as absent.
+ */
 function fields(required, optional = {}, blanks = [null]) {
   const dropBlank = (value) => (blanks.includes(value) ? undefined : value);
   const shape = { ...required };
@@ -21,7 +24,7 @@ function fields(required, optional = {}, blanks = [null]) {
   return z.strictObject(shape);
 }
 
-/** In an event, the service takes an empty string for absent too. */
+/** Like `fields`, for an event. As in the service, an empty string also counts as absent. */
 const payload = (required, optional) => fields(required, optional, [null, '']);
 
 const text = (max) => z.string().regex(RegExp(`^\\P{Cs}{1,${max}}$`, 'u'), `must have 1 to ${max} characters`);
@@ -135,7 +138,7 @@ function shorten(value) {
 }
 
 function isAmount(value) {
-  // The service could not detect an integer that JavaScript has already rounded.
+  // Refuse an integer that JavaScript may already have rounded, because the service could not detect that.
   if (typeof value !== 'string' && !Number.isSafeInteger(value)) return false;
   return toExact(value) !== undefined;
 }
