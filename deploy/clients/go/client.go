@@ -28,7 +28,7 @@ type fields = map[string]any
 type event struct {
 	name, subject string
 	data          fields
-	time          time.Time // Zero for now.
+	time          time.Time // When it happened. The zero value means the current time.
 }
 
 // client is what engines and gateways share: two connections, and one ordered queue of events.
@@ -36,7 +36,7 @@ type client struct {
 	role, source string
 	link         atomic.Pointer[link] // The publishing connection, or nil.
 	wasBound     atomic.Bool
-	startup      context.Context // Done after the first heartbeat, or a failure other than a denial.
+	startup      context.Context // Done after the first attempt at a heartbeat, or any failure but a denial.
 	endStartup   func()
 
 	mu       sync.Mutex
@@ -77,7 +77,8 @@ func (c *client) run(urls string, handle func(output)) {
 	}
 }
 
-// isDenial excludes a refused virtual host, which may only be stopped or full.
+// isDenial reports whether the broker refused the login or a permission. A refused virtual host does
+// not count, because it may just be stopped, or have reached its connection limit.
 func isDenial(err error) bool {
 	var cause *amqp.Error
 	return errors.As(err, &cause) && cause.Code == amqp.AccessRefused && cause != amqp.ErrVhost
@@ -85,7 +86,8 @@ func isDenial(err error) bool {
 
 // serve publishes and consumes on one node, until the publishing connection fails.
 func (c *client) serve(url string, handle func(output)) error {
-	// The consumer moves too, because only a missing confirm reveals an isolated node (duty 19).
+	// When publishing fails, close the consumer's connection too, so that both move to the next node.
+	// Only a missing confirm reveals a node that is isolated from its cluster (duty 19).
 	node, leave := context.WithCancel(context.Background())
 	defer leave()
 	l := &link{}
@@ -94,7 +96,9 @@ func (c *client) serve(url string, handle func(output)) error {
 		return err
 	}
 	attempted := make(chan error, 1)
-	mustWait := !c.wasBound.Load() // Or the outputs of the first events would be lost (duty 1).
+	// Until the queue has been bound once, wait for an attempt to bind it. Otherwise the outputs for
+	// the first events would be lost (duty 1).
+	mustWait := !c.wasBound.Load()
 	go c.consume(node, url, handle, attempted)
 	if mustWait {
 		if err := <-attempted; isDenial(err) && c.startup.Err() == nil {
@@ -111,8 +115,8 @@ func (c *client) serve(url string, handle func(output)) error {
 	return errors.New("the connection was lost")
 }
 
-// consume reads the process's queue on a second connection, because RabbitMQ closes one that tries
-// to consume a queue without a leader (duty 1).
+// consume reads the process's queue on a second connection, because RabbitMQ closes a connection that
+// tries to consume a queue without a leader (duty 1).
 func (c *client) consume(node context.Context, url string, handle func(output), attempted chan error) {
 	for ; node.Err() == nil; time.Sleep(retryDelay) {
 		attempt, disconnect := context.WithCancel(node)
@@ -150,7 +154,8 @@ func (l *link) connect(
 	defer watchdog.Stop()
 	dial := func(string, string) (net.Conn, error) { return socket, nil }
 	connection, err := amqp.DialConfig(url, amqp.Config{Heartbeat: brokerTimeout, Dial: dial})
-	if !watchdog.Reset(2 * brokerTimeout) { // The library can report a timeout as a refused login.
+	// Check for a timeout first, because the library can report a timeout as a refused login.
+	if !watchdog.Reset(2 * brokerTimeout) {
 		return nil, errors.New("the broker did not answer")
 	} else if err != nil {
 		return nil, err
@@ -215,7 +220,9 @@ func (c *client) publish(e event) (id string) {
 	c.enqueue(func() {
 		for l := c.link.Load(); !c.send(l, key, message); l = c.link.Load() {
 			if l != nil {
-				c.endStartup() // The first heartbeat waits behind this event, but players must not.
+				// End the start-up. The first heartbeat waits behind this failing event, and
+				// startGateway would keep players out until then.
+				c.endStartup()
 			}
 			time.Sleep(retryDelay)
 		}
@@ -223,7 +230,8 @@ func (c *client) publish(e event) (id string) {
 	return message.MessageId
 }
 
-// query asks once for a table's state, after the earlier events. The reply is an output.
+// query asks once for a table's state, after the earlier events. The reply goes to the same handler as
+// the outputs.
 func (c *client) query(table string) {
 	key, message := c.encode(event{name: "table.query", subject: table, data: fields{}})
 	message.ReplyTo, message.CorrelationId = replies, message.MessageId
@@ -304,7 +312,7 @@ func (c *client) send(l *link, key string, message amqp.Publishing) bool {
 		return false
 	}
 	select {
-	case <-l.returns: // A return always precedes the confirm.
+	case <-l.returns: // The broker returns an unroutable message before it confirms that message.
 		log.Println("a message was unroutable: has the service been started?")
 		return false
 	default:

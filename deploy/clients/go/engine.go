@@ -16,7 +16,7 @@ const (
 	jitter          = 250 * time.Millisecond
 	overdue         = 500 * time.Millisecond
 	noticeDelay     = 1500 * time.Millisecond
-	margin          = 15 * time.Second // For a decision that is late (duty 21).
+	margin          = 15 * time.Second // How long after act_by a decision is still awaited (duty 21).
 	maxCatchUp      = 15 * time.Second
 	maxDecisionWait = 15 * time.Second
 	maxFallbackWait = time.Minute
@@ -54,7 +54,7 @@ type seatState struct {
 // engine ends each turn exactly once, even while the service is down.
 type engine struct {
 	*client
-	mu        sync.Mutex       // Also guards the turns.
+	mu        sync.Mutex       // Also guards the fields of each turn.
 	turns     map[string]*turn // The open turns, by "<table>/<seat>".
 	paused    map[string]bool
 	takeovers map[string]chan bool
@@ -64,16 +64,20 @@ type engine struct {
 }
 
 // turn is a player's turn. Set the first group of fields, and call start.
+//
+// Its field moved is the total length of the turn's pauses and extensions, and waited is the time for
+// which stalls have kept it open. isGivenUp means that no decision will come, because the turn is
+// uncovered or refused. isUncovered means that it is also a plain timer, which has no allowance.
 type turn struct {
 	seat          string
 	seconds, bank float64
-	data          fields          // The rest of turn.started, in any types that encode as its JSON.
+	data          fields          // The other fields of turn.started, in any types that encode as its JSON.
 	show          func(time.Time) // Shows the countdown, or none for a zero time. It must not block.
 
 	outcome                chan outcome
 	startID                string
 	seq                    int
-	bankEnds, actBy        time.Time // As started and announced, without moved.
+	bankEnds, actBy        time.Time // The time bank's end and the latest act_by. Neither includes moved.
 	ends, shown            time.Time // The end of the countdown, and the last value passed to show.
 	noticeDue              time.Time // After this, turn.uncovered is late.
 	queryAt, lastQueryAt   time.Time
@@ -99,7 +103,8 @@ func startEngine(urls, name string) *engine {
 		}
 	}()
 	go func() {
-		for ; ; time.Sleep(10 * time.Second) { // For the allowances (duty 21).
+		// Keep the allowances current. Every reply lists them (duty 21).
+		for ; ; time.Sleep(10 * time.Second) {
 			e.query("any")
 			<-e.flushed()
 		}
@@ -297,7 +302,7 @@ func (e *engine) advance(t *turn, now time.Time) {
 	}
 }
 
-// fallbackAt is the formula of duty 21.
+// fallbackAt returns the turn's fallback deadline, by the formula of duty 21.
 func (e *engine) fallbackAt(t *turn) time.Time {
 	return later(t.actBy.Add(margin), t.bankEnds.Add(e.allowance(t))).Add(t.moved)
 }
@@ -327,7 +332,7 @@ func (e *engine) observe(o output) {
 	switch o.Type {
 	case "seatwarden.decision.made.v1":
 		t.decision = &o
-		if t.moved > 0 { // It may have missed a pause or an extension (duty 7).
+		if t.moved > 0 { // The decision may have missed a pause or an extension (duty 7).
 			t.ends = later(t.ends, t.bankEnds.Add(t.moved))
 		}
 		t.isHeld = t.isHeld || e.paused[d.TableID] || time.Until(t.ends) > jitter
@@ -335,7 +340,8 @@ func (e *engine) observe(o output) {
 		t.isPausedByPeer = t.isPausedByPeer || d.Trigger == "table.paused"
 		t.announce(d.To, d.seatState, o.Time)
 	case "seatwarden.turn.uncovered.v1":
-		if !t.isGivenUp { // A duplicate would seem late.
+		// Skip a duplicate, which could count as late although the original was in time.
+		if !t.isGivenUp {
 			isLate := t.hasBankBegun && time.Now().After(t.noticeDue)
 			t.isUncovered = !isLate && d.Reason != "failed" && d.Reason != "expired"
 		}
@@ -381,7 +387,8 @@ func (e *engine) find(table string, s seatState) *turn {
 	return nil
 }
 
-// announce moves the countdown to the deadlines of a message that is dated sent (duty 6).
+// announce moves the countdown to a message's deadlines (duty 6). The argument sent is the time in the
+// message.
 func (t *turn) announce(state string, s seatState, sent time.Time) {
 	if s.Until.IsZero() {
 		return
@@ -416,8 +423,9 @@ func (t *turn) fallbackAction() string {
 	return "fold"
 }
 
-// keepsChoice reports whether the decision was held, or may have missed the player's choice.
-// Otherwise its card stands, because the policy can overrule a choice.
+// keepsChoice reports whether the player's chosen card replaces the decision's card. It does if the
+// decision was held, or may have missed the choice. Otherwise the decision's card stands, because the
+// policy can overrule a choice.
 func (t *turn) keepsChoice() bool {
 	if t.choiceConfirmed == nil {
 		return false
@@ -449,8 +457,9 @@ func (t *turn) wait(now time.Time, catchUp, limit time.Duration) {
 	}
 }
 
-// normalize returns data as the service reads it. In an interface, int64(0) does not equal 0 and a
-// named string type equals no string, so a fallback would fold a free check or a discard.
+// normalize encodes data as JSON and decodes it again, so that its values have the types that this file
+// expects. In an interface, int64(0) does not equal 0, and a value of a named string type equals no
+// string. Without this step, a fallback would fold a player who could check, or who had to discard.
 func normalize(data fields) (decoded fields) {
 	body, err := json.Marshal(data)
 	if err == nil {

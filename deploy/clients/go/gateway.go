@@ -10,13 +10,14 @@ const (
 	ttl      = 2500 * time.Millisecond
 )
 
-// maxGap is the longest silence after which a heartbeat alone resumes the sessions (duty 16).
+// maxGap is the longest time without a confirmed heartbeat after which the next heartbeat is enough to
+// restore the sessions. After a longer time, they are reported again (duty 16).
 var maxGap = time.Minute
 
 // gateway reports sessions, and sends heartbeats on the same connection.
 type gateway struct {
 	*client
-	mu        sync.Mutex // Also guards the sessions.
+	mu        sync.Mutex // Also guards the fields of each session.
 	sessions  map[*session]bool
 	isStopped bool
 }
@@ -55,10 +56,11 @@ func (s *session) watch(ping func(*session)) {
 	for isOpen := true; isOpen; {
 		next := time.After(interval)
 		if len(s.pongs) > 0 {
-			<-s.pongs // A late answer to an earlier ping.
+			<-s.pongs // Discard a late answer to an earlier ping.
 		}
 		ping(s)
-		// After a stall the first wait is over, but the pong may be unread (duty 17).
+		// Wait in two parts. If this process stalls, the first wait can end while the pong is still
+		// unread, and the second wait gives time to read it (duty 17).
 		isLost := !s.awaitPong(1400*time.Millisecond) && !s.awaitPong(100*time.Millisecond)
 		s.gateway.mu.Lock()
 		if isLost && len(s.pongs) == 0 {
@@ -134,7 +136,8 @@ func (g *gateway) report(e event) {
 	}
 }
 
-// sendHeartbeats does duties 14 to 16. It needs the sessions' lock, so it stalls with them (duty 17).
+// sendHeartbeats does duties 14 to 16. It takes the sessions' lock before each heartbeat, so if the
+// sessions' code stalls while it holds that lock, the heartbeats stop too (duty 17).
 func (g *gateway) sendHeartbeats() {
 	var statedOn *link
 	var confirmedAt, savedAt time.Time
@@ -149,7 +152,9 @@ func (g *gateway) sendHeartbeats() {
 			statedOn, confirmedAt, key = l, time.Now(), "all"
 		}
 		_, heartbeat := g.encode(event{name: "gateway.heartbeat", data: fields{"ttl_seconds": ttl.Seconds()}})
-		if !g.prune(savedAt) { // After encode, or a heartbeat could be dated after the last reset.
+		// Check for a stop only after encode has dated the heartbeat. Otherwise a heartbeat could be
+		// dated after the reset that stop publishes.
+		if !g.prune(savedAt) {
 			return
 		}
 		if g.send(l, key, heartbeat) && time.Since(confirmedAt) <= maxGap {
@@ -161,7 +166,8 @@ func (g *gateway) sendHeartbeats() {
 	}
 }
 
-// prune forgets the sessions that closed a minute before savedAt, and reports whether to go on.
+// prune forgets the sessions that closed over a minute before savedAt, which is when the last confirmed
+// heartbeat was started. It reports whether the gateway is still running.
 func (g *gateway) prune(savedAt time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
