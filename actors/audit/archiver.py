@@ -1,8 +1,16 @@
 """Copy the audit stream into the archive.
 
-Each batch commits together with the offset and digest of its last message. Reading resumes at that
-message, and receiving it again proves that the stream is the same and that nothing has expired.
-A batch commits only if the stored position has not moved, so several archivers can run at once.
+The archive stores a *position*: the offset and the digest of the last message archived. Each batch
+of messages is committed in one transaction with the new position. A batch commits only if the
+stored position has not moved since it was read, so several archivers can run at once.
+
+Reading resumes at the last archived message, and not after it. If the same message arrives again,
+the stream is still the same one, and no unread message has expired. Otherwise records may be
+missing, and the archiver stores a *gap* record for that period.
+
+The archive also stores the *period covered*, for which it has every record apart from the gaps.
+Readers show that period to explain why a turn was not found. Records of gaps and of unreadable
+messages are together called *notices*.
 """
 
 from __future__ import annotations
@@ -38,14 +46,17 @@ from statecharts.base.time import SECOND, from_rfc3339, to_datetime, to_rfc3339
 T = TypeVar("T")
 
 QUIET_SECONDS = 5.0
-"""After this long without a message, the archiver is at the end of the stream."""
+"""After this long without a message, the archiver assumes that it has reached the stream's end."""
 RETRY_SECONDS = 1.0
 CLOCK_MARGIN = 3600 * SECOND
-"""How far the broker's clock may be behind, when a stream is searched by time."""
+"""How much earlier than necessary a search by time starts, in case the broker's clock is behind."""
 STALL_SECONDS = 15.0
 """The archiver is not ready while a transaction has taken longer than this."""
 STOP_SECONDS = 5.0
-"""How long a transaction may delay stopping. One that is abandoned commits or rolls back whole."""
+"""How long a stopping archiver waits for a transaction in progress.
+
+Abandoning the transaction is safe, because it still either commits or rolls back as a whole.
+"""
 
 
 class _Position(NamedTuple):
@@ -69,14 +80,15 @@ class _OvertakenError(Exception):
 
 
 class Archiver:
-    """Archives the audit stream, first creating or upgrading the tables if its role may.
+    """Archives the audit stream, after creating or upgrading the tables if it has the rights.
 
     Args:
         archive: A writable archive.
         log: Receives failures, gaps and unreadable records. By default nothing is logged.
         clock: The source of the current time.
         broker: The broker's address. If given, a stream that does not continue the archive is
-            accepted only from the address that the archive was last filled from.
+            accepted only from the address that the archive was last filled from. This keeps a
+            wrong address from mixing the records of two installations.
         new_broker: Accept such a stream from another address, until the first commit.
         ready: Is set while the archiver can read the stream and write to the database.
 
@@ -115,7 +127,9 @@ class Archiver:
             Kind.UNREADABLE: gauge("unreadable_records", "Records that were set aside."),
         }
         for total in self._totals.values():
-            total.set(math.nan)  # Starting from 0 would look like an increase after each restart.
+            # The total is unknown until `_load` has read it. Starting from 0 would look like an
+            # increase after each restart.
+            total.set(math.nan)
         self._stored = counter("records", "Records stored by this process.")
         errors = counter("errors", "Failed attempts, which are retried.", ["source"])
         self._errors = {source: errors.labels(source) for source in ("broker", "database")}
@@ -166,10 +180,14 @@ class Archiver:
                 return  # Another archiver has done the work.
 
     async def _follow(self, transport: Transport) -> None:
-        await self._in_thread(self._load)  # The lag must be known even if the broker is down.
+        # Load the period covered before connecting, so that the lag metric is correct even if the
+        # broker is down.
+        await self._in_thread(self._load)
         connection = await transport.connect()
         try:
-            while True:  # Subscribe again when quiet: RabbitMQ can drop a reader silently.
+            while True:
+                # `_copy` returns when the stream is quiet, and the loop then subscribes again,
+                # because RabbitMQ can drop a reader without notifying it.
                 position = await self._in_thread(self._load)
                 try:
                     await self._copy(connection, position, self._clock.now())
@@ -208,7 +226,8 @@ class Archiver:
 
                 gaps = await _find_gaps(connection, batch, last, gap)
                 gap = None  # It precedes only the first batch.
-                # Storing the last message again would undo a prune or an erasure.
+                # Skip the message at the stored position, which is already archived. Its records
+                # may have been pruned or erased since, and storing them again would undo that.
                 new = batch[1:] if position.is_start_of(batch) else batch
                 if new or self.problem == "starting":
                     position = await self._commit(position, new, gaps)
@@ -219,7 +238,9 @@ class Archiver:
                 if progress and end is not None:
                     progress(min(last, end) - first + 1, end - first + 1)
 
-        # Silence after new messages could be a dropped reader. The next subscription will tell.
+        # Extend the period covered to `started`, but only if the stream has certainly been read to
+        # its end. Silence after new messages does not prove that, because RabbitMQ may have dropped
+        # the reader. In that case, leave it to the next subscription.
         if end is not None or (last == resumed_at and not connection.lost.done()):
             await self._commit(position, [], {}, complete_at=started)
 
@@ -230,7 +251,9 @@ class Archiver:
         offset = position.stream_offset
         if offset is None:
             return "first", None
-        # An offset beyond the end shows only as silence, so first check that the stream responds.
+        # A subscription at an offset beyond the stream's end delivers nothing, and so does a stream
+        # that is unavailable. To tell the two apart, first check that the oldest message can be
+        # read.
         oldest = await _peek(connection, "first")
         may_have_offset = bool(oldest) and (end is None or end > offset)
         if may_have_offset and await _has_position(connection, position, offset):
@@ -253,8 +276,9 @@ class Archiver:
         has_expired = (oldest[0].offset or 0) > offset
         if has_expired:  # `_find_expired` reports the gap.
             return offset, None
-        # A power cut has rolled the stream back, or it was recreated. Either way the new messages
-        # are later than the archived ones, and years of those must not be read again.
+        # A power cut has rolled the stream back, or the stream was recreated, so the stored offset
+        # is useless. Resume by time instead. The new messages are later than the archived ones, and
+        # starting from the first message could mean reading years of records again.
         since = to_datetime(max(0, (position.covered_until or 0) - CLOCK_MARGIN))
         return since, "stream_rolled_back"
 
@@ -272,10 +296,16 @@ class Archiver:
         return position
 
     async def _in_thread(self, function: Callable[[], T]) -> T:
-        """Call the database in a thread. If cancelled, let it finish, so that it can be closed."""
+        """Call the database in a thread.
+
+        If the task is cancelled, wait up to `STOP_SECONDS` for the call, so that its database
+        connection can be closed.
+        """
         future = start_thread(function)
         try:
-            # No connection timeout notices a frozen server, because its kernel still answers.
+            # Report a call that takes too long, but keep waiting for it. The connection's own
+            # timeouts do not detect a frozen database server, because that server's kernel still
+            # answers.
             while True:
                 done, _ = await asyncio.wait([future], timeout=STALL_SECONDS)
                 if done:
@@ -306,7 +336,11 @@ class Archiver:
         complete_at: int | None,
         now: int,
     ) -> _Position:
-        """Store a batch, the gaps before the given offsets and the new position atomically."""
+        """Store a batch, its gaps and the new position in one transaction.
+
+        `gaps` has the reason for each gap, by the offset of the message that follows the gap. If
+        `complete_at` is given, the period covered is extended to that time.
+        """
         decoder = _Decoder(position.covered_until, now)
         with self._archive.write() as db:
             if _read_position(db) != position:
@@ -356,13 +390,13 @@ class Archiver:
 
 
 class _Decoder:
-    """Decodes one batch lazily, noting the period that it covers and what is wrong with it."""
+    """Decodes one batch lazily, and collects its period, its gaps and its unreadable content."""
 
     def __init__(self, covered_until: int | None, now: int) -> None:
         self.earliest: int | None = None
         self.latest = covered_until
         self.notices: list[tuple[Record, bytes | None]] = []
-        """The records of gaps and of unreadable content, with that content."""
+        """Each notice, with the unreadable content that it describes, or None for a gap."""
         self._now = now
         self._open_gaps: list[dict[str, Any]] = []
 
@@ -470,7 +504,7 @@ async def _has_position(connection: Connection, position: _Position, offset: int
 async def _find_gaps(
     connection: Connection, batch: list[Delivery], previous: int | None, leading_gap: str | None
 ) -> dict[int, str]:
-    """Return the reasons for the gaps in a batch and before it, by the offset after each."""
+    """Return the reason for each gap in or before a batch, keyed by the offset after the gap."""
     offsets = [delivery.offset or 0 for delivery in batch]
     gaps = {}
     if leading_gap:
@@ -482,11 +516,13 @@ async def _find_gaps(
 
 
 async def _find_expired(connection: Connection, offsets: list[int]) -> dict[int, str]:
-    """Return the gaps that retention left between deliveries, by the offset after each."""
+    """Return the gaps that the stream's retention has caused, keyed by the offset after the gap."""
     jumps = [(before, after) for before, after in pairwise(offsets) if after > before + 1]
     if not jumps:
         return {}
-    # RabbitMQ's own entries also use up offsets, for example at the start of a segment.
+    # A jump in the offsets does not always mean a loss, because RabbitMQ's own entries also use up
+    # offsets, for example at the start of a segment. Count a jump as a gap only if the message
+    # before the jump is no longer in the stream.
     oldest = await _peek(connection, "first")
     if not oldest:
         raise StreamTimeoutError(f"timed out reading the stream {AUDIT}")

@@ -1,4 +1,12 @@
-"""Append records to the archive's hash chain, and read their bodies back."""
+"""Append records to the archive's hash chain, and read their bodies back.
+
+Each record's hash covers its columns, its body and the previous record's hash. Changing or removing
+a record therefore breaks the chain, which `verification` detects.
+
+A player's id must be erasable without changing any hash. So a stored record has a *reference* in
+place of each player id. The reference is a salted hash of the id, and the table `players`, which is
+outside the chain, maps it back to the id. Erasing a player deletes only their row in that table.
+"""
 
 from __future__ import annotations
 
@@ -25,15 +33,21 @@ GENESIS = bytes(32)
 ERASED = "[erased]"
 """Shown in place of an erased player id."""
 BATCH_SIZE = 500
-_MAX_BODY_BYTES = 32 << 20  # far above an audit message, but a forged body could fill the memory
+# The limit for a decompressed body. Real audit messages are far smaller, but without a limit a
+# forged body could fill the memory.
+_MAX_BODY_BYTES = 32 << 20
 _EMPTY_ROW = dict.fromkeys(records.c.keys())
 _SCALARS = sorted(_EMPTY_ROW.keys() - {"body", "prev_hash", "hash"})
-# Quotes inside JSON strings are escaped, so this matches only keys.
+# Matches the value of each `player_id` key. Text inside a JSON string cannot be mistaken for that
+# key, because its quotes are escaped.
 _PLAYER_ID = re.compile(rb'(?<=[{,]"player_id":)"(?:[^"\\]|\\.)*"')
 
 
 def record_hash(row: Mapping[Any, Any]) -> bytes:
-    """Return the SHA-256 of the previous hash and a record. Nulls are left out for new columns."""
+    """Return the SHA-256 of the previous hash and a record.
+
+    Null columns are left out, so that adding a column does not change the hashes of old records.
+    """
     values = {name: row[name] for name in _SCALARS if row[name] is not None}
     columns = json.dumps(values, separators=(",", ":")).encode()
     return hashlib.sha256(row["prev_hash"] + columns + row["body"]).digest()
@@ -48,7 +62,7 @@ def scan(connection: sa.Connection, *conditions: sa.ColumnElement[bool]) -> sa.M
 def look_up(
     connection: sa.Connection, keys: Iterable[str], *columns: sa.ColumnElement[Any]
 ) -> Iterator[sa.Row[*tuple[Any, ...]]]:
-    """Yield the rows whose first column has one of any number of keys."""
+    """Yield the rows in which `columns[0]` is one of `keys`, querying the keys in batches."""
     remaining = iter(keys)
     while batch := list(islice(remaining, BATCH_SIZE)):
         yield from connection.execute(sa.select(*columns).where(columns[0].in_(batch))).all()
@@ -63,7 +77,7 @@ def referenced_players(row: Mapping[Any, Any]) -> set[str]:
 
 
 def player_ref(player_id: str, salt: bytes) -> str:
-    """Return the commitment that stands for a player in records."""
+    """Return the reference that stands for a player in records: a salted hash of their id."""
     return hashlib.sha256(salt.hex().encode() + b":" + player_id.encode()).hexdigest()[:32]
 
 
@@ -120,7 +134,10 @@ def decompress(body: bytes) -> bytes:
 
 
 def load_bodies(connection: sa.Connection, bodies: Iterable[bytes]) -> list[Any]:
-    """Decode checked values of `body`, restoring each player id or replacing it with `ERASED`."""
+    """Decode values of the `body` column that have passed `records.check_record`.
+
+    Each player reference is replaced by the player's id, or by `ERASED` if the id has been erased.
+    """
     texts = [decompress(body) for body in bodies]
     refs: set[str] = set()
     for text in texts:

@@ -1,8 +1,12 @@
-"""What a turn's record shows of the player's connection, by when things happened.
+"""Reconstruct from a turn's record when the player was connected.
 
-A timeline is in order of arrival. After an outage, a disconnect arrives long after it happened, so
-reading presence from the arrival times would show the player as connected meanwhile.
-Times are RFC 3339.
+A timeline lists events in the order of their arrival, but this module orders them by when they
+happened. After an outage, a disconnect arrives long after it happened, so the arrival times would
+show the player as connected meanwhile.
+
+A player *leaves* when they close the table on purpose, which the gateway reports as a disconnect
+with the reason `LEFT`. A *pong* is the answer to a gateway's ping. The module `ending` defines the
+other terms. Times are RFC 3339 strings, which sort in time order.
 """
 
 from __future__ import annotations
@@ -24,9 +28,12 @@ from statecharts.base.time import from_rfc3339, to_rfc3339
 from statecharts.model.presence import LEFT, PING_INTERVAL, SERVER_RESTART, Presence
 
 UNOBSERVED = "unobserved"
-"""In place of a `Presence`: the service was down, or had no report, or did not keep it."""
+"""Stands for a `Presence` that the record does not show.
+
+The service was down, or no gateway had reported the player, or a long timeline omits the report.
+"""
 _MAX_PONG_GAP = 2 * PING_INTERVAL
-"""How long a working connection may go without contact. It allows for a pong that is slow."""
+"""The longest time between two pongs on a working connection: one interval, and one for delays."""
 
 
 class Period(NamedTuple):
@@ -49,7 +56,7 @@ class LateChange(NamedTuple):
 
 
 class Interruption(NamedTuple):
-    """An absence that began before a turn's end, and was over when that end was reported."""
+    """An absence that began during or before a turn, and was over when the closing was reported."""
 
     since: str
     """The last contact, but no earlier than the turn's start."""
@@ -58,7 +65,10 @@ class Interruption(NamedTuple):
 
 
 class UncertainDisconnect(NamedTuple):
-    """A disconnect that happened between two times, one on each side of the turn's end."""
+    """A disconnect that may have happened either before or after the turn's end.
+
+    It happened between `since`, which is before the turn's end, and `until`, which is after it.
+    """
 
     since: str
     """The last contact."""
@@ -75,7 +85,11 @@ class _Change(NamedTuple):
 
 
 def find_late_change(data: TurnData) -> LateChange | None:
-    """Return a reconnect that was in time for a turn's decision, or else the next change."""
+    """Return the most relevant change of presence that was reported after a turn's timeout.
+
+    That is the first reconnect dated at or before the deadline. If there is no such reconnect, it
+    is the first change that was reported.
+    """
     entries = data["entries"]
     ending = find_ending(entries)
     if ending.decision:
@@ -125,10 +139,10 @@ def find_late_disconnect(data: TurnData, ending: Ending) -> LateDisconnectEntry 
 
 
 def find_last_contact(data: TurnData, date: str) -> str:
-    """Return the last contact before a player's return or their turn's end.
+    """Return the last contact with a disconnected player, before they returned or the turn ended.
 
-    A gateway dates a disconnect at the last pong. A card that the player chose 0.8 s later is
-    contact too, and so is their action.
+    A gateway dates a disconnect at the last pong, but the record may show later contact. If the
+    player chose a card 0.8 s after that pong, or acted, they were still connected at that time.
 
     Args:
         data: The `data` of the turn's audit record.
@@ -141,7 +155,9 @@ def find_last_contact(data: TurnData, date: str) -> str:
     ]
     changes = list(_find_changes(data))
     reports = (item.entry for item in changes if item.entry and item.time == date)
-    # An action after the report is a return that no gateway reported. It must not hide the absence.
+    # Count the player's action as contact only if it came before the disconnect's report arrived. A
+    # later action means that the player had returned, although no gateway reported that. Counting
+    # such an action would hide the absence before it.
     if ending.how is How.PLAYER and any(ending.at < entry_time(report) for report in reports):
         contacts.append(ending.at)
 
@@ -179,7 +195,9 @@ def find_uncertain_disconnect(data: TurnData, ending: Ending) -> UncertainDiscon
     pong, at 47.4 s, just as if the connection had failed then.
     """
     decision = ending.awaited_decision
-    if decision and not decision["connected"]:  # The report preceded it, and so the action.
+    if decision and not decision["connected"]:
+        # The disconnect was reported before the decision, so it certainly happened before the
+        # engine applied the decision.
         return None
 
     end = _find_time_of_end(ending)
@@ -222,14 +240,20 @@ def had_left(data: TurnData, time: str) -> bool:
 
 
 def find_leave(data: TurnData, ending: Ending) -> str | None:
-    """Return when the player left, if that explains their absence from a turn's end."""
+    """Return when the player left the table, if that is why they were absent at the turn's end."""
     time = find_earlier_disconnect(data, ending)
     return time if is_leave_at(data, time) else None
 
 
 def find_interruptions(data: TurnData, ending: Ending) -> Iterator[Interruption]:
-    """Yield the interruptions of a turn that was left to the engine, whose facts count none."""
-    if not ending.uncovered or data["omitted_entries"]:  # Any return may have been omitted.
+    """Yield the interruptions of a turn that was left to the engine.
+
+    The record's `facts` do not count these, because counting stops when the service gives up a
+    turn.
+    """
+    if not ending.uncovered or data["omitted_entries"]:
+        # If entries were omitted, a reconnect may be among them, and the interruptions would be
+        # wrong.
         return
     start = find_start(data)
     loss = None
@@ -256,7 +280,7 @@ def _is_by_operator(loss: _Change) -> bool:
 
 
 def find_periods(data: TurnData) -> list[Period]:
-    """Return the player's presence from a turn's start for as long as its record covers."""
+    """Return the periods of the player's presence, from a turn's start to the end of its record."""
     entries = data["entries"]
     changes = [_move_to_last_contact(data, change) for change in _find_changes(data)]
     changes.sort(key=lambda change: change.time)
@@ -277,7 +301,9 @@ def find_periods(data: TurnData) -> list[Period]:
     periods: list[Period] = []
     for since, until in pairwise(edges_in_turn):
         presence = next((new for time, new, _ in reversed(changes) if time <= since), UNOBSERVED)
-        # A disconnect stands in an outage. But nothing shows that a gateway was still running.
+        # A player who was disconnected before an outage is still shown as disconnected during it. A
+        # connected player is shown as unobserved, because nothing shows that their gateway was
+        # still running.
         is_unconfirmed = presence == Presence.CONNECTED and _is_within(since, outages)
         is_uncertain = presence == Presence.DISCONNECTED and _is_within(since, uncertain)
         if is_unconfirmed or is_uncertain or _is_within(since, omitted):
@@ -330,10 +356,13 @@ def _find_changes(data: TurnData) -> Iterator[_Change]:
                 left_at = max(left_at, entry["effective_time"])
             is_connect = entry["type"] == Trigger.PLAYER_CONNECTED
             if entry["presence"] != presence or is_connect:
-                # The presence after an event includes all that arrived before it.
+                # Never date a change before the previous one. An entry's `presence` is the result
+                # of all the events that arrived before it, even those with later dates.
                 latest = max(latest, entry["effective_time"])
                 presence = entry["presence"]
-                # A second tab that died before the leave may be reported after it.
+                # Suppose that the player's second tab dies, and they then leave the table in their
+                # first tab. The second tab's disconnect may be reported last, but the absence still
+                # begins with the leave.
                 if presence == Presence.DISCONNECTED and left_at >= entry["effective_time"]:
                     latest = max(latest, left_at)
                     yield _Change(latest, LEFT, entry)
@@ -355,7 +384,7 @@ def _concerns_player(event: EventEntry, data: TurnData) -> bool:
 
 
 def _find_initial(data: TurnData) -> tuple[str, str]:
-    """Return the presence when a turn's start arrived, and since when that had held."""
+    """Return `(since, presence)`: the player's presence when the turn's start arrived."""
     sessions = [session for session in data["sessions"] if session["status"] != "gone"]
     if not sessions:
         return find_start(data), _find_stated_presence(data["entries"])
@@ -378,7 +407,11 @@ def _find_stated_presence(entries: list[Entry]) -> str:
 
 
 def _ends_last_session(event: EventEntry, data: TurnData) -> bool:
-    """Return whether a disconnect left no session open, although a reconnect has overtaken it."""
+    """Return whether a disconnect left the player with no session until a later reconnect.
+
+    If the reconnect's report arrived first, the recorded presence stayed `connected` throughout. So
+    replay the reports in the order of their dates to find the absence.
+    """
     if event["type"] != Trigger.PLAYER_DISCONNECTED:
         return False
     if data["omitted_entries"]:  # The connect of another session may be among them.
@@ -410,5 +443,7 @@ def _find_omitted(data: TurnData, end: str) -> Iterator[tuple[str, str]]:
     since = max((event["effective_time"] for event in leading), default="")
     until = next((event["effective_time"] for event in rest if "presence" in event), end)
     yield since, until
-    if decision := find_decision(entries):  # What follows it comes from a second, later record.
+    if decision := find_decision(entries):
+        # The entries after the decision come from the turn's second record (see `turns.combine`),
+        # which may have dropped entries too.
         yield decision["deadline"], end

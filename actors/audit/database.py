@@ -27,7 +27,9 @@ WRITER_ROLE = "archive_writer"
 _WRITER_RIGHTS = ("INSERT ON records, players, unreadable", "UPDATE ON state")
 _ADVISORY_LOCK = int.from_bytes(b"seatward")
 _INSUFFICIENT_PRIVILEGE = "42501"
-_LOG_BYTES = 8_000_000  # twice the size at which SQLite starts a checkpoint
+# The size to which SQLite shrinks its write-ahead log. It is twice the size at which SQLite starts
+# a checkpoint.
+_LOG_BYTES = 8_000_000
 _MIGRATION_LOCK = threading.Lock()  # Alembic keeps its context in global variables.
 _ROLES = (
     f"the archiver needs the role {WRITER_ROLE}, and the tables that `seatwarden archive migrate`"
@@ -125,7 +127,8 @@ class Archive:
             settings = config.Config(attributes={"connection": connection})
             settings.set_main_option("script_location", "actors.audit:migrations")
             command.upgrade(settings, "head")
-            # Default privileges, which give the roles SELECT, cannot differ from table to table.
+            # Grant the archiver its write access table by table. The roles get SELECT through
+            # PostgreSQL's default privileges, but those cannot differ from table to table.
             if not self.path and connection.scalar(sa.select(sa.func.to_regrole(WRITER_ROLE))):
                 for rights in _WRITER_RIGHTS:
                     connection.exec_driver_sql(f"GRANT {rights} TO {WRITER_ROLE}")
@@ -136,7 +139,9 @@ class Archive:
                 self.path.stat()
         except FileNotFoundError:
             return ""
-        except (OSError, ValueError) as error:  # The file may exist, in another user's directory.
+        except (OSError, ValueError) as error:
+            # Do not report the archive as missing: the file may exist in a directory that this user
+            # cannot read.
             raise self._unavailable(str(error)) from error
         with self.read() as connection:
             if not sa.inspect(connection).has_table("alembic_version"):
@@ -155,14 +160,16 @@ class Archive:
         """Provide a connection that has run `statements`. SQLite needs an explicit BEGIN."""
         try:
             with self.engine.begin() as connection:
-                # Not in `info`, which cannot be read once the connection is lost.
+                # Keep `skipped_records` in the execution options. The usual place is
+                # `connection.info`, but that cannot be read once the connection is lost.
                 connection.execution_options(skipped_records={})
                 for statement in statements:
                     connection.exec_driver_sql(statement)
                 yield connection
         except (sa.exc.DBAPIError, sa.exc.TimeoutError) as error:
             original = getattr(error, "orig", error)
-            cause = str(original).partition("\n")[0]  # Further lines may quote a row.
+            # Keep only the first line, because further lines may quote the data of a row.
+            cause = str(original).partition("\n")[0]
             if getattr(original, "sqlstate", None) == _INSUFFICIENT_PRIVILEGE:
                 cause += f"; {_ROLES}"
             raise self._unavailable(cause) from error
@@ -172,7 +179,7 @@ class Archive:
 
 
 def skipped_records(db: sa.Connection) -> dict[int, str]:
-    """Return the records that readers have left out in this transaction: warnings by `seq`."""
+    """Return a warning for each record that this transaction has skipped, keyed by its `seq`."""
     skipped: dict[int, str] = db.get_execution_options()["skipped_records"]
     return skipped
 
@@ -180,7 +187,8 @@ def skipped_records(db: sa.Connection) -> dict[int, str]:
 def start_thread(function: Callable[[], T]) -> asyncio.Future[T]:
     """Call the database in a daemon thread. Cancelling the result abandons the call.
 
-    A frozen server never answers, and an executor's thread would keep the process from exiting.
+    The thread is not an executor's, because Python waits for those at exit. A frozen database
+    server never answers, so the process would never exit.
     """
     future = Future[T]()
     future.set_running_or_notify_cancel()
@@ -206,7 +214,9 @@ def _parse_url(text: str) -> sa.URL:
         # With an unescaped @, part of the password would be logged as the host.
         if url.get_backend_name() in {"postgres", "postgresql"} and text.count("@") <= 1:
             for host in (url.host or "").split(","):
-                host.encode("idna")  # The driver lets this error escape, as for `db..example`.
+                # Reject a host such as `db..example` here. The driver would raise a bare
+                # `UnicodeError` for it, and not a database error.
+                host.encode("idna")
             return url
     raise ArchiveError(
         "archive_url", f"invalid archive URL; {_EXPECTED}, with special characters percent-encoded"
@@ -220,26 +230,32 @@ def _sqlite_engine(path: Path, *, writable: bool) -> sa.Engine:
         connection = sqlite3.connect(
             uri, timeout=TIMEOUT_SECONDS, uri=True, isolation_level=None, check_same_thread=False
         )
-        # An edit can leave invalid UTF-8, and `verify` must still be able to name the row.
+        # Someone who edits the file can leave invalid UTF-8 in a row. Decode it leniently, so that
+        # `verify` can still report which row was altered.
         connection.text_factory = lambda data: data.decode(errors="replace")
         try:
             if writable:
                 _enable_wal(connection)
                 connection.executescript("PRAGMA synchronous = FULL; PRAGMA secure_delete = ON")
-                # The log grows during a long check or backup, and would otherwise keep that size.
+                # The write-ahead log grows during a long check or backup. Without this limit, the
+                # file would never shrink again.
                 connection.execute(f"PRAGMA journal_size_limit = {_LOG_BYTES}").close()
         except sqlite3.Error:
             connection.close()
             raise
         return connection
 
-    # An abandoned read can outlast the archive, and a disposed pool would never close it.
+    # Readers use no pool. An abandoned read (see `start_thread`) can end after the `Archive` has
+    # been closed, and a pool that has been disposed of would never close that read's connection.
     pool = sa.QueuePool if writable else sa.NullPool
     return sa.create_engine("sqlite://", creator=connect, poolclass=pool, hide_parameters=True)
 
 
 def _enable_wal(connection: sqlite3.Connection) -> None:
-    """Let readers run alongside the writer. SQLite ignores its busy timeout for this change."""
+    """Switch to write-ahead logging, which lets readers run alongside the writer.
+
+    SQLite ignores its busy timeout for this change, so retry here while the database is locked.
+    """
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while True:
         try:
@@ -253,8 +269,8 @@ def _enable_wal(connection: sqlite3.Connection) -> None:
 
 
 def _postgres_engine(url: sa.URL, *, writable: bool) -> sa.Engine:
-    # After an error that they raise, the libraries log each failure to clean up a lost connection.
-    # Without a handler, Python would print those tracebacks to stderr.
+    # When a connection is lost, these libraries raise an error, and then also log each failure to
+    # clean up the connection. Without a handler, Python would print those tracebacks to stderr.
     for library in ("psycopg", "sqlalchemy.pool"):
         logging.getLogger(library).addHandler(_NULL_HANDLER)
     defaults = {
@@ -264,12 +280,15 @@ def _postgres_engine(url: sa.URL, *, writable: bool) -> sa.Engine:
         "keepalives_interval": "10",
         "tcp_user_timeout": "30000",
     }
-    if writable:  # After a switchover, the old primary still accepts connections as a standby.
+    if writable:
+        # Connect only to a server that accepts writes. After a switchover, the old primary still
+        # accepts connections, but as a read-only standby.
         defaults["target_session_attrs"] = "read-write"
     try:
         return sa.create_engine(
             url.set(drivername="postgresql+psycopg", query={**defaults, **url.query}),
-            # Behind PgBouncer, prepared statements outlive a process and clash with the next one's.
+            # Disable prepared statements. Behind PgBouncer they outlive the process that created
+            # them, and their names clash with those of the next process.
             connect_args={"prepare_threshold": None},
             pool_pre_ping=True,
             hide_parameters=True,

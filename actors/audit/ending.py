@@ -1,6 +1,17 @@
-"""How a turn ended at the table, which every answer about it starts from.
+"""Work out how a turn ended at the table. Every explanation of a turn starts from this.
 
-The service only decides. The engine acts, and may apply its own timeout or its fallback instead.
+The service only decides. The engine acts, and may apply its own timeout or its fallback instead of
+the decision. This package uses the following terms for that difference:
+
+- *At the table* means in the engine's game, as the players saw it. The service learns what happened
+  at the table from the engine's events, which can arrive late.
+- A turn's *closing* is the event that ends the turn at the table, such as `turn.acted`,
+  `turn.cancelled` or the start of the next turn.
+- In a *shadow turn*, the engine runs its own timer, and the service only records what the policy
+  would have done (see `actors.timeline.shadow`).
+- A turn is *left to the engine* if the service will make no decision for it. Either the policy does
+  not cover the turn, or something has failed (see `answer.UNCOVERED_REASONS`). The code calls all
+  these turns `uncovered`.
 """
 
 from __future__ import annotations
@@ -21,7 +32,11 @@ ACKNOWLEDGED = ("decision", "player", "engine", "fallback")
 REPLACED = ("player", "engine", "fallback", Trigger.TURN_CANCELLED.value)
 """The values of `Ending.by` that show that a decision was not applied."""
 NOTABLE_DELAY = SECOND
-"""A decision that is issued and applied within this time is dated at its deadline."""
+"""The shortest delay of a decision, or gap in the service's knowledge, that is worth mentioning.
+
+For example, if the engine applies a decision less than this long after the deadline, the
+explanation gives the deadline as the time of the action.
+"""
 _CLOSINGS = {item.id for item in Admission if item.signal in {Signal.CLOSE, Signal.START}}
 
 
@@ -51,9 +66,9 @@ class Ending(NamedTuple):
     """The service's decision, whether or not it was applied."""
     is_shadow: bool
     by: str | None = None
-    """The `by` field of `turn.acted`, or whichever other trigger closed the turn."""
+    """The `by` field of `turn.acted`. If another trigger closed the turn, that trigger's name."""
     at: str = ""
-    """When the turn closed. This is the engine's time, as its report can be late."""
+    """When the turn closed, by the engine's clock. The report can arrive much later."""
     reported_at: str = ""
     action: str | None = None
     """The engine's name for its action, if it gave one."""
@@ -71,7 +86,7 @@ class Ending(NamedTuple):
 
     @property
     def is_engine_timed(self) -> bool:
-        """Whether the engine's timer was in charge, so the service's clock meant nothing."""
+        """Whether the engine's own timer applied at the table, and not the service's deadlines."""
         return self.is_shadow or bool(self.uncovered) or self.how in {How.ENGINE, How.FALLBACK}
 
     @property
@@ -81,16 +96,20 @@ class Ending(NamedTuple):
 
     @property
     def awaited_decision(self) -> DecisionEntry | None:
-        """The decision, if the table waited for it. Otherwise its deadline and rule are false."""
+        """The decision if the table waited for it, and otherwise None.
+
+        If the table did not wait, the decision's deadline and rule do not explain the turn.
+        """
         if self.is_engine_timed or self.is_before_decision:
             return None
         return self.decision
 
     @property
     def is_held(self) -> bool:
-        """Whether the engine applied the decision so late that the deadline misdates the action.
+        """Whether the engine applied the decision at least `NOTABLE_DELAY` after its deadline.
 
-        A client waits until the deadline that it last showed to the player.
+        A client holds a decision until the deadline that it last showed to the player. An
+        explanation must then give the time of the engine's action, and not the decision's deadline.
         """
         if self.decision is None or self.how is not How.APPLIED:
             return False
@@ -103,7 +122,8 @@ class Ending(NamedTuple):
 
     def precedes(self, time: str) -> bool:
         """Return whether the turn had already ended at the table at an RFC 3339 time."""
-        # A response follows the decision, whatever the engine's clock shows.
+        # If the engine closed the turn in response to the decision, the closing cannot have come
+        # early, even if the engine's clock is behind. So do not compare the times in that case.
         return self.by not in {None, "decision"} and self.at < time
 
 
@@ -115,6 +135,7 @@ def find_ending(entries: Sequence[Entry]) -> Ending:
     ending = Ending(How.UNCONFIRMED, decision, is_shadow)
 
     # The seat forgets a turn that it leaves to the engine, so no transition marks that turn's end.
+    # Look for the closing among the events instead.
     if notice := find_uncovered(entries):
         if decision is None:  # Otherwise the service lost the turn only after deciding it.
             ending = ending._replace(how=How.UNCOVERED, uncovered=notice["reason"])
@@ -140,7 +161,7 @@ def find_ending(entries: Sequence[Entry]) -> Ending:
 
 
 def _close(ending: Ending, event: EventEntry) -> Ending:
-    """Add the event that closed a turn."""
+    """Return `ending`, completed with the details of the event that closed the turn."""
     ending = ending._replace(at=event["effective_time"], reported_at=event["arrival"])
     if event["type"] != Trigger.TURN_ACTED:
         return ending._replace(how=How.NO_ACTION, by=event["type"], reason=event["reason"])
@@ -155,6 +176,7 @@ def _close(ending: Ending, event: EventEntry) -> Ending:
     else:
         is_same = action is None or is_name_of(action, decision["action"])
         how = How.APPLIED if is_same else How.OTHER_ACTION
-        # The engine's clock may be behind, but a response follows the decision.
+        # The engine responded to the decision, so it cannot have acted before the deadline. An
+        # earlier time means that the engine's clock is behind.
         ending = ending._replace(at=max(ending.at, decision["deadline"]))
     return ending._replace(how=how, by=by, action=action, card=event["payload"].get("card"))

@@ -38,7 +38,8 @@ def find_opening(entries: Sequence[Entry]) -> EventEntry | None:
     first = entries[0]
     if first["kind"] != "event" or first.get("type") != Trigger.TURN_STARTED:
         return None
-    if "turn_seconds" not in first["payload"]:  # Only the ids of another turn's start are kept.
+    # The start of a different turn is recorded with its ids only, and did not open this turn.
+    if "turn_seconds" not in first["payload"]:
         return None
     return first
 
@@ -54,7 +55,10 @@ def find_uncovered(entries: Sequence[Entry]) -> UncoveredEntry | None:
 
 
 def is_start_lost(entries: Sequence[Entry]) -> bool:
-    """Return whether the service knows only a turn's end, which then stands in for its start."""
+    """Return whether the service never recorded a turn's start, and knows only its end.
+
+    The record's `started_at` is then the time of the turn's end.
+    """
     return bool(entries) and entries[0]["kind"] == "uncovered"
 
 

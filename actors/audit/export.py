@@ -21,7 +21,11 @@ _COLUMNS = [column.name for column in records.c if column.name not in {"turn_key
 _FIELDS = ["player_id" if name == "player_ref" else name for name in _COLUMNS]
 _TIMES = ("time", "started_at", "decided_at", "disconnected_at", "returned_at", "pruned_before")
 _FORMULA_PREFIXES = tuple("=+-@'\uff1d\uff0b\uff0d\uff20")
-"""Includes the full-width forms, and the apostrophe so that escaping can be reversed."""
+"""The first characters for which `_to_cell` escapes a CSV cell with an apostrophe.
+
+They are the characters that start a spreadsheet formula, and their full-width forms. The apostrophe
+itself is included, so that a reader can reverse the escaping.
+"""
 
 
 class Format(StrEnum):
@@ -34,17 +38,20 @@ class Format(StrEnum):
 def export(
     db: sa.Connection, file: BinaryIO, format_: Format, *where: sa.ColumnElement[bool]
 ) -> int:
-    """Write the matching records in chain order, without live cards, and return their number.
+    """Write the matching records in chain order, and return their number.
 
-    An altered or invalid record is left out, and added to `skipped_records`.
+    Cards are hidden unless their hand has ended. An altered or invalid record is left out, and
+    added to `skipped_records`.
     """
     out = codecs.getwriter("utf-8")(file)
-    # Quoting all text also protects spreadsheets that split at semicolons.
+    # Quote all text. Otherwise a spreadsheet that splits cells at semicolons could find a formula
+    # in the middle of a value.
     writer = csv.writer(out, quoting=csv.QUOTE_NONNUMERIC)
 
     count = 0
     with chain.scan(db, *where) as rows:
-        # The snapshot starts with this query, so no output may come before it.
+        # Write the header only after the query has started the transaction's snapshot. Any output
+        # then shows that the set of exported records is fixed.
         if format_ is Format.CSV:
             writer.writerow(_FIELDS)
         for batch in rows.partitions():

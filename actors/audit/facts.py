@@ -1,4 +1,10 @@
-"""The facts that queries and reports need, derived from an audit record alone."""
+"""The facts that queries and reports need, derived from an audit record alone.
+
+The module `ending` defines the terms *at the table*, *closing*, *shadow turn* and *left to the
+engine*. *Extra time* is the time after the end of the turn that a player used because they had
+disconnected or reconnected. In an impaired turn it is counted as *free time* instead, because the
+player is not responsible for it.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +30,7 @@ HIDDEN_OTHER_CARD = "[another card, hidden until the hand ends]"
 _ADJUSTMENTS = (
     LEFT_TO_ENGINE,
     ALREADY_PAUSED,
-    # These are from before the service gave up a turn.
+    # An event has one of these ids if it arrived before the service left the turn to the engine.
     Admission.PAUSE_RECORDED.id,
     Admission.EXTENDED.id,
     Admission.CARD_CHOSEN.id,
@@ -50,13 +56,17 @@ class LateChoice(NamedTuple):
 
     time: str
     is_hidden: bool
-    """Whether its card is hidden. Stating if it was discarded would then confirm a guess."""
+    """Whether the chosen card is hidden, because the hand has not ended.
+
+    An explanation must then not state whether that card was discarded, or a reader could confirm a
+    guess about the player's cards.
+    """
     is_discarded: bool
-    """Whether its card is known to have been discarded anyway."""
+    """Whether the chosen card is known to have been discarded, even though the choice was late."""
 
     @property
     def verdict(self) -> str:
-        """What became of a choice whose card is not known to have been discarded."""
+        """The phrase that describes this choice in an explanation, unless `is_discarded`."""
         return "came after the timer had started" if self.is_hidden else "did not count"
 
 
@@ -77,7 +87,11 @@ def get_facts(data: TurnData) -> Facts:
 
 
 def find_start(data: TurnData) -> str:
-    """Return when a turn started at the table. If reported late, its clock started afterwards."""
+    """Return when a turn started at the table.
+
+    If the start was reported late, this is earlier than `started_at`, when the turn's clock
+    started.
+    """
     if opening := find_opening(data["entries"]):
         return min(data["started_at"], publisher_time(opening))
     return data["started_at"]
@@ -86,7 +100,8 @@ def find_start(data: TurnData) -> str:
 def find_time(data: TurnData) -> str:
     """Return when the last thing in a timeline happened: its closing, its decision or its start.
 
-    The record's own time is when the service learned of that, which can be an outage later.
+    The record's own `time` is when the service learned of that event, which after an outage can be
+    much later.
     """
     ending = find_ending(data["entries"])
     start = find_start(data)
@@ -98,11 +113,12 @@ def find_time(data: TurnData) -> str:
 
 
 def find_earlier_disconnect(data: TurnData, ending: Ending) -> str | None:
-    """Return since when a player had no connection as their turn ended, if that is known."""
+    """Return the date of the disconnect, if the player was disconnected when the turn ended."""
     facts = data["facts"]
     if not facts or facts["presence"] == Presence.CONNECTED or not facts["disconnected_at"]:
         return None
-    # The service followed the connection until it learned of the engine's action.
+    # `facts` cover the time until the closing's report arrived, so they can include a disconnect
+    # that happened after the turn had ended at the table.
     if ending.precedes(facts["disconnected_at"]):
         return None
     return facts["disconnected_at"]
@@ -115,7 +131,10 @@ def is_outdated(data: TurnData) -> bool:
 
 
 def find_late_choice(data: TurnData, ending: Ending) -> LateChoice | None:
-    """Return the last change of the selection, if the discard at the table ignored it."""
+    """Return the player's last card choice, if the decision ignored it as too late.
+
+    Return None if the engine reported a different action or card than the decision's.
+    """
     decision = ending.awaited_decision
     is_overruled = ending.has_other_card or (ending.is_action and ending.how is not How.APPLIED)
     if decision is None or is_overruled:
@@ -124,7 +143,8 @@ def find_late_choice(data: TurnData, ending: Ending) -> LateChoice | None:
         if event["transition_id"] != CHOICE_NOT_COUNTED:
             continue
         card = event["payload"].get("card", "")
-        if card is None and decision["rule"] == Rule.RIGHTMOST_CARD:  # They ended with no choice.
+        if card is None and decision["rule"] == Rule.RIGHTMOST_CARD:
+            # The player withdrew their choice, which would also have led to the rightmost card.
             return None
         is_hidden = card == HIDDEN_CARD
         is_discarded = not is_hidden and card == decision.get("card")
@@ -153,8 +173,10 @@ def count_extra_ms(data: TurnData, ending: Ending) -> int:
 def count_free_ms(data: TurnData, ending: Ending) -> int:
     """Return the uncharged time that an impaired turn gave the player.
 
-    A fallback does not excuse it: a player who can stall a backend can cause that as well. They can
-    also delay an extension, so a turn whose decision missed one counts as impaired.
+    The report uses this figure to find players who cause failures on purpose. So the time is
+    counted even if the turn ended with a fallback, because a player who can stall a backend can
+    also cause a fallback. Such a player can also delay an extension, so a turn whose decision
+    missed an extension or a pause (`is_outdated`) is counted like an impaired turn.
     """
     facts = data.get("facts")
     if ending.is_shadow or not facts:
@@ -166,7 +188,10 @@ def count_free_ms(data: TurnData, ending: Ending) -> int:
 
 
 def _subtract_unused(total_ms: int, ending: Ending) -> int:
-    """Correct a total, which runs up to the decision, if the turn ended earlier at the table."""
+    """Subtract from a total the time between the closing at the table and a later decision.
+
+    The service counts up to its decision if the report of the closing is late.
+    """
     if ending.decision and ending.is_before_decision:
         unused = elapsed(ending.at, ending.decision["deadline"])
         return max(0, total_ms - unused // MILLISECOND)
@@ -194,7 +219,8 @@ def select_adjustments(data: TurnData, ending: Ending) -> list[EventEntry]:
 def is_foreign(event: EventEntry, data: TurnData) -> bool:
     """Return whether an event is from another process than the engine that started the turn.
 
-    An engine learns of such an event only through the service's deadlines and decision.
+    The engine does not receive such an event. It sees only the event's effect on the service's
+    deadlines and decision.
     """
     opening = find_opening(data["entries"])
     return opening is not None and event["source"] != opening["source"]
@@ -223,7 +249,7 @@ def extract_facts(event: Event) -> dict[str, Any]:
     A malformed record raises `LookupError`, `TypeError` or `ValueError`.
     """
     data = event["data"]
-    # Any other record about a turn counts as a timeline without entries.
+    # Treat a record that is not a timeline as a timeline without entries.
     turn = cast("TurnData", {"entries": [], **data})
     ending = find_ending(turn["entries"])
     # A `decision.made` or a comparison has the decision's fields itself.
@@ -264,7 +290,8 @@ def _count_benefits(data: TurnData, ending: Ending) -> dict[str, int]:
     # The report judges the policy, which had no part in a turn that was left to the engine.
     facts = data.get("facts")
     if facts and not ending.uncovered:
-        # A silent gateway alone is not a disconnect.
+        # Count disconnects only if the player ended the turn disconnected, or has reconnected.
+        # `facts["disconnects"]` also counts a gateway that merely fell silent.
         if facts.get("presence") == Presence.DISCONNECTED or facts.get("reconnects"):
             disconnects = facts["disconnects"]
         if facts.get("presence") == Presence.CONNECTED:
@@ -273,7 +300,8 @@ def _count_benefits(data: TurnData, ending: Ending) -> dict[str, int]:
             is_free_protection = bool(facts["impairment"]) or is_outdated(data)
             is_protected = not is_free_protection
 
-    # A second session can earn what a disconnect earns, while the first appears to stay open.
+    # Count at least one disconnect if the player got extra time or protection. A player can get
+    # those by connecting a second session, while the first session still appears to be open.
     if extra_ms > 0 or is_protected:
         disconnects = max(disconnects, 1)
     return {

@@ -98,7 +98,7 @@ class Line(NamedTuple):
 
 
 class _Row(NamedTuple):
-    """What the timeline's table says about an entry."""
+    """One entry's row in the table of a timeline."""
 
     label: str
     details: str
@@ -140,7 +140,8 @@ def _summary_fields(data: TurnData, *, verbose: bool) -> Iterator[tuple[str, str
     policy = data["policy"]["name"]
     yield "Player", f"{data['player_id']} at table {data['table_id']}, seat {data['seat']}"
     yield "Turn", f"{data['turn_id']} of hand {data['hand_id']}, {find_time(data)[:10]}"
-    if digest := data["policy"]["digest"]:  # A turn whose start was refused or lost has none.
+    # A turn whose start was refused or lost has no policy, and so no digest.
+    if digest := data["policy"]["digest"]:
         if verbose:
             policy = f"{policy} (digest {digest})"
         yield "Policy", policy
@@ -256,7 +257,8 @@ def _build_row(entry: Entry, data: TurnData) -> _Row | None:
 
 
 def _outage_row(entry: OutageEntry, data: TurnData) -> _Row:
-    if find_ending(data["entries"]).uncovered and entry["until"] is None:  # There was no clock.
+    if find_ending(data["entries"]).uncovered and entry["until"] is None:
+        # The service had left the turn to the engine, so the outage stopped no clock.
         return _Row("Outage or handover", format_interval(entry["start"], entry["end"]), "magenta")
     details = f"{describe_outage(entry)}, {_format_new_deadline(entry['until'])}"
     return _Row("Clock adjusted", details, "magenta")
@@ -319,7 +321,8 @@ def _describe_payload(event: EventEntry, data: TurnData) -> Iterator[str]:
 
 def _format_choice(event: EventEntry) -> str:
     if event["transition_id"] == Admission.CARD_CHOSEN_IN_ADVANCE.id:
-        return "in advance"  # Its card is not recorded, whether or not the player holds it.
+        # A card that was chosen in advance is never recorded, whether or not the player holds it.
+        return "in advance"
     text = event["payload"].get("card", "not a card of this discard") or "choice withdrawn"
     if event["transition_id"] == CHOICE_NOT_COUNTED:
         return f"{text}, after the timer had started"

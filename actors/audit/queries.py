@@ -1,7 +1,8 @@
 """Indexed lookups in the archive, shared by `explain`, `archive export` and the console.
 
 Each function takes a transaction from `Archive.read`. Times are microseconds since the Unix epoch.
-A record that is altered or invalid is left out, and the caller must report `describe_skipped`.
+A record that is altered or invalid is *skipped*: it is left out of the result, and the caller must
+show the warnings from `records.describe_skipped`.
 """
 
 from __future__ import annotations
@@ -41,7 +42,12 @@ _SAME_TURN = _SAME_IDS & (_other.c.started_at == records.c.started_at)
 
 
 def _rank(table: sa.FromClause) -> sa.Tuple:
-    """Rank the records of a turn and kind. A timeline that ends the turn is never superseded."""
+    """Return a key that ranks the records of one turn and kind. The greatest is the best.
+
+    A timeline that includes the turn's closing outranks one that does not, and a comparison ranks
+    by its revision. Among equals the first record wins, so a later record cannot replace a closed
+    turn.
+    """
     is_final = (table.c.kind == Kind.TURN) & table.c.ended_by.is_not(None)
     revision = sa.case((table.c.kind == Kind.COMPARISON, table.c.entry_count), else_=0)
     return sa.tuple_(sa.case((is_final, 1), else_=revision), -table.c.seq)
@@ -56,10 +62,15 @@ IS_LIVE = ~sa.exists().where(
     _SAME_IDS,
     _other.c.shadow > 0,
     _other.c.started_at <= records.c.time,
-    # An outage can move a deadline after the engine has ended the turn, but before it is reported.
+    # The record belongs to the shadow turn if it is dated before the turn's end, or was archived
+    # before the turn's timeline. The second test is needed because an outage can move a deadline
+    # after the engine has ended the turn, but before the service has received that report.
     (records.c.time <= _other.c.time) | (records.c.seq < _other.c.seq),
 )
-"""Leaves out the decisions and moved deadlines of shadow turns, which only a timeline marks."""
+"""Leaves out the decisions and moved deadlines of shadow turns.
+
+Those records have no shadow flag of their own, so this condition looks for the turn's timeline.
+"""
 
 
 @dataclass(frozen=True)
@@ -93,7 +104,8 @@ class TurnFilter:
             if value is None:
                 continue
             if conditions:
-                # SQLite would pick any of the indexes, so hide all but the first in an expression.
+                # SQLite might choose the index of any of these columns. Wrap all but the most
+                # selective column in an expression, for which SQLite cannot use an index.
                 conditions.append(sa.func.coalesce(column, "") == value)
             else:
                 conditions.append(column == value)
@@ -160,7 +172,11 @@ class Coverage(NamedTuple):
 def _repeat_after_skips(
     lookup: Callable[Concatenate[sa.Connection, P], T],
 ) -> Callable[Concatenate[sa.Connection, P], T]:
-    """Repeat a lookup without the records that it skipped, or they could fill a limited result."""
+    """Decorate a lookup so that it runs again whenever it has skipped more records.
+
+    The next run excludes those records in SQL. Otherwise they would count towards the query's
+    limit, and could displace all the valid records.
+    """
 
     @wraps(lookup)
     def repeat(db: sa.Connection, /, *args: P.args, **kwargs: P.kwargs) -> T:
@@ -183,8 +199,8 @@ def find_turns(
 
     Args:
         db: The transaction.
-        turns: The filter. Its time range may hold the turn's decision, or its end at the table. A
-            turn that was left to the engine at its start is also found by that time.
+        turns: The filter. A turn matches if its decision or its closing is in the time range. A
+            turn that was left to the engine from the start also matches by its start.
         limit: The page size.
         before: The `next` cursor of the previous page.
     """
@@ -211,7 +227,9 @@ def find_turns(
 def _represents_turn(turns: TurnFilter) -> Condition:
     """Select a turn's first record in a time range, so that each turn is listed once.
 
-    A later record must not date a turn that has ended, nor link it to an erased or another player.
+    A later record is also excluded if an earlier one, even outside the range, has closed the turn
+    or names a different player. Otherwise an appended record could move a closed turn to another
+    time, or link the turn to an erased player or to another player.
     """
     is_in_range: Condition = sa.true()
     if turns.since is not None:
@@ -260,8 +278,8 @@ def find_decisions(
 def find_decided_turns(db: sa.Connection, limit: int) -> list[TimelineRecord]:
     """Return the turns of the latest `limit` decisions, newest first, as `find_turns` does.
 
-    This starts from the decisions. Among the timelines, a search for those with a decision would
-    read every other one, of which there can be millions.
+    The query selects decision records, and then loads their timelines. Searching the timelines
+    directly would also read all those without a decision, of which there can be millions.
     """
     stored = _read(db, _select(Kind.DECISION).limit(limit))
     loaded = load_turns(db, {row["turn_key"] for row, _ in stored})
@@ -282,20 +300,25 @@ def _find_decided_turn(
         entry = find_decision(timeline["data"]["entries"])
         if entry is None:
             continue
-        # Compare the action too, or an appended check would be listed as applied for a real fold.
+        # Compare the action as well as the deadline. Otherwise someone could append a forged
+        # decision to check, and it would be listed as applied because the real fold was applied.
         if entry["deadline"] == decision["deadline"] and entry["action"] == decision["action"]:
             return timeline
     return None
 
 
 def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> list[Event]:
-    """Return up to `limit` changes in which an outage moved a live deadline, newest first."""
+    """Return up to `limit` deadlines that outages moved, newest first, except in shadow turns."""
     return _load(db, Kind.MOVED_DEADLINE, IS_LIVE, *turns.conditions(), limit=limit)
 
 
 @_repeat_after_skips
 def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
-    """Describe the latest refused events. A refused start has no timeline until its turn ends."""
+    """Describe the latest refused events that match a filter.
+
+    A turn whose start was refused has no timeline until it ends, so until then only the refusal can
+    be found.
+    """
     query = _select(Kind.REFUSAL).limit(_MAX_EVENTS_SHOWN)
     found = {}
     for alternative in _assign_ids(turns):
@@ -351,7 +374,9 @@ def _read(db: sa.Connection, query: sa.Select[*tuple[Any, ...]]) -> list[tuple[R
 
 
 def _fetch(db: sa.Connection, query: sa.Select[*tuple[Any, ...]]) -> list[Row]:
-    skipped = [0, *skipped_records(db)]  # An empty list would become a subquery.
+    # No record has the number 0. It keeps the list from being empty, because SQLAlchemy renders an
+    # empty list as a subquery.
+    skipped = [0, *skipped_records(db)]
     return list(db.execute(query, {_SKIPPED.key: skipped}).mappings())
 
 
@@ -362,7 +387,10 @@ def _select(kind: Kind) -> sa.Select[*tuple[Any, ...]]:
 
 
 def _assign_ids(turns: TurnFilter) -> Iterator[TurnFilter]:
-    """Yield every reading of `any_ids`. Unlike one query with OR, each can follow an index."""
+    """Yield a filter for each way to interpret `any_ids` as turn, hand, player and table ids.
+
+    Each of these filters can use an index, which a single query with OR could not.
+    """
     unset = [name for name in _ID_FIELDS if getattr(turns, name) is None]
     for names in permutations(unset, len(turns.any_ids)):
         ids: dict[str, Any] = dict(zip(names, turns.any_ids, strict=True))
@@ -377,7 +405,9 @@ def _locate_cards(data: Event) -> Iterator[tuple[Any, str]]:
         payload = entry.get("payload", {})
         if "card" in entry:
             yield entry, "card"
-        # A choice without a placeholder would show that the player does not hold that card.
+        # Give every `card.chosen` event a placeholder, even if it has no recorded card. A card is
+        # recorded only if the player holds it, so a missing placeholder would reveal that they do
+        # not.
         if "card" in payload or entry.get("type") == Trigger.CARD_CHOSEN:
             yield payload, "card"
         if "chosen" in payload:
@@ -390,11 +420,13 @@ def hide_cards(db: sa.Connection, data: Event) -> None:
     if not places:
         return
 
-    # An engine may have used the hand's id before.
+    # Ignore hands that ended before this turn, because an engine may reuse a hand's id.
     since = from_rfc3339(data.get("started_at") or data["deadline"])
     hand = TurnFilter(table=data["table_id"], hand=data["hand_id"], since=since)
     if not _load(db, Kind.HAND_END, *hand.conditions(), limit=1):
-        # An answer must not give the decision's reason for a card that it did not name.
+        # If the engine discarded a different card, its `turn.acted` (the payload with `by`) gets a
+        # different placeholder. Otherwise the two cards would look equal, and the explanation would
+        # give the decision's reason for a card that the decision did not name.
         has_other_card = find_ending(data.get("entries", ())).has_other_card
         for item, key in places:
             is_other = has_other_card and "by" in item

@@ -1,7 +1,9 @@
 """Convert the audit stream's CloudEvents to archive records, and check stored ones.
 
-Lookups and the report trust a record's columns. A hash does not vouch for them, because the
-record's writer computes it. So readers and `verify` derive the columns again from the body.
+A record has a body, which is the event, and columns that are derived from the body. Lookups and the
+report rely on the columns. A valid hash does not prove that the columns are right, because whoever
+writes a record also computes its hash. So readers and `verify` derive the columns again from the
+body, and compare them with the stored ones.
 """
 
 from __future__ import annotations
@@ -45,7 +47,7 @@ _KINDS = {
     "seatwarden.decision.made.v1": Kind.DECISION,
     "seatwarden.seat.changed.v1": Kind.MOVED_DEADLINE,
     "seatwarden.event.refused.v1": Kind.REFUSAL,
-    # Where these concern a recorded turn, its timeline has them.
+    # These two types are not archived. If they concern a recorded turn, its timeline includes them.
     "seatwarden.seat.advice.v1": None,
     "seatwarden.turn.uncovered.v1": None,
 }
@@ -89,7 +91,10 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
 }
 _MAX_WARNINGS = 10
 _MAX_POT = 10**9
-"""In hundredths of a big blind. A pot can have 38 digits, but the database must add them up."""
+"""The cap on the `pot` column, in hundredths of a big blind.
+
+A pot can have 38 digits, which would overflow the column and the report's sums.
+"""
 _INTEGER_BITS = {
     column.name: 64 if isinstance(column.type, sa.BigInteger) else 32
     for column in records.c
@@ -243,10 +248,15 @@ def describe_skipped(db: sa.Connection) -> list[str]:
 
 
 def _derive_columns(row: Row, body: Event) -> Record:
-    """Return the columns that a stored body should have, taking from `row` what it cannot tell."""
+    """Return the columns that a stored record should have, given its body.
+
+    Columns that cannot be derived from the body are copied from `row`.
+    """
     kind = Kind(row["kind"])
     given = {name: row[name] for name in ("id", "kind", "time")}
-    if kind in {Kind.PRUNE, Kind.ERASURE}:  # Only the owner can append these.
+    if kind in {Kind.PRUNE, Kind.ERASURE}:
+        # On PostgreSQL, only the database's owner can append these two kinds, so their columns are
+        # taken on trust.
         own = "pruned_before" if kind is Kind.PRUNE else "player_ref"
         _check_fields(kind, body["data"])
         return {**given, own: row[own]}
@@ -274,8 +284,9 @@ def _find_digest(text: str) -> str:
     try:
         if any(isinstance(token, yaml.AliasToken) for token in yaml.scan(text)):
             raise ValueError("the policy has aliases, which can expand without limit")
-        # A check that a later release adds must not make an untouched archive invalid. But unlike
-        # the journal's reader, this refuses unknown keys: the digest would not cover them.
+        # `JOURNAL_CONTEXT` skips the checks that apply only to new policies, so that a check added
+        # in a later release cannot make an untouched archive invalid. Unlike the journal's reader,
+        # this still refuses unknown keys, because the digest would not cover them.
         return Policy.model_validate(yaml.safe_load(text), context=JOURNAL_CONTEXT).digest
     except (yaml.YAMLError, RecursionError) as error:
         raise ValueError("the policy is not valid YAML") from error
@@ -299,7 +310,8 @@ def _own_columns(kind: Kind, data: Any) -> dict[str, Any]:  # noqa: ANN401 - its
 
 
 def _check_policy(policy: PolicyData) -> None:
-    # The first text with a digest stands, so a false one would keep out the real one.
+    # The archive keeps only the first text for each digest. Without this check, a forged text would
+    # prevent the real one from being stored.
     if _find_digest(policy["text"]) != policy["digest"]:
         raise ValueError("the policy's text does not match its digest")
 

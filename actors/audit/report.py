@@ -1,4 +1,10 @@
-"""The operator's report: whether the policy works, and who gains most by disconnecting."""
+"""The operator's report: whether the policy works, and who gains most by disconnecting.
+
+In a *shadow turn*, the engine runs its own timer, and the service only records what the policy
+would have done (see `actors.timeline.shadow`). All other turns are *live*. In this module, *cut
+off* means that the engine's timer ended a shadow turn before the policy would have. It has nothing
+to do with a gateway's failure. The module `facts` defines *extra time* and *free time*.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +35,11 @@ _IS_SHADOW = (_COLUMN.kind == Kind.TURN) & (_COLUMN.shadow > 0)
 _IS_UNCOVERED = _COLUMN.uncovered.is_not(None)
 _IS_COVERED = sa.func.coalesce(_COLUMN.uncovered, "").not_in(NOT_COVERED)
 _IS_FALLBACK = (_COLUMN.ended_by == "fallback") & _IS_COVERED
-"""A client also reports a fallback for every timeout of a turn that the policy does not cover."""
+"""Selects the fallbacks that mean a failure.
+
+A client also reports a fallback for every timeout of a turn that the policy does not cover. Those
+are left out.
+"""
 _IS_TIMEOUT = _COLUMN.kind == Kind.COMPARISON
 _IS_AUTOMATIC = _COLUMN.rule.is_not(None) & sa.func.coalesce(_COLUMN.ended_by, "").not_in(REPLACED)
 _timeline = records.alias("timeline")
@@ -38,7 +48,11 @@ _IS_COSTLY = (_COLUMN.missed != "nothing") & ~sa.exists().where(
     _timeline.c.started_at == _COLUMN.started_at,
     _timeline.c.ended_by.in_(REPLACED),
 )
-"""Selects the late disconnects that cost something. None did unless the decision was applied."""
+"""Selects the late reports of disconnects that cost a player a grace period or protection.
+
+The delay cost nothing if the engine replaced the decision with another action, or cancelled the
+turn.
+"""
 
 
 @dataclass(frozen=True)
@@ -48,18 +62,19 @@ class ShadowReport:
     Attributes:
         summary: The main figures as sentences, the most important first.
         turns: The number of shadow turns that the policy covers.
-        uncovered: The number of others, whose timeouts the service does not record.
+        uncovered: The number of other shadow turns, whose timeouts the service does not record.
         timeouts: The number of timeouts compared, which is the sum of the next three.
-        same_action: Those at which the policy also acts, in the same way.
-        other_action: Those at which the policy also acts, in another way or under another name.
-        cut_off: Those at which the policy would have given the player more time.
+        same_action: The timeouts at which the policy would have taken the same action.
+        other_action: The timeouts at which the policy would have taken a different action, or
+            one that the engine names differently.
+        cut_off: The timeouts at which the policy would have given the player more time.
         back_in_time: The players among `cut_off` who reconnected within that time.
         pots: The sum of their pots in big blinds, as a decimal.
         largest_pot: The largest of those pots.
         wait_ms: How much longer the policy would have waited at all the timeouts: until its
             decision, or until the player was back.
         longest_wait_ms: The longest of those waits.
-        acted_late: The turns that a player played after the policy's decision.
+        acted_late: The turns in which the player acted after the policy's decision was due.
         examples: The ids, `started_at`, `pot`, `returned` and `wait_ms` of turns among `cut_off`,
             with the times `disconnected_at`, `cut_off_at` and `returned_at` where they are known.
             Players who were back in time come first, and then the largest pots.
@@ -86,7 +101,9 @@ class ShadowReport:
 
 @dataclass(frozen=True)
 class Report:
-    """Totals for a time range, as JSON types. A turn counts once, and a shadow turn in `shadow`.
+    """Totals for a time range, as JSON types.
+
+    Each turn counts once, however many records it has. Shadow turns count only in `shadow`.
 
     Attributes:
         since: The start of the range (RFC 3339), if it has one.
@@ -94,18 +111,20 @@ class Report:
         coverage: Sentences that state the period that the archive covers, and its gaps.
         turns: The number of recorded live turns.
         disconnects: The turns in which the player was disconnected before the decision or action.
-        returned: Those of them in which the player was back in time.
+        returned: The turns among `disconnects` in which the player was back in time.
         days: `turns`, `disconnects` and `returned` for each UTC `day` with a recorded turn.
         actions: The `count` of decisions by `rule` and `action`, most frequent first, without
             those that the engine replaced or cancelled.
-        late_disconnects: The `count` by `gateway` of those that cost a player a grace period or
-            all-in protection, most frequent first.
+        late_disconnects: The `count` by `gateway` of the disconnects that were reported so late
+            that they cost a player a grace period or all-in protection, most frequent first.
         extra_time: The `turns` with extra time, `returned` and `extra_ms` by `player_id`, most
             time first. This and `protection` leave out impaired turns.
         protection: The `count` of turns with all-in protection by `player_id`, most first.
-        free_time: The impaired `turns` that gave a player time beyond the turn timer, and that
-            `free_ms`, by `player_id`, most time first. A player who stalls a gateway shows here.
-        free_protection: Like `protection`, for impaired turns, in which it is not counted.
+        free_time: By `player_id`, the number of impaired `turns` that gave time beyond the turn
+            timer, and the total of that time as `free_ms`, most time first. A player who stalls a
+            gateway on purpose appears in this list.
+        free_protection: Like `protection`, but for impaired turns, in which the protection is
+            not charged to the player.
         fallbacks: The turns that an engine ended with its fallback, because no decision reached it,
             other than those that the policy does not cover.
         shadow: The comparison with the engines' own timeouts, if there were shadow turns.
@@ -129,7 +148,7 @@ class Report:
 
 
 class _Period(NamedTuple):
-    """Runs queries on the records in a time range, taking one of each kind per turn."""
+    """Runs queries on the records in a time range, counting one record per turn and kind."""
 
     db: sa.Connection
     conditions: list[Condition]

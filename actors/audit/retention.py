@@ -1,4 +1,12 @@
-"""Delete old records and player ids, keeping the hash chain verifiable."""
+"""Delete old records and player ids, keeping the hash chain verifiable.
+
+A *prune* deletes records from the start of the chain only. It appends a record with the number and
+hash of the last deleted record, and `verification` checks the chain from there. Policy texts are
+appended again, because remaining records may refer to them.
+
+An *erasure* deletes one player's row in the table `players`. The records themselves contain only a
+reference to that row (see `chain`), so no hash changes.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +29,9 @@ from actors.timeline.audit_messages import decompress
 
 BATCH_SIZE = 5000
 """The records pruned per transaction. The archiver can write between transactions."""
-_PAUSE_SECONDS = 0.1  # SQLite's writers do not queue for the lock, but poll at this interval.
+# The pause between two transactions of a prune, in which the archiver can take the write lock.
+# SQLite's writers do not queue for the lock, but poll for it at this interval.
+_PAUSE_SECONDS = 0.1
 MAX_TEXT_LENGTH = 256
 _Text = Annotated[
     str, StringConstraints(strip_whitespace=True, min_length=1, max_length=MAX_TEXT_LENGTH)
@@ -36,19 +46,23 @@ class Attribution(BaseModel, frozen=True):
 
 
 class PrunePlan(NamedTuple):
-    """The start of the chain that is dated before the time `before`."""
+    """What a prune would delete: the first records of the chain, all dated before `before`."""
 
     before: int
     through: int
-    """The number of its last record, or 0."""
+    """The `seq` of the last record to delete, or 0 if there is none."""
     removed: int
-    """How many records it has, without the policy texts, which are kept."""
+    """How many records would be deleted, not counting the policy texts, which are kept."""
     spared: int
-    """How many later records in the chain are also dated before the cutoff."""
+    """How many records are dated before `before`, but are kept because they follow a newer one."""
 
 
 def plan_prune(db: sa.Connection, before: int, now: int) -> PrunePlan:
-    """Find what a prune at the time `now` would delete. It stops at the first newer record."""
+    """Find what a prune at the time `now` would delete.
+
+    A prune stops at the first record that is not older than `before`, because a hole in the chain
+    could not be verified.
+    """
     seq = records.c.seq
     is_dated = records.c.kind.in_(set(Kind) - {Kind.POLICY})
     is_old = is_dated & (records.c.time < before)
@@ -67,9 +81,10 @@ def plan_prune(db: sa.Connection, before: int, now: int) -> PrunePlan:
 
 
 def prune(archive: Archive, plan: PrunePlan, now: int, by: Attribution) -> None:
-    """Delete the start of the chain, and the player ids that only it contains.
+    """Delete the start of the chain, and the player ids that no remaining record refers to.
 
-    Every transaction is a complete prune, so an interrupted one leaves a valid chain.
+    Each transaction deletes one batch and appends its own prune record, so the chain stays valid if
+    the command is interrupted.
 
     Args:
         archive: A writable archive.
@@ -87,8 +102,9 @@ def prune(archive: Archive, plan: PrunePlan, now: int, by: Attribution) -> None:
 
 def delete_unused(archive: Archive) -> None:
     """Delete the player ids that no record refers to."""
-    # A timeline can name a second player, so only the bodies show that an id is unused. That scan
-    # is long, and runs without the write lock.
+    # A timeline's body can name other players than the one in `player_ref`, so every body must be
+    # searched before an id counts as unused. That scan is long, and so runs without the write lock.
+    # The records that were appended meanwhile are then searched under the lock.
     with archive.read() as db:
         scanned = db.scalar(sa.select(state.c.head_seq))
         has_turns = sa.exists().where(records.c.player_ref == players.c.ref)
@@ -107,8 +123,8 @@ def erase(archive: Archive, player_id: str, now: int, by: Attribution) -> bool:
     """Delete a player's id and the unreadable content that may contain it, and record by whom.
 
     Returns:
-        Whether a readable record had the id. Unreadable content is deleted in either case, but
-        does not show that the id is spelled correctly.
+        Whether a readable record had the id. Matching unreadable content is deleted in either
+        case. It does not count here, because `_may_contain` can match even a misspelled id.
 
     Raises:
         ArchiveError: If a reader keeps SQLite from clearing its log. Repeat the call to clear it.
@@ -139,7 +155,10 @@ def erase(archive: Archive, player_id: str, now: int, by: Attribution) -> bool:
 
 
 def _delete_batch(db: sa.Connection, plan: PrunePlan, now: int, by: Attribution) -> bool:
-    """Delete the first records and move their policy texts to the end. Return whether any were."""
+    """Delete the next batch of records, and append its policy texts to the chain again.
+
+    Return False if no record was left to delete.
+    """
     column = records.c
     before = plan.before
     query = sa.select(column.seq, column.kind, column.hash).where(column.seq <= plan.through)
@@ -190,7 +209,7 @@ def _discard_referenced(db: sa.Connection, refs: set[str], *where: sa.ColumnElem
 
 
 def _may_contain(content: bytes, player_id: str) -> bool:
-    """Search unreadable content for an id. Content that does not yield text may contain any."""
+    """Return whether unreadable content may contain an id. If it cannot be decoded, it may."""
     try:
         if content.startswith(zstandard.FRAME_HEADER):
             content = decompress(content)
@@ -205,13 +224,15 @@ def _may_contain(content: bytes, player_id: str) -> bool:
 def _clear_copies(db: sa.Connection, table: sa.Table) -> None:
     """Remove the copies of deleted values that the database keeps for itself."""
     if db.dialect.name != "sqlite":
-        db.exec_driver_sql(f"ANALYZE {table.name}")  # The planner's statistics hold sample values.
+        # PostgreSQL's planner statistics contain sample values, so collect the statistics again.
+        db.exec_driver_sql(f"ANALYZE {table.name}")
         return
     # In some builds of SQLite, ANALYZE keeps sample values too.
     if db.exec_driver_sql("SELECT 1 FROM sqlite_master WHERE name = 'sqlite_stat4'").scalar():
         db.exec_driver_sql("DELETE FROM sqlite_stat4")
-    # `secure_delete` misses copies left by page splits. Emptying the table zeroes all its pages,
-    # without rewriting the whole archive as VACUUM would.
+    # SQLite's `secure_delete` misses the copies that page splits have left behind. So empty the
+    # table, which zeroes all its pages, and insert the remaining rows again. VACUUM would also
+    # work, but would rewrite the whole archive.
     columns = [sa.column(column.name, column.type) for column in table.c]
     copy = sa.table("remaining", *columns)
     db.exec_driver_sql(f"CREATE TEMPORARY TABLE remaining AS {table.select()}")

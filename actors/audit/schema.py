@@ -54,7 +54,10 @@ BOUNDS = {
     **dict.fromkeys(("disconnected_at", "returned_at"), _TIMES),
     **dict.fromkeys(("late_ms", "extra_ms", "free_ms", "pot", "wait_ms"), _AMOUNTS),
 }
-"""Limits that the database enforces, or one row could overflow the report's dates and sums."""
+"""The range that the database enforces for each of these columns.
+
+Without these limits, a single row could overflow the report's dates and sums.
+"""
 
 metadata = sa.MetaData()
 _ROW_ID = sa.BigInteger().with_variant(sa.Integer, "sqlite")
@@ -95,7 +98,7 @@ records = sa.Table(
     sa.Column("engine_action", EscapedText),
     sa.Column("pot", sa.BigInteger),  # in hundredths of a big blind
     sa.Column("wait_ms", sa.BigInteger),  # how much longer the policy would have waited
-    sa.Column("disconnected_at", sa.BigInteger),  # of a player whom a shadow turn cut off
+    sa.Column("disconnected_at", sa.BigInteger),  # last contact, in a `cut_off` comparison
     sa.Column("returned_at", sa.BigInteger),
     sa.Column("pruned_before", sa.BigInteger),
     sa.Column("body", sa.LargeBinary, nullable=False),
@@ -108,7 +111,10 @@ records = sa.Table(
     sa.Index("records_by_kind", "kind", "time"),
     *(sa.CheckConstraint(sa.column(name).between(*bounds)) for name, bounds in BOUNDS.items()),
 )
-"""The hash chain. `seq` has no gaps. Rows never change, and only pruning deletes the first ones."""
+"""The hash chain. `seq` has no gaps.
+
+Rows never change. Only a prune deletes rows, and only from the start of the chain.
+"""
 
 players = sa.Table(
     "players",

@@ -1,4 +1,9 @@
-"""Divide the time for which a turn's clock stood still among its causes."""
+"""Work out for how long a turn's clock was stopped, and for which reasons.
+
+The total is the time from the turn's start to its deadline, minus the time that the turn's clock
+counted. Outages, the cut-off stop and late resumes are subtracted from that total in this order,
+and what remains is attributed to pauses. `reply` shows the result to the player.
+"""
 
 from itertools import pairwise
 from typing import NamedTuple
@@ -13,11 +18,15 @@ from statecharts.model.context import MAX_CLOCK_LAG
 
 
 class Stops(NamedTuple):
-    """Durations in microseconds. Time with several causes counts once, under the first."""
+    """How long the clock was stopped for each reason, in microseconds.
+
+    Time that has several reasons counts only in the first of their fields.
+    """
 
     outages: list[int]
     """The part of each outage or handover that fell within the turn."""
     cut_off: int
+    """The cut-off stop."""
     late_resumes: int
     """The time for which the table had been resumed, but the service had not learned of it."""
     rest: int
@@ -33,7 +42,9 @@ def measure_stops(data: TurnData, decision: DecisionEntry) -> Stops:
     delays: list[Interval] = []
     cut_off_at = 0
     cut_off = 0
-    set_back = 0  # Adding it to later times makes them comparable with the turn's start.
+    # How far the service's clock has been set back so far. Adding this to later times makes them
+    # comparable with the turn's start.
+    set_back = 0
     for entry in data["entries"]:
         if entry["kind"] == "cut_off":
             cut_off_at = from_rfc3339(entry["start"]) + set_back
@@ -56,8 +67,10 @@ def measure_stops(data: TurnData, decision: DecisionEntry) -> Stops:
     remaining_ms = (end - start - sum(lengths)) // MILLISECOND - get_facts(data)["elapsed_ms"]
     remaining = max(0, remaining_ms) * MILLISECOND
 
-    # A player who was cut off before the turn gets only the rest of the stop. Without a pause,
-    # that is all the time that remains.
+    # If the cut-off stop began before the turn, only its remainder falls within the turn. In a turn
+    # without a pause, `remaining` is exactly that remainder, so the `min` below is enough. With a
+    # pause, `remaining` includes the pause too, so subtract the part of the stop that was already
+    # used.
     if cut_off and cut_off_at < start and was_paused(data["entries"]):
         used = start - cut_off_at - sum(_measure_within(outages, cut_off_at, start))
         cut_off = max(0, cut_off - used)
@@ -65,7 +78,9 @@ def measure_stops(data: TurnData, decision: DecisionEntry) -> Stops:
     remaining -= cut_off
 
     delay = min(remaining, sum(_measure_within(outages + delays, start, end)) - sum(lengths))
-    if delay < NOTABLE_DELAY:  # A resume that waited through an outage is read just after it.
+    if delay < NOTABLE_DELAY:
+        # A resume that was sent during an outage is read just after the outage ends. Do not report
+        # that short wait as a separate delay.
         delay = 0
     return Stops(lengths, cut_off, delay, remaining - delay, set_back)
 

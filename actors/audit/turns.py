@@ -1,7 +1,9 @@
 """Combine the archive's records of a turn into one timeline.
 
-A turn is recorded when it is decided or left to the engine, and again when it closes. The first
-record stands, and a later one can only add what followed, so appending cannot change a closed turn.
+A turn is recorded when the service decides it or leaves it to the engine. This module calls that
+entry the turn's *verdict*. The turn is recorded again when it closes. The first record is
+authoritative, and a later record can only add the entries that followed the verdict. So nobody can
+change a closed turn by appending a record to the archive.
 """
 
 from __future__ import annotations
@@ -47,11 +49,11 @@ def load_turns(
     Returns:
         The timelines by key and then by the turn's start, because an engine may reuse ids. In that
         case, `same_ids` in their data lists the other starts. A late report becomes an entry,
-        and the latest finding on a shadow turn becomes `comparison`.
+        and the latest comparison record of a shadow turn becomes the field `comparison`.
         A record that is invalid, or would make its turn impossible to explain, is skipped.
     """
     found = (row._asdict() for row in look_up(db, keys, records.c.turn_key, *_OTHER_COLUMNS))
-    # A condition on the kind would make SQLite choose the wrong index.
+    # Filter by kind here, because a condition in SQL would make SQLite choose the wrong index.
     rows = [row for row in found if row["kind"] in _KINDS]
     rows.sort(key=lambda row: (row["kind"] != Kind.TURN, row["seq"]))
     by_key = defaultdict[str, list[_Stored]](list)
@@ -97,7 +99,8 @@ def check_explainable(kind: str, body: Any) -> None:  # noqa: ANN401 - its type 
 
 def _check_timeline(record: TimelineRecord) -> None:
     list(formatting.format_turn(record, verbose=True))
-    # The console counts transitions by these fields, which formatting does not need.
+    # Also check the two fields by which the console counts transitions. `format_turn` does not
+    # depend on their types, so it would not detect a wrong one.
     for entry in select_transitions(record["data"]["entries"]):
         has_id = isinstance(entry["transition_id"], str)
         has_lateness = isinstance(entry.get("late_ms", 0), int)
@@ -106,7 +109,10 @@ def _check_timeline(record: TimelineRecord) -> None:
 
 
 def _assemble(stored: Sequence[_Stored]) -> dict[int, TimelineRecord]:
-    """Return the turns with one key by their start, or raise one of `MALFORMED`."""
+    """Combine the records that share a `turn_key` into timelines, keyed by each turn's start.
+
+    A record that cannot be explained raises one of `MALFORMED`.
+    """
     timelines = defaultdict[int, list[TimelineRecord]](list)
     comparisons = defaultdict[int, list[ComparisonData]](list)
     late: list[LateRecord] = []
@@ -142,7 +148,7 @@ def _summarize_latest(comparisons: list[ComparisonData]) -> ComparisonSummary:
 
 
 def combine(timelines: Sequence[TimelineRecord]) -> TimelineRecord:
-    """Return a turn's first timeline, with the ending from a later one if it has none itself.
+    """Return a turn's first timeline. If it lacks the closing, add that from a later timeline.
 
     Args:
         timelines: The turn's records, in the order in which they were archived.
@@ -184,19 +190,28 @@ def _find_verdict(entries: list[Entry]) -> Entry | None:
 
 
 def _after_verdict(entries: list[Entry], time: str) -> list[Entry]:
-    """Return the entries after a timeline's verdict or, if it has lost that, after its `time`."""
+    """Return the entries that follow a timeline's verdict.
+
+    A timeline that could not be restored from the journal has lost its verdict. In that case,
+    return the entries from `time` on, which is the time of the verdict in the turn's first record.
+    """
     verdict = _find_verdict(entries)
     if verdict is None:
         return [entry for entry in entries if from_rfc3339(entry_time(entry)) >= from_rfc3339(time)]
     index = entries.index(verdict)
     if verdict["kind"] == "decision":
         return entries[index + 1 :]
-    # The notice of a lost turn is new to a first record that has a decision.
+    # Include the `uncovered` entry itself. If the service lost the turn after deciding it, the
+    # first record has the decision, but not this entry.
     return entries[index:]
 
 
 def _identify(entry: Entry) -> tuple[object, ...]:
-    """Return what two copies of an entry share. An upgrade or an erasure may change the rest."""
+    """Return a key that identifies the same entry in two records of a turn.
+
+    Whole entries cannot be compared, because an upgrade or an erasure may change their other
+    fields.
+    """
     identity = (entry["kind"], entry_time(entry))
     if entry["kind"] == "event":
         return (*identity, entry.get("id"))

@@ -1,4 +1,9 @@
-"""Check the archive: its hash chain, and everything else in it that readers trust."""
+"""Check the archive: its hash chain, and everything else in it that readers trust.
+
+Someone who can write to the database could rewrite the whole chain with valid hashes. So each check
+returns the chain's *head*, which is the last record's number and hash, and the operator saves it
+elsewhere. A later check that finds the saved head in the chain can detect such a rewrite.
+"""
 
 from __future__ import annotations
 
@@ -80,7 +85,7 @@ def verify(
 
 
 def _check_state(db: sa.Connection, head: Head) -> None:
-    """Check that the table `state` names the chain's head, and a period that can be covered."""
+    """Check that the table `state` has the chain's head, and does not claim to cover the future."""
     stored = db.execute(sa.select(state.c.head_seq, state.c.head_hash)).first()
     if db.scalar(sa.select(state.c.head_seq > head.seq)):
         raise _truncated(head.seq)
@@ -103,9 +108,9 @@ def check_records(
         start: The head before the first record.
         last: The number of the last record.
         progress: Called after each batch of records.
-        checked: The number of a head that an earlier check returned, and that still has its hash.
-            That hash covers every column and body up to it, so while the chain holds, they are
-            still valid. Player ids are outside the chain, and are always checked.
+        checked: The `seq` of a head that an earlier check returned, if its hash is unchanged.
+            That hash covers every column and body up to that record, so only the hashes of those
+            records are checked again. Player ids are outside the chain, and are always checked.
 
     Raises:
         VerificationError: For the first record that is altered, invalid or missing.
@@ -162,7 +167,8 @@ def describe_unread(db: sa.Connection, saved: Head) -> str | None:
 
 def find_pruned(db: sa.Connection) -> Head:
     """Return the last record deleted from the start of the chain, as the latest prune states."""
-    # The addition keeps the database on the index by kind, instead of walking the whole chain.
+    # `+ 0` makes the database use the index by kind. For a plain `max(seq)`, it would walk
+    # backwards through the whole chain until it found a prune.
     latest = db.scalar(
         sa.select(sa.func.max(records.c.seq + 0)).where(records.c.kind == Kind.PRUNE)
     )
@@ -229,8 +235,9 @@ def _find_player_limit(db: sa.Connection, ref: str) -> float:
     """Return the greatest number of a record that may have this player reference."""
     if player := db.execute(players.select().where(players.c.ref == ref)).first():
         return math.inf if _is_intact(player) else 0
-    # An erased player gets a new reference. A later record with the old one would show "[erased]"
-    # although nobody has erased it.
+    # The reference has no row in `players`, so it is valid only in records up to its erasure. If an
+    # erased player plays again, they get a new reference. A later record with the old reference
+    # would show "[erased]", although nobody has erased that record's player.
     is_erasure = (records.c.player_ref == ref) & (records.c.kind == Kind.ERASURE)
     return db.scalar(sa.select(sa.func.min(records.c.seq + 0)).where(is_erasure)) or 0
 
@@ -241,7 +248,7 @@ def _is_intact(player: sa.Row[*tuple[Any, ...]]) -> bool:
 
 
 def _check_players(db: sa.Connection) -> None:
-    """Check for planted ids, which need only the right to insert."""
+    """Check that no row of `players` is forged. A forger needs only the right to insert."""
     erasures = sa.select(records.c.seq).where(records.c.kind == Kind.ERASURE)
     if seq := db.scalar(erasures.join(players, players.c.ref == records.c.player_ref).limit(1)):
         raise VerificationError("player_altered", seq, "erased a player id, which was replaced")
@@ -254,7 +261,11 @@ def _check_players(db: sa.Connection) -> None:
 
 
 def _check_contents(db: sa.Connection) -> None:
-    """Check that the table `unreadable` has exactly what its records name and nobody has erased."""
+    """Check that the table `unreadable` matches the chain's records of unreadable content.
+
+    Each such record must have its unchanged content in the table, unless an erasure deleted it. The
+    table must contain nothing else.
+    """
     erased: set[str] = set()
     with chain.scan(db, records.c.kind == Kind.ERASURE) as rows:
         for row in rows:

@@ -2,6 +2,8 @@
 
 from alembic import context
 
-if __spec__.name != "actors.audit.migrations.env":  # Alembic loads this file under another name.
+# Run only when Alembic loads this file, which it does under another module name. An ordinary import
+# must have no effect.
+if __spec__.name != "actors.audit.migrations.env":
     context.configure(connection=context.config.attributes["connection"])
     context.run_migrations()

@@ -6,9 +6,11 @@ from alembic import op
 revision = "0001"
 down_revision = None
 
-# A turn's first record stands, so inserting before it would be as good as changing it. A prune
-# leaves numbers free for that. A prune or an erasure excuses a deletion, so only a role that may
-# delete can record one.
+# On PostgreSQL, this trigger enforces two rules for new records. First, a record must follow all
+# existing ones. Readers trust a turn's first record, so inserting a record before it would in
+# effect change the turn, and a prune leaves low numbers free for such an insert. Second, only a
+# role that may delete can insert a prune or erasure record, because `verify` accepts the deletions
+# that such a record describes.
 _APPEND_ONLY = """
 CREATE FUNCTION check_append() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
 BEGIN
@@ -22,7 +24,8 @@ BEGIN
 END $$;
 CREATE TRIGGER append_only BEFORE INSERT ON records FOR EACH ROW EXECUTE FUNCTION check_append()
 """
-# Readers quote the period covered as the reason why a turn is missing, and no hash protects it.
+# On PostgreSQL, this trigger lets the archiver only extend the end of the period covered. Readers
+# quote that period as the reason why a turn is missing, and no hash protects it.
 _EXTEND_ONLY = """
 CREATE FUNCTION check_state() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
 BEGIN
@@ -37,8 +40,9 @@ CREATE TRIGGER extend_only BEFORE UPDATE ON state FOR EACH ROW EXECUTE FUNCTION 
 """
 _IS_TIME = "{} BETWEEN 0 AND 221845392000000000"
 _IS_AMOUNT = "{} BETWEEN -1000000000000 AND 1000000000000"
-# SQLite gathers no statistics by itself. Without them it expects ten records of each kind, so a
-# lookup by id and period would read every turn in the period. These state 10,000 instead.
+# SQLite gathers no statistics by itself. Without them it expects ten records of each kind, and
+# prefers the index by kind, so a lookup by id and period would read every turn in the period. These
+# statements store an estimate of 10,000 records of each kind instead.
 # https://www.sqlite.org/optoverview.html#manual_control_of_query_plans_using_sqlite_stat_tables
 _STATISTICS = (
     "ANALYZE sqlite_master",  # creates sqlite_stat1
