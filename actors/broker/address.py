@@ -16,7 +16,7 @@ _INVALID_URL = "(invalid URL)"
 
 
 def split_urls(text: str) -> list[str]:
-    """Split a comma-separated list of URLs. A password may contain commas too.
+    """Split a comma-separated list of URLs, but not at a comma within a password.
 
     >>> split_urls("amqp://worker:a,b@one/poker, amqp://worker:a,b@two/poker")
     ['amqp://worker:a,b@one/poker', 'amqp://worker:a,b@two/poker']

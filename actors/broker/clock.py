@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import NamedTuple, Protocol
 
 MAX_OFFSET_NS = 100_000_000
-"""`SystemClock` ignores smaller differences from the system time."""
+"""How far `SystemClock` may differ from the system time before it jumps to that time."""
 
 
 class ClockStep(NamedTuple):
@@ -32,7 +32,11 @@ class Clock(Protocol):
 
 
 class SystemClock(Clock):
-    """The system time. It advances with the monotonic clock, and records when it has to jump."""
+    """The system time, with each of its jumps recorded in `steps`.
+
+    The clock advances with the monotonic clock. If the system time then differs by more than
+    `MAX_OFFSET_NS`, for example because it has been set, the clock jumps to the system time.
+    """
 
     def __init__(self) -> None:
         self._steps: list[ClockStep] = []
@@ -47,7 +51,8 @@ class SystemClock(Clock):
         self._now_ns += monotonic - self._monotonic_ns
         self._monotonic_ns = monotonic
         behind = wall - self._now_ns
-        # The process may have been suspended between the readings.
+        # Also allow for the time that the three readings took. If the process was suspended between
+        # them, the difference would otherwise look like a jump of the system time.
         if abs(behind) > MAX_OFFSET_NS + monotonic - before:
             self._steps.append(ClockStep(self._now_ns // 1_000, behind // 1_000))
             self._now_ns = wall

@@ -1,12 +1,17 @@
 """Choosing a working node of a cluster, and leaving one that has stopped working.
 
-A node that is cut off from the others keeps its connections open but confirms nothing. So does a
-healthy node while queues elect new leaders, and leaving it would only delay recovery. A timeout
-cannot tell the two apart, so a node is left only when another one passes a check that it does not.
+A node that has lost contact with the other nodes keeps its connections open, but confirms nothing.
+A healthy node also confirms nothing while queues elect new leaders, and leaving it then would only
+delay recovery. A timeout cannot tell the two cases apart. So the transport leaves a node only when
+another node passes a check that the current node does not pass.
 
-The same goes for a stream, which can only be read through a node with a running replica. After a
-break in the link between two nodes, RabbitMQ may never restart one. That node is left only for one
-that can serve the stream. If there is none, the connection stays open for the other streams.
+Streams need a similar comparison, because a stream can be read only through a node that has a
+running replica of it. After a break in the link between two nodes, RabbitMQ may never restart a
+replica. The transport leaves such a node only if another node can serve the stream. If no node can,
+the connection stays open for the other streams.
+
+To leave a node, the transport closes the connection. The caller's next `connect` then tries the
+better node first.
 """
 
 import asyncio
@@ -28,7 +33,10 @@ from actors.broker.transport import (
 
 CHECK_INTERVAL_SECONDS = 1.0
 SUSPECT_SECONDS = 2.0
-"""How long a check may take before other nodes are tried, and again after one has passed."""
+"""How long the current node's check may take before other nodes are tried.
+
+If another node passes, the current node gets this long again before the transport leaves it.
+"""
 HEAD_START_SECONDS = 1.0
 """How long a connection attempt runs before the next node is tried as well."""
 CONNECT_SECONDS = 20.0
@@ -36,10 +44,13 @@ _POLL_SECONDS = 0.2
 
 
 class NodeCheck(Protocol):
-    """The strongest test of a node that a user's permissions allow."""
+    """A test of whether a node works. Use the strongest that the user's permissions allow."""
 
     async def __call__(self, connection: Connection, queue: str = ..., /) -> None:
-        """Return once a queue works through the node. The default queue needs a majority."""
+        """Return once a queue or stream works through this connection's node.
+
+        The default queue must be one that works only if the node reaches a majority of the cluster.
+        """
 
 
 async def check_confirms(connection: Connection, queue: str = WORKERS) -> None:
@@ -85,7 +96,7 @@ class FailoverTransport:
         self._check = check
         self._preferred = next(iter(nodes))
         self._left_for: dict[str, set[str]] = {node: set() for node in nodes}
-        """The streams because of which each node has been left."""
+        """For each node, the streams whose missing replicas have made the transport leave it."""
         self._watchers: set[asyncio.Task[None]] = set()
 
     async def connect(self) -> Connection:
@@ -116,7 +127,11 @@ class FailoverTransport:
     async def _race(
         self, nodes: Sequence[str], stream: str | None = None
     ) -> tuple[str, Connection]:
-        """Try nodes with overlapping attempts, so that a silent one causes little delay."""
+        """Return the first of `nodes` that passes the check, and its connection.
+
+        The attempts overlap, so a node that does not respond delays the next by only
+        `HEAD_START_SECONDS`.
+        """
         waiting = list(nodes)
         attempts: dict[asyncio.Task[Connection], str] = {}
         errors: list[ConnectError] = []
@@ -164,11 +179,13 @@ class FailoverTransport:
         return connection
 
     async def _check_stream(self, node: str, connection: Connection, stream: str) -> None:
-        # If two nodes each lacked another stream, a worker would move between them for ever.
+        # Also require the streams for which this node was left earlier. If one node lacked stream A
+        # and another lacked stream B, a worker would otherwise move between them for ever.
         for needed in (stream, *self._left_for[node]):
             if not await connection.has_replica(needed):
                 raise NoReplicaError(needed)
-        # The last replica of a stream can be read, but confirms nothing.
+        # A running replica is not enough: if it is the only one left, the stream can be read, but
+        # confirms nothing.
         await self._check(connection, stream)
 
     # -- Leaving a node
@@ -205,14 +222,19 @@ class FailoverTransport:
         except ConnectError:
             return None
         await trial.close()
-        # At the end of an election, the other replica may merely have been the first to restart.
+        # Wait, and test this node again. At the end of an election, the other node's replica may
+        # merely have been the first to restart.
         await asyncio.sleep(SUSPECT_SECONDS)
         if await connection.has_replica(stream):
             return None
         return other
 
     async def _find_better_node(self, node: str, connection: Connection) -> str | None:
-        """Return None when the connection passes the check, or else a node that passed first."""
+        """Check the current node, and return None once it passes.
+
+        If the check is slow, try the other nodes meanwhile. Return one that passes, unless the
+        current node also passes within a further `SUSPECT_SECONDS`.
+        """
         check = asyncio.create_task(self._check(connection))
         try:
             while not await _finishes(check, SUSPECT_SECONDS):

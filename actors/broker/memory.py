@@ -128,7 +128,7 @@ class MessageQueue:
         return QueueStats(len(self.ready()), consumers)
 
     def put(self, message: Message) -> bool:
-        """Append a message unless the queue is full. Unacknowledged messages do not count."""
+        """Append a message, or return False if the messages that await delivery fill the queue."""
         limit = self.properties.max_bytes
         if limit is not None and sum(len(entry.message.body) for entry in self.ready()) >= limit:
             return False
@@ -190,7 +190,10 @@ class Stream:
         self._segment_bytes = 0
 
     def offset_of(self, position: StreamPosition) -> int:
-        """Return where to start reading. Times are not stored, so they mean the beginning."""
+        """Return the offset at which to start reading.
+
+        This stream stores no times, so a position that is a time means the oldest message.
+        """
         if isinstance(position, int):
             return position
         if position == "last":
@@ -386,7 +389,10 @@ class MemoryBroker:
         return None
 
     def unsubscribe(self, connection: MemoryConnection, channel: Channel) -> None:
-        """Remove a consumer and requeue its deliveries. A private queue goes with its last one."""
+        """Remove a consumer, and requeue its deliveries.
+
+        A private queue is deleted when its last consumer is removed.
+        """
         store = channel.store
         self.channels[connection].remove(channel)
         store.channels.remove(channel)
@@ -496,7 +502,8 @@ class MemoryConnection:
         self.channel_max = 0
         self.missing_replicas: set[str] = set()
         self.lost: asyncio.Future[str] = asyncio.Future()
-        # Kept apart from `lost`, which is cancelled along with a task that awaits it.
+        # Why the connection ended. `lost` cannot store this reliably, because cancelling a task
+        # that awaits `lost` cancels that future too.
         self._reason: str | None = None
         self._pending: dict[asyncio.Future[Any], None] = {}
         broker.channels[self] = []
@@ -529,7 +536,8 @@ class MemoryConnection:
         try:
             await self.request(partial(consumer.subscribe, queue, prefetch, since))
         except asyncio.CancelledError:
-            await consumer.close()  # The caller never receives it.
+            # The cancelled caller never receives the consumer, and so cannot close it.
+            await consumer.close()
             raise
         return consumer
 

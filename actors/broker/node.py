@@ -2,6 +2,10 @@
 
 A node listens on loopback only, needs no root, and keeps its data in a temporary directory. Its
 processes and data are removed even if the process that started it is killed.
+
+That cleanup is done by *watchdogs*, which are small shell scripts. Each watchdog reads from a pipe
+that this process holds open, and acts when the pipe closes. The pipe also closes if this process
+dies.
 """
 
 import os
@@ -38,11 +42,13 @@ _NOT_INSTALLED = """RabbitMQ is not installed. Use an existing broker with --amq
   brew install rabbitmq
   sudo apt-get install rabbitmq-server"""
 
-# A program sends its own id to its watchdog, so that it never runs unwatched.
+# Starts a program. The shell first writes its process id to the watchdog's pipe, which it has as
+# its standard input, so the program never runs without a watchdog that can kill it.
 _REGISTER_AND_RUN = 'echo $$ >&0; exec "$@" </dev/null'
-# Watchdogs act when their standard input closes, which also happens when the parent dies.
+# A watchdog that reads the id of a process group, and kills that group when the pipe closes.
 _KILL_GROUP = 'read -r group || exit; read -r _; kill -s KILL -- "-$group" 2>/dev/null'
-# A loop, because a dying node may still be writing.
+# A watchdog that removes a directory when the pipe closes. It repeats the removal, because a dying
+# node may still be writing files.
 _REMOVE_DIRECTORY = """
 read -r _
 while [ -e "$0" ]; do rm -rf "$0"; sleep 0.05; done 2>/dev/null
@@ -100,7 +106,8 @@ def _possible_roots() -> Iterator[Path]:
         yield prefix / "lib/rabbitmq"
     for homebrew in _HOMEBREW_PREFIXES:
         yield Path(homebrew, "opt/rabbitmq")
-    # Debian's command on PATH is a wrapper that switches to the rabbitmq user.
+    # Search Debian's directory directly. Its command on PATH is only a wrapper, which switches to
+    # the rabbitmq user.
     yield from Path("/usr/lib/rabbitmq/lib").glob("rabbitmq_server-*")
     # tests/setup.sh installs here.
     cache = Path(os.environ.get("SEATWARDEN_TEST_CACHE") or Path.home() / ".cache" / "seatwarden")
@@ -169,7 +176,7 @@ def home(installation: Installation) -> Iterator[Home]:
             "ERL_EPMD_ADDRESS": LOCALHOST,
             "ERL_EPMD_PORT": str(port),
         }
-        # Erlang would otherwise start epmd as a daemon that outlives the node.
+        # Start epmd here. Erlang would otherwise start it as a daemon that outlives the node.
         epmd = ProcessGroup(["epmd"], environment, directory / "epmd.log")
         try:
             wait_until(lambda: is_open(port) or epmd.leader.poll() is not None, "epmd to start")
@@ -275,7 +282,8 @@ class Node:
         self._processes = None
         if processes is not None:
             processes.kill()
-            # The Erlang VM is a grandchild, so it cannot be waited for directly.
+            # The Erlang VM is a grandchild of this process, which cannot wait for it directly. Wait
+            # for its port to close instead.
             wait_until(lambda: not is_open(self.port), f"{self.name} to exit")
 
     def eval(self, expression: str) -> str:

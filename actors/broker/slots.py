@@ -1,8 +1,9 @@
 """Hash slots and routing keys.
 
 Each table hashes to one of 256 slots, and each shard owns a range of slots. Publishers route by
-slot, so they do not need to know how many shards there are. A batch for several tables is routed by
-their slot group, and reaches every shard that owns a part of that group.
+slot, so they do not need to know how many shards there are. A *slot group* is a fixed range of 32
+slots. A batch of events for several tables of one group has the group's routing key, and reaches
+every shard that owns a part of that group.
 """
 
 from zlib import crc32
@@ -17,7 +18,7 @@ GROUPS = {
 BROADCAST_KEY = "all"
 """The gateways' routing key that reaches every shard."""
 HEARTBEAT_KEY = "heartbeat"
-"""The routing key of gateway heartbeats, which reaches each worker once for all its shards."""
+"""The routing key of gateway heartbeats. Each worker reads them once, for all its shards."""
 
 
 def slot_of(table_id: str) -> int:

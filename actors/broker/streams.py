@@ -21,14 +21,19 @@ from actors.broker.transport import (
 
 PREFETCH = 500
 BATCH_BYTES = 256 << 10
+"""The size at which `read_batches` stops adding messages to a batch."""
 LINGER_SECONDS = 0.1
+"""How long `read_batches` waits for more messages to join a batch, after it has been idle."""
 LOOKUP_SECONDS = 1.0
 END_MARKER_TYPE = "seatwarden.end-marker"
 """The type of the marker message that a reader publishes to find the end of a stream."""
 READ_TIMEOUT_SECONDS = 10.0
-"""The read timeout in seconds. RabbitMQ may silently drop a reader when it moves a stream."""
+"""How long to wait for a message that is known to be in a stream.
+
+The limit is needed because RabbitMQ may silently drop a reader when it moves a stream.
+"""
 CONFIRM_TIMEOUT_SECONDS = 30.0
-"""How long to wait for a marker's confirm, which a stream without a majority never sends."""
+"""How long to wait for the end marker's confirm. A stream without a majority never confirms."""
 
 
 class StreamMissingError(Exception):
@@ -99,10 +104,13 @@ async def exists(connection: Connection, stream: str) -> bool:
         TransportError: As for `Connection.queue_stats`.
     """
     try:
-        async with asyncio.timeout(LOOKUP_SECONDS):  # `wait_for` can swallow a cancellation.
+        # Do not use `asyncio.wait_for` here, because it can swallow a cancellation.
+        async with asyncio.timeout(LOOKUP_SECONDS):
             return await connection.queue_stats(stream) is not None
     except TimeoutError:
-        return True  # The node reports a missing stream without asking another.
+        # A node reports a missing stream at once, without asking another node. A slow answer
+        # therefore means that the stream exists, and that the node is waiting for its leader.
+        return True
 
 
 async def find_end_offset(connection: Connection, stream: str) -> int:

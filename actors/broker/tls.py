@@ -87,7 +87,9 @@ def _load_client_certificate(context: ssl.SSLContext, files: Mapping[str, str]) 
         elif getattr(error, "reason", None) == "KEY_VALUES_MISMATCH":
             detail = f"{setting}: the key in {key_path} does not match {certificate}"
         else:
-            _create_verifying_context(certificate, "amqp_cert_file")  # It may be at fault instead.
+            # The certificate file may be the faulty one. If so, this call raises an error that
+            # names it.
+            _create_verifying_context(certificate, "amqp_cert_file")
             detail = f"{setting}: {key_path} contains no valid PEM private key"
         raise TlsError(detail) from None
 

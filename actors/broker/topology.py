@@ -9,7 +9,10 @@ from actors.broker.transport import Binding, Delivery, Exchange, Queue, Topology
 ENGINE_EVENTS = "seatwarden.events.engine"
 GATEWAY_EVENTS = "seatwarden.events.gateway"
 EVENT_EXCHANGES = (ENGINE_EVENTS, GATEWAY_EVENTS)
-"""One for each role. A broker user has the roles whose exchanges it may write to."""
+"""The exchanges for incoming events, one for each role: engine and gateway.
+
+A broker user has a role if it may write to that role's exchange.
+"""
 DECISIONS = "seatwarden.decisions"
 DEAD_LETTER_EXCHANGE = "seatwarden.dead"
 DEAD_LETTERS = "seatwarden.dead-letters"
@@ -22,7 +25,7 @@ WORKERS = "seatwarden.workers"
 HEARTBEATS = "seatwarden.heartbeats"
 """The stream of the gateways' heartbeats."""
 ROSTER = "seatwarden.roster"
-"""The stream of the workers' reports of their shards."""
+"""The stream in which each worker reports which shards it owns."""
 SHARED_STREAMS = (AUDIT, HEARTBEATS, ROSTER)
 _JOURNAL_PREFIX = "seatwarden.journal."
 PROBE_TYPE = "seatwarden.probe"
@@ -78,7 +81,12 @@ class Layout(NamedTuple):
         return next(shard for shard in range(self.shards) if slot in self.slots(shard))
 
     def claim(self) -> Topology:
-        """Return a queue that the broker lets only one number of shards declare."""
+        """Return the queue that records the number of shards on the broker.
+
+        The queue's size limit is that number. The broker refuses to declare an existing queue with
+        another limit, so a process that is configured with a different number of shards gets an
+        error.
+        """
         return Topology(queues=(Queue(LAYOUT, max_bytes=self.shards),))
 
     def queues(self) -> Topology:
@@ -92,8 +100,10 @@ class Layout(NamedTuple):
     def bindings(self) -> Topology:
         """Return the bindings that route slot groups, slots and broadcasts to the shards.
 
-        Declare them in order. A partly bound group would lose events, so publishers use
-        a group's key only after a slot's key has proved routable.
+        Declare the bindings in the returned order, which has the groups first. While a group is
+        bound to only some of its shards, the other shards' events would be lost. So publishers use
+        a group's key only after a slot's key has proved routable, which shows that all groups are
+        bound.
         """
         shards = {self.queue(shard): self.slots(shard) for shard in range(self.shards)}
         groups = []

@@ -20,10 +20,11 @@ Headers = Mapping[str, str | int]
 ORIGINAL_PUBLISHER_HEADER = "seatwarden-publisher"
 """The header that names the original publisher of a republished message.
 
-A connection always sends such a message with its own user in `user_id`.
+A connection always sets the `user_id` of such a message to its own user. The broker validates
+`user_id`, so a consumer can check who added the header.
 """
 StreamPosition = int | Literal["first", "last", "next"] | datetime
-"""The position at which to start reading a stream. `last` is among its newest messages."""
+"""Where to start reading a stream. `last` starts at or shortly before the newest message."""
 
 CLOSED_BY_CLIENT = "closed by this client"
 CUT_OFF = "the connection to the broker was cut off; check the broker, the network and any proxy"
@@ -56,7 +57,7 @@ class ConnectionLostError(TransportError):
 
 
 class UnavailableError(TransportError):
-    """The broker cannot serve a request for now, as during an election. It may be repeated."""
+    """The broker cannot serve a request for now, as during an election. The caller may retry."""
 
 
 class NoReplicaError(UnavailableError):
@@ -142,9 +143,9 @@ class Message:
     id: str | None = None
     """The `message_id` property."""
     expires: float | None = None
-    """The time to live in seconds. An expired message is dropped at the head of the queue."""
+    """The time to live in seconds. The broker drops an expired message when it is next in line."""
     user: str | None = None
-    """The `user_id` property. Naming another user closes the connection."""
+    """The `user_id` property. The broker closes the connection if this names a different user."""
     reply_to: str | None = None
     correlation_id: str | None = None
     mandatory: bool = field(default=True, compare=False)
@@ -152,7 +153,7 @@ class Message:
     bcc: tuple[str, ...] = ()
     """Further routing keys, which consumers do not see. A queue gets at most one copy."""
     channel: str = field(default="", compare=False)
-    """Names the channel to publish on, for a message that others must not hold up."""
+    """A name for a separate channel, so that messages on other channels cannot delay this one."""
 
 
 class PublishResult(Enum):
@@ -182,7 +183,7 @@ class Delivery(Struct, frozen=True, gc=False):
     reply_to: str | None = None
     correlation_id: str | None = None
     can_expire: bool = False
-    """Whether the publisher gave the message a TTL, so that it may never be redelivered."""
+    """Whether the publisher gave the message a TTL. If so, it may expire before a redelivery."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -311,11 +312,18 @@ class Connection(Protocol):
     async def publish(self, message: Message) -> PublishResult:
         """Publish a message and wait for its confirm, also while the connection is blocked.
 
-        Calls may overlap. Messages are sent in call order, except that each `Message.channel`, each
-        queue of the service and the default exchange are independent. A queue that confirms nothing
-        can hold up the rest of its channel, but no other. Cancelling a call does not withdraw its
-        message. If a stream confirms on a new channel but no longer on its own, the connection
-        fails, so that the caller reconnects.
+        Calls may overlap. Messages that share a channel are sent in call order, but there is no
+        order between channels. These messages have separate channels:
+
+        - Those with a `Message.channel`: one channel for each name.
+        - Those sent directly to a queue or stream of the service: one channel for each destination.
+        - All other messages to the default exchange.
+        - All messages to other exchanges.
+
+        A queue that confirms nothing can hold up the later messages on its channel, but not those
+        on other channels. Cancelling a call does not withdraw its message. If a stream confirms on
+        a new channel but no longer on its original channel, the connection fails, so that the
+        caller reconnects.
 
         Raises:
             ValueError: If the routing key or a property is too long for AMQP.
@@ -339,7 +347,8 @@ class Transport(Protocol):
 def is_access_refused(error: Exception) -> bool:
     """Return whether the broker responded, but a login or a permission was refused.
 
-    A refused subscription or publish ends the connection, so the error's class is not enough.
+    The error's class is not enough to decide this. A refused subscription or publish ends the
+    connection, and so raises an ordinary `ConnectionLostError`.
     """
     return isinstance(error, LoginError) or "ACCESS_REFUSED" in str(error)
 

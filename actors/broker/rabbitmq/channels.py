@@ -1,4 +1,4 @@
-"""The publisher and consumers of a connection, each on its own channel."""
+"""The publishers and consumers of a connection, each on its own channel."""
 
 import asyncio
 from collections import deque
@@ -32,24 +32,31 @@ from actors.broker.transport import (
 
 STREAM_OFFSET = "x-stream-offset"
 WINDOW = 192
-"""The most messages that a channel sends from its oldest unconfirmed one on.
+"""The most messages that a channel may have sent, counting from its oldest unconfirmed message.
 
-A channel that waits for a queue stops granting credit, of which it has 200 to 400 messages' worth.
-When that runs out, RabbitMQ stops reading from the whole connection. Messages that other queues
-have confirmed meanwhile use it up too, so counting only the unconfirmed ones would not do.
+RabbitMQ's internal flow control gives each channel credit for 200 to 400 messages. While a channel
+waits for a queue, that credit is not renewed. When it runs out, RabbitMQ stops reading from the
+whole connection. Later messages use up credit even if other queues confirm them, so a limit on only
+the unconfirmed messages would not be enough.
 """
 SUSPECT_SECONDS = 2.0
-"""How long a confirm may take before a new channel is tried, and again after that has worked."""
+"""How long a stream's confirm may take before `StreamPublisher` sends a probe on a new channel.
+
+If the probe is confirmed, the original channel gets this long again before the session is ended.
+"""
 PROBE_SECONDS = 10.0
-"""How long to wait for the new channel's confirm. RabbitMQ can forget that channel too."""
+"""How long to wait for a probe's confirm.
+
+The limit is needed because the probe's channel can suffer the same fault as the original channel.
+"""
 
 _PERSISTENT = 2
 _MAX_ID_BYTES = 255
 _PUBLISH_BURST = 4
 """Publishes started per event loop iteration.
 
-This leaves room in aiormq's write queue of 10 entries. When that queue is full, aiormq drops its
-reply to a channel error, and the broker later closes the whole connection.
+The limit leaves room in aiormq's write queue, which has 10 entries. When that queue is full, aiormq
+drops its reply to a channel error, and the broker later closes the whole connection.
 """
 
 
@@ -64,7 +71,7 @@ class Publisher:
         self._queue: asyncio.Queue[tuple[Message, asyncio.Future[PublishResult]]] = asyncio.Queue()
         self._pending_ids: dict[str, asyncio.Future[PublishResult]] = {}
         self._window: deque[asyncio.Event] = deque()
-        """An event for each of the latest messages, which is set once the broker has answered."""
+        """An event for each of the last `WINDOW` messages, set once the broker has answered it."""
         session.start(self._dispatch)
 
     async def publish(self, message: Message) -> PublishResult:
@@ -93,9 +100,12 @@ class Publisher:
     async def _reserve_id(self, message_id: str, result: asyncio.Future[PublishResult]) -> None:
         """Wait until no earlier caller awaits a confirm for this id.
 
-        aiormq attributes a return to the latest publish with the same id, so an earlier one would
-        be reported as confirmed although no queue received it. A cancelled caller releases its id:
-        a confirm that never arrives must not hold up the retry and everything behind it.
+        When the broker returns a message as unroutable, aiormq attributes the return to the latest
+        publish with the same id. An earlier publish with that id would be reported as confirmed,
+        although no queue received it.
+
+        A cancelled caller releases its id at once. Otherwise a confirm that never arrives would
+        hold up the message's retry, and every message behind the retry.
         """
         if earlier := self._pending_ids.get(message_id):
             await asyncio.wait([earlier])
@@ -126,20 +136,23 @@ class Publisher:
             await self._channel.closing  # Raises the broker's reason, which is more useful.
             raise
         finally:
-            answered.set()  # Not the caller's future, which is also done when the caller gives up.
+            # The window waits for this event, and not for the caller's future. That future is also
+            # done when the caller is cancelled, while the message is still unconfirmed.
+            answered.set()
         return PublishResult.CONFIRMED
 
 
 class StreamPublisher(Publisher):
-    """Publishes to one stream, and ends the session if RabbitMQ has forgotten its channel.
+    """Publishes to one stream, and ends the session if its channel stops confirming for good.
 
-    After even a brief break in the link between two nodes, RabbitMQ may stop telling a channel
-    about the stream's new leaders. The channel works until the next election, which can be days
-    later, and then never confirms again.
+    After even a brief break in the link between two nodes, RabbitMQ may stop notifying a channel of
+    the stream's new leaders. The channel works until the next election, which can be days later,
+    and then never confirms again.
 
-    A timeout cannot tell that from an election, an alarm or a stream without a majority, where
-    reconnecting would only interrupt the shards that still work. But in those cases a new channel
-    gets no confirm either, and so that is the test.
+    A timeout cannot tell this fault from an election, a resource alarm or a stream without a
+    majority. In those cases, reconnecting would only interrupt the shards that still work. But in
+    those cases a new channel gets no confirm either. So the publisher sends a probe on a new
+    channel, and ends the session only if the probe is confirmed while the older message is not.
     """
 
     def __init__(self, session: Session, stream: str) -> None:
@@ -161,7 +174,8 @@ class StreamPublisher(Publisher):
             return False
         if not await self._probe():
             return False
-        # At the end of an election, the probe's confirm may merely be the first of many.
+        # Wait, and test the older message again. At the end of an election, the probe may merely
+        # have been confirmed just before the messages that were waiting.
         await asyncio.sleep(SUSPECT_SECONDS)
         return not answered.is_set()
 
@@ -190,7 +204,9 @@ class RabbitConsumer:
         self._session = session
         self._deliver = deliver
         self._closed = False
-        # Operations outlive cancelled callers, so a later one could otherwise overtake them.
+        # Runs this consumer's operations one at a time. An operation continues after its caller has
+        # been cancelled (see `Session`), so the caller's next operation could otherwise overtake
+        # it.
         self._lock = asyncio.Lock()
 
     async def start(self, queue: str, prefetch: int, arguments: FieldTable | None = None) -> None:
@@ -246,7 +262,9 @@ class RabbitConsumer:
         try:
             self._deliver(_to_delivery(message))
         except Exception as error:
-            # aiormq would only log this, and the next multiple ack would discard the message.
+            # End the session, so that the broker redelivers the message. aiormq would only log the
+            # error, and the next acknowledgement with `multiple` would discard the unprocessed
+            # message.
             self._session.end(f"a delivery callback failed with {type(error).__name__}")
             raise
 

@@ -47,7 +47,11 @@ from actors.broker.transport import (
 T = TypeVar("T")
 
 MAX_NAMED = 1000
-"""Further named channels share the default one, because RabbitMQ allows 2,047 in all."""
+"""The number of publishing channels at which `Message.channel` stops opening new ones.
+
+A message with a new channel name then uses the default channel, because RabbitMQ allows only 2,047
+channels on a connection.
+"""
 REPLICA_RETRIES = 20
 REPLICA_RETRY_SECONDS = 0.5
 
@@ -92,8 +96,9 @@ class RabbitTransport:
                 session = await Session.open(url, self.name, factory)
                 return RabbitConnection(session, self)
         except (*errors.CONNECTION_ERRORS, ConnectionLostError, tls.TlsError) as error:
-            # If the handshake fails while it is being cancelled, aiormq raises only the failure.
-            # The caller would retry, and a worker that is stopping would never exit.
+            # If the handshake fails while this task is being cancelled, aiormq raises only the
+            # failure, and the cancellation is lost. Raise the cancellation again. Otherwise the
+            # caller would retry, and a worker that is stopping would never exit.
             if _count_cancellations() > cancellations:
                 raise asyncio.CancelledError from error
             raise errors.translate_connect_error(error, redact_url(self.url)) from error
@@ -150,7 +155,11 @@ class RabbitConnection:
             await self._session.run(partial(self._bind_separately, shared))
 
     async def _bind_separately(self, bindings: Sequence[Binding]) -> None:
-        """Bind on a second connection, which RabbitMQ closes if it cannot store a binding."""
+        """Declare bindings on a second connection.
+
+        RabbitMQ closes a connection if it cannot store a binding, and that must not end this
+        connection's consumers.
+        """
         try:
             async with self._binder_lock:
                 if self._binder is None or self._binder.lost.done():
@@ -186,7 +195,7 @@ class RabbitConnection:
         prefetch: int,
         since: StreamPosition | None = None,
     ) -> RabbitConsumer:
-        # Replicas restart in every election, so the first refusals are no reason to give up.
+        # A stream's replicas restart in every election, so retry for a while if the node has none.
         for _ in range(REPLICA_RETRIES):
             with suppress(NoReplicaError):
                 return await self._subscribe(queue, deliver, prefetch, since)
@@ -235,8 +244,9 @@ class RabbitConnection:
             return None
         if message.exchange:
             return None
-        # A channel's first message to a queue or stream that has no leader stops the channel for up
-        # to a minute. On a shared one, a single shard's queue would hold up every shard's ticks.
+        # Give each of the service's queues and streams its own channel. A channel's first message
+        # to a queue or stream that has no leader stops the channel for up to a minute. On a shared
+        # channel, a single shard's queue would hold up every shard's ticks.
         if message.routing_key.startswith("seatwarden."):
             return message.routing_key
         return ""  # The rest of the default exchange, such as replies.
@@ -271,7 +281,8 @@ class RabbitConnection:
                 channel = await self._session.open_channel()
             try:
                 result = await request(channel)
-                # Workers make several requests a second, and a new channel costs two more.
+                # Keep one channel for the next request. Workers make several requests a second, and
+                # opening and closing a channel for each would add two round trips.
                 if self._idle_channel is None:
                     self._idle_channel = channel
             except AMQPChannelError as error:
@@ -320,7 +331,8 @@ class RabbitConnection:
 async def _bind(bindings: Sequence[Binding], channel: AbstractChannel) -> None:
     if not bindings:
         return
-    # The reply to the last binding covers all of them, which saves hundreds of round trips.
+    # Wait only for the reply to the last binding. The broker handles a channel's requests in order,
+    # so that reply covers all the bindings. This avoids hundreds of round trips.
     *others, last = bindings
     for binding in others:
         await channel.queue_bind(binding.queue, binding.exchange, binding.key, nowait=True)

@@ -22,31 +22,36 @@ from actors.broker.transport import (
 # aiormq raises `StopAsyncIteration` if the peer has closed the socket before it starts to read.
 CONNECTION_ERRORS = (amqp.AMQPError, OSError, RuntimeError, StopAsyncIteration)
 
-# RabbitMQ 3.10 leaves out "running".
+# Matches the broker's refusal to read a stream. RabbitMQ 3.10 leaves out the word "running".
 _NO_REPLICA = re.compile(r"does not have a (running )?replica")
 _REFUSED = "connection refused; check the host and port, and that the broker is running"
 _CLOSED = (
     "the server closed the connection; check that this is an AMQP port and, if it is a proxy's,"
     " that the broker is running"
 )
-# The TLS alert is lost if the broker resets the connection before the client reads it.
+# This message lists several causes, because the TLS alert that would identify the cause is lost if
+# the broker resets the connection before the client has read the alert.
 _CLOSED_WITH_TLS = (
     "the server closed the TLS connection; the broker may be down behind a proxy, require a client"
     " certificate (SEATWARDEN_AMQP_CERT_FILE) or have rejected the one provided. See its log"
 )
-# What uvloop raises for a write to a closed socket, and pamqp for a frame that ends in other data.
+# Matches uvloop's error for a write to a closed socket, and pamqp's error for a frame that does not
+# end with AMQP's end marker.
 _BROKEN_STREAM = re.compile("the handler is closed|Last byte error")
-# The TLS failures that only a change of configuration cures. Any other can be a proxy that ends the
-# handshake, or answers it with an HTTP error, while the broker is down.
+# Matches the TLS failures that only a change of configuration can cure. Any other TLS failure may
+# be temporary: while the broker is down, a proxy can end the handshake, or answer it with an HTTP
+# error.
 _TLS_REFUSAL = re.compile("CERTIFICATE|UNKNOWN_CA|HANDSHAKE_FAILURE|PROTOCOL|DENIED|SECURITY")
 # A node whose disk has filled up refuses correct passwords until it is restarted.
 _LOGIN_REFUSED = "wrong user name or password, or the node's disk has been full ({})"
-# aiormq does not expose the broker's reply text for this error.
+# This message lists every possible cause, because aiormq does not expose the broker's reply text
+# for this error.
 _VHOST_DENIED = (
     "access to the virtual host was refused: it does not exist, the user has no permission, or its"
     " connection limit is reached. See the broker's log"
 )
-# aiormq gives up if the broker's first heartbeat precedes the end of the handshake.
+# The message for a handshake so slow that the broker's first heartbeat arrives before its end.
+# aiormq then fails with an error about an unexpected frame.
 _STALLED = "timed out opening the virtual host; the broker is overloaded or waiting for a lost node"
 
 _CAUSES: tuple[tuple[type[BaseException], type[ConnectError], str], ...] = (
@@ -72,7 +77,10 @@ _TLS_HINTS = {
     "PROTOCOL_VERSION": "the broker must support TLS 1.2 or later",
     "WRONG_VERSION_NUMBER": "the port does not use TLS, or a proxy has answered with an error",
 }
-"""Advice, by a pattern in OpenSSL's verification message or, in upper case, its reason."""
+"""Advice for TLS errors, keyed by a pattern to search for in the error.
+
+The patterns in upper case match OpenSSL's reason code, and the others its verification message.
+"""
 
 
 class NotFoundError(TransportError):
@@ -92,7 +100,8 @@ def is_connection_error(error: BaseException) -> bool:
 
 def _is_cut(error: BaseException) -> bool:
     """Return whether the socket has ended, or delivered something other than AMQP."""
-    # aiormq has subclasses for the broker's own reasons, and no error for an end between frames.
+    # Compare the exact type. aiormq raises a subclass of `AMQPConnectionError` if the broker gave a
+    # reason. It has no specific error for a socket that ends between two frames.
     if type(error) in {Exception, StopAsyncIteration, amqp.AMQPConnectionError}:
         return True
     if isinstance(error, ConnectionResetError | BrokenPipeError | EOFError | ssl.SSLError):
@@ -143,7 +152,9 @@ def _diagnose(error: BaseException) -> tuple[type[ConnectError], str]:
         for caught, kind, message in _CAUSES:
             if isinstance(cause, caught):
                 return kind, message.format(describe(cause))
-    if type(error) is amqp.AMQPConnectionError:  # It also wraps "no route to host", for example.
+    if type(error) is amqp.AMQPConnectionError:
+        # `SocketFactory.create` wraps any `OSError` in this type, such as "no route to host".
+        # Examine the original error.
         error = error.__cause__ or error
     if _is_cut(error):
         return ConnectError, _CLOSED

@@ -28,15 +28,19 @@ _NULL_HANDLER = logging.NullHandler()
 
 
 class Session:
-    """An open connection that fails as a whole, once, with a reason.
+    """An open connection. Any failure of the connection ends the session, once, with a reason.
 
-    Every operation runs in a task of the session while its caller awaits a separate future. This
-    isolates the two in both directions:
+    This has nothing to do with a player's session.
 
-    - Cancelling a caller never interrupts aiormq, which closes the channel when a request is
-      cancelled or a cancelled publish is returned.
-    - Losing the connection raises `ConnectionLostError` in every caller. aiormq raises various
-      errors, including `CancelledError`, and never wakes a task that waits for its write queue.
+    An *operation* is a coroutine function that uses the connection. Every operation runs in a task
+    of the session, while its caller awaits a separate future. This isolates the caller and aiormq
+    from each other:
+
+    - Cancelling a caller never interrupts aiormq. That matters because aiormq closes the channel if
+      a request is cancelled, or if the broker returns a message whose publish was cancelled.
+    - Losing the connection raises `ConnectionLostError` in every caller. By itself, aiormq would
+      raise various errors, including `CancelledError`, and would never wake a task that waits for
+      its write queue.
 
     Attributes:
         lost: Resolves to the reason when the session ends.
@@ -56,7 +60,8 @@ class Session:
         self.user = connection.url.user or "guest"
         self.server_properties: Mapping[str, object] = self._underlay.server_properties
         self.channel_max = self._underlay.connection_tune.channel_max
-        # Kept apart from `lost`, which is cancelled along with any task that awaits it.
+        # Why the session ended. `lost` cannot store this reliably, because cancelling a task that
+        # awaits `lost` cancels that future too.
         self._reason: str | None = None
         self._blocked = False
         self._results: dict[asyncio.Future[Any], None] = {}
@@ -94,13 +99,15 @@ class Session:
 
     async def open_channel(self, *, confirms: bool = False) -> Channel:
         """Open an aiormq channel. Call this only from within an operation."""
-        # aio-pika 10.2's own channel wrapper leaves a callback on the connection for every channel
-        # ever opened, and workers open new ones for every lease.
+        # Bypass aio-pika's channel wrapper. In version 10.2 it leaves a callback on the connection
+        # for every channel ever opened. That would leak memory, because workers open new channels
+        # for every lease.
         channel = await self._underlay.channel(
             publisher_confirms=confirms,
             on_return_raises=confirms,
-            # Prefetch already bounds this buffer. With a limit, deliveries to a channel that is no
-            # longer read would fill it and stall the whole connection.
+            # 0 means no limit, which is safe because prefetch already bounds this buffer. With a
+            # limit, deliveries to a channel that is no longer read would fill the buffer and stall
+            # the whole connection.
             frame_buffer_size=0,
         )
         return cast("Channel", channel)
@@ -108,8 +115,9 @@ class Session:
     async def close_channel(self, channel: AbstractChannel) -> None:
         """Close a channel, however long the broker takes. Call this only from within an operation.
 
-        aiormq's own `close` repeats its request after the heartbeat timeout, and the broker answers
-        a request on a closed channel by closing the connection.
+        This sends the request itself, because aiormq's `close` repeats its request after the
+        heartbeat timeout. The broker would answer that second request, on a closed channel, by
+        closing the connection.
         """
         closing = channel.closing
         if not channel.is_closed:
@@ -189,8 +197,9 @@ class Session:
                 result.set_exception(error)
 
     async def _poll_blocked(self) -> None:
-        # aiormq has no callback for connection.blocked. `ready` suspends only while the connection
-        # is blocked, so only then can another task see the flag set.
+        # aiormq has no callback for connection.blocked, so poll. `ready` suspends this task only
+        # while the connection is blocked. Otherwise the flag is cleared again before any other task
+        # can run, so other tasks see it set only during a block.
         while True:
             self._blocked = True
             await self._underlay.ready()
@@ -201,8 +210,9 @@ class Session:
         # A broker with a resource alarm stops reading, so a graceful close may never finish.
         abort = self._loop.call_later(CLOSE_TIMEOUT_SECONDS, self._socket.abort)
         try:
-            # If the process exits meanwhile, `asyncio.run` cancels a callback of aio-pika's that
-            # `close` then waits for. Without a limit, the process would never end.
+            # Limit the wait. If the process exits meanwhile, `asyncio.run` cancels one of
+            # aio-pika's callbacks. `close` would wait for that callback for ever, and the process
+            # would never end.
             with suppress(TimeoutError):
                 async with asyncio.timeout(2 * CLOSE_TIMEOUT_SECONDS):
                     await self._connection.close(ConnectionClosed(REPLY_SUCCESS, reason))

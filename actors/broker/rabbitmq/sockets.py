@@ -13,7 +13,11 @@ from aiormq.exceptions import AMQPConnectionError
 from yarl import URL
 
 LOOKUP_SECONDS = 12.0
-"""The first limit for a lookup, and a command's only one. Each silent name server costs 5 s."""
+"""The initial time limit for looking up a host name, which `Resolver` doubles after a timeout.
+
+A command that connects only once gets no longer limit. Each name server that does not respond
+delays a lookup by 5 s, so this limit allows for two of them.
+"""
 
 _Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
@@ -25,8 +29,9 @@ class SlowLookupError(OSError):
 class Resolver:
     """Looks up host names, within a limit that doubles whenever it is exceeded.
 
-    With a fixed limit, slow name servers would fail every attempt. This one is separate from the
-    limit for connecting, which must stay short to leave a silent node quickly.
+    With a fixed limit, slow name servers would make every attempt fail. The lookup's limit is
+    separate from the limit for connecting, which must stay short so that the caller quickly gives
+    up on a node that does not respond.
     """
 
     def __init__(self) -> None:
@@ -55,7 +60,8 @@ class SocketFactory(TransportFactory):
     Args:
         addresses: The addresses of the URL's host, which are tried in order.
         tls: The TLS context, for an `amqps://` URL.
-        seconds: The time for all addresses. A silent one may use up only its share.
+        seconds: The time limit for all addresses together. Each address but the last gets an
+            equal share, so that one that does not respond leaves time for the others.
     """
 
     writer: asyncio.StreamWriter
@@ -84,7 +90,9 @@ class SocketFactory(TransportFactory):
                 async with asyncio.timeout(self._seconds / len(self._addresses)):
                     return await asyncio.open_connection(address, port, **options)
             except ssl.SSLError:
-                raise  # Another address's refusal would hide a problem with a certificate.
+                # Do not try the next address. If that address refused the connection, its error
+                # would hide this one, which may be a problem with a certificate.
+                raise
             except OSError:
                 continue
         return await asyncio.open_connection(last, port, **options)
