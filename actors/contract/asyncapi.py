@@ -133,7 +133,10 @@ def _messages() -> Schema:
 
 
 def _schemas() -> Schema:
-    """Return the schemas without `$schema`: AsyncAPI's own dialect supports all their keywords."""
+    """Return the message schemas, for the document's `components`.
+
+    `$schema` is removed, because AsyncAPI's own dialect supports all the keywords that they use.
+    """
     components = {_camel_case(name): schema for name, schema in schemas.message_schemas().items()}
     inputs = [{"$ref": f"#/components/schemas/{_camel_case(name)}"} for name in EVENT_TYPES]
     components[BATCH]["items"] = {"oneOf": inputs}

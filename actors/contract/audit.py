@@ -1,10 +1,14 @@
-"""The audit records other than outputs, as JSON types.
+"""The JSON types of the audit records.
+
+The audit stream also has copies of published messages, such as decisions. Their types are in
+`statecharts.messages.outputs`.
 
 `actors.timeline` and the archive write these records, and `actors.audit` reads them. The docstrings
 become the descriptions in the JSON Schemas, so write them for someone who reads an export.
 
-Nothing validates a record against these types at run time: a reader must accept the fields and the
-kinds of entry that a later release adds. Records are kept for years, so a new field is optional.
+Nothing validates a record against these types at run time, because a reader must accept the fields
+and the kinds of entry that a later release adds. Records are kept for years, so a field that is
+added later must be optional.
 """
 
 from collections.abc import Mapping
@@ -45,9 +49,9 @@ class _Envelope(_Object):
     specversion: Literal["1.0"]
     """The version of CloudEvents."""
     id: str
-    """Unchanged if the record is written again."""
+    """The record's id. A record that is written more than once has the same id each time."""
     source: str
-    """The service."""
+    """Identifies seatwarden as the record's source."""
 
 
 class _DatedEnvelope(_Envelope):
@@ -100,7 +104,7 @@ class Refusal(_Object, total=False):
 
 
 class PresenceAfter(_Object, total=False):
-    """The fields that only an event about connections has."""
+    """The fields that only an event about a player's or a gateway's connection has."""
 
     connected: bool
     """Whether `presence` is `connected`."""
@@ -123,7 +127,11 @@ class Allowances(_Object, total=False):
     protection_left: Count
     """The player's remaining uses of all-in protection, if the policy offers it."""
     protection_denied_for: str
-    """The disconnect's reason, if only the policy's `not_for_reasons` denied all-in protection."""
+    """The gateway's reason for the disconnect, if it cost the player all-in protection.
+
+    Present only if the policy's `not_for_reasons` lists that reason, and nothing else denied the
+    protection.
+    """
 
 
 class LateDisconnect(Publisher):
@@ -156,7 +164,7 @@ class LateReconnect(Publisher):
 
 
 class EventPayload(_Object, total=False):
-    """The recorded fields of an event's `data`: every type's `audit_fields`, and `card`."""
+    """The fields of an event's `data` that are recorded. Which are present depends on its type."""
 
     hand_id: str
     turn_id: str
@@ -206,7 +214,10 @@ class EventEntry(Publisher, Refusal, PresenceAfter):
     source: str
     """The event's source, or `?` if that was unreadable."""
     time: Timestamp | None
-    """The publisher's time, which for a disconnect is the last contact. Null if `type` is."""
+    """The publisher's timestamp, which for a disconnect is the last contact with the player.
+
+    Null if the event was refused before it reached a seat.
+    """
     arrival: Timestamp
     """When the worker took the event from its queue."""
     effective_time: Timestamp
@@ -244,7 +255,10 @@ class TransitionEntry(_Object, _SourceState):
     reason: str | None
     """A description of the transition. Its wording may change."""
     citation: str | None
-    """The transition's clause. Always null unless the policy is the bundled `adda52`."""
+    """The clause of the published rules that the transition implements.
+
+    Always null unless the policy is the bundled `adda52`.
+    """
     connected: bool
     """Whether `presence` is `connected`."""
     presence: PresenceName
@@ -266,13 +280,16 @@ class DecisionEntry(Discard, Allowances):
     rule: RuleName
     """The reason for the decision."""
     basis: Annotated[str, _values_of(Basis)]
-    """Whether the rule is published for this case, or is an assumption."""
+    """Whether the room's published rules cover this case, or the rule is an assumption."""
     clause: str | None
-    """The rule's clause. Always null unless the policy is the bundled `adda52`."""
+    """The clause of the published rules that the rule implements.
+
+    Always null unless the policy is the bundled `adda52`.
+    """
     deadline: Timestamp
     """When the decision was due."""
     processed_at: Timestamp
-    """When the service made it."""
+    """When the service made the decision."""
     late_ms: Count
     """The time from `deadline` to `processed_at`."""
     connected: bool
@@ -284,11 +301,14 @@ class OutageEntry(_Object):
 
     kind: Literal["outage"]
     at: Timestamp
-    """When the service applied it to the turn."""
+    """When the service adjusted the turn's clock for the outage."""
     start: Timestamp
-    """When it began."""
+    """When the outage began."""
     end: Timestamp
-    """When it ended. If this is before `start`, the service's clock was set back."""
+    """When the outage ended.
+
+    If this is before `start`, the entry records that the service's clock was set back.
+    """
     until: Timestamp | None
     """The new deadline. Null if no timer was running."""
 
@@ -298,11 +318,11 @@ class CutOffEntry(_Object):
 
     kind: Literal["cut_off"]
     at: Timestamp
-    """When the service applied the stop."""
+    """When the service processed the gateway's failure, which can be later than `start`."""
     start: Timestamp
     """When the clock stopped."""
     stop_ms: Count
-    """For how long it stopped."""
+    """For how long the clock stopped, in milliseconds."""
 
 
 class AdviceEntry(_Object):
@@ -322,13 +342,17 @@ class AdviceEntry(_Object):
 
 
 class UncoveredEntry(_Object):
-    """The service left the turn to the engine."""
+    """The service left the turn to the engine, and will make no decision for it."""
 
     kind: Literal["uncovered"]
     at: Timestamp
-    """When it did so."""
+    """When the service left the turn to the engine."""
     reason: str
-    """A reason of `turn.uncovered`, `refused` if the start was refused, or `lost`."""
+    """Why the turn was left to the engine.
+
+    This is one of the reasons in `turn.uncovered`, or `refused` if the service refused the turn's
+    start, or `lost` if the service had lost the turn or had never received its start.
+    """
 
 
 class LateDisconnectEntry(LateDisconnect):
@@ -369,20 +393,26 @@ class Session(Publisher):
     session: str
     """The 64-bit BLAKE2b digest of the session's id, in hexadecimal."""
     status: SessionStatusName
-    """`live` is connected, `suspended` is on a silent gateway, `dead` is disconnected, `killed` was
-    replaced by a `sole` session, and `gone` is from before the player last left the seat."""
+    """The session's status.
+
+    `live`: it is connected. `suspended`: its gateway has stopped sending heartbeats. `dead`: it is
+    disconnected. `killed`: a connect with `sole` has replaced it. `gone`: it is from before the
+    player last left the seat.
+    """
     since: Timestamp
-    """When a live session connected, or the last contact on one that has ended."""
+    """For a live session, when it connected. For a session that has ended, the last contact."""
 
 
 class Facts(_Object):
-    """Totals for a turn up to its decision or closing. They hold even if entries were dropped.
+    """Totals for a turn, up to the decision or, without a decision, until the turn closed.
+
+    The totals are correct even if entries were dropped from the timeline.
 
     Counts and durations stop when a turn is left to the engine.
     """
 
     presence: PresenceName
-    """The player's presence at the end."""
+    """The player's presence at the decision or, without a decision, when the turn closed."""
     disconnects: Count
     """How often the service lost contact with the player."""
     reconnects: Count
@@ -392,13 +422,19 @@ class Facts(_Object):
     lost_to_gateway: bool
     """Whether that session ended because its gateway was reset or fell silent."""
     turn_time_ms: int
-    """The turn timer, the engine's extensions, and the time bank if it started."""
+    """The sum of the turn timer, the engine's extensions and, if it started, the time bank."""
     elapsed_ms: int
     """How long the turn's clock ran."""
     extra_time_ms: int
-    """The time used after the turn time through a disconnect or reconnect. 0 if impaired."""
+    """The time beyond `turn_time_ms` that the player used because of a disconnect or reconnect.
+
+    0 in an impaired turn, where this time counts in `free_time_ms` instead.
+    """
     free_time_ms: int
-    """If impaired: the time used beyond the turn timer and extensions, with a cut-off's stop."""
+    """In an impaired turn, the time used beyond the turn timer and extensions. Otherwise 0.
+
+    It includes the time for which the clock was stopped because the player was cut off.
+    """
     impairment: Annotated[str, _values_of(Impairment)] | None
     """The operator's failure that impaired the turn, if any."""
 
@@ -409,11 +445,11 @@ class ConnectedTimeout(_Object):
     at: Timestamp
     """When the player's time ran out."""
     sessions: list[Session]
-    """Their sessions at the decision."""
+    """The player's sessions at the time of the decision."""
 
 
 class PotLimit(_Object):
-    """One end of the range of pots to which a grace tier applies."""
+    """One end of the range of pot sizes to which a tier of the policy's `grace` list applies."""
 
     big_blinds: float
     """The size of the pot at that end."""
@@ -422,16 +458,20 @@ class PotLimit(_Object):
 
 
 class GracePeriod(_Object):
-    """How the policy set the length of a turn's grace period."""
+    """How the policy set the length of a turn's grace period.
+
+    The policy's `grace` list has one or more tiers, each of which gives a length for a range of pot
+    sizes.
+    """
 
     tier_ms: Count
-    """The length that the tier gives."""
+    """The length of the grace period according to the tier, before any limit."""
     turn_time_factor: float | None
-    """The multiple of the turn time that this is, if the tier is defined so."""
+    """If the tier defines its length as a multiple of the turn time, that factor."""
     pot_basis: Literal["total", "main"] | None
-    """Which pot selects the tier. Null if the policy has only one."""
+    """Whether the total pot or the main pot selects the tier. Null if there is only one tier."""
     lower_limit: PotLimit | None
-    """The tier's smallest pot. Null for the first tier, and without a big blind."""
+    """The tier's smallest pot. Null for the first tier, and in a game without a big blind."""
     upper_limit: PotLimit | None
     """The tier's largest pot. Null for the last tier."""
     from_disconnect: bool
@@ -439,14 +479,17 @@ class GracePeriod(_Object):
     limited_by: Literal["budget", "consecutive_grace_seconds"] | None
     """The policy key that shortened the period because of the player's earlier turns, if any."""
     allowed_ms: Count
-    """`tier_ms`, or what the player's limits left if that was less."""
+    """The length that the player was allowed: `tier_ms`, or less if `limited_by` is set."""
     moved_ms: int
-    """How much later it ended because of the policy's time to act after a reconnect. Negative if
-    it ended earlier."""
+    """How much later the grace period ended because the player reconnected.
+
+    A policy can set a time to act after a reconnect. The value is negative if that rule ended the
+    grace period earlier.
+    """
 
 
 class ComparisonSummary(_Object):
-    """The fields of `ComparisonData` that explain a turn."""
+    """The fields of a `turn.comparison` record that are needed to explain a turn."""
 
     result: str
     deadline: Timestamp | None
@@ -480,8 +523,8 @@ class TurnData(TurnIdentity):
 class TimelineRecord(_DatedEnvelope):
     """The events, transitions and decision of one turn.
 
-    It is written when the turn is decided or left to the engine, and when the turn closes. The
-    first record stands, and a second only adds what followed.
+    This record is written when the turn is decided or left to the engine, and again when the turn
+    closes. The first record is authoritative, and the second only adds what happened afterwards.
     """
 
     type: Literal["seatwarden.turn.timeline.v1"]
@@ -522,15 +565,23 @@ class ComparisonData(TurnIdentity):
     policy: PolicyVersion
     """The policy that the engine was compared with."""
     revision: Count
-    """Later events can change the result. A turn's greatest revision applies."""
+    """The version of this comparison. Use the record with the greatest revision for a turn.
+
+    A new revision is written when a later event, such as a reconnect, changes the result.
+    """
     engine_action: str | None
     """The engine's name for its action, if it gave one."""
     result: Literal["same_action", "other_action", "cut_off"]
-    """`cut_off` means that the policy would have given the player more time."""
+    """How the engine's timeout compares with the policy.
+
+    `same_action` and `other_action` mean that the policy would also have ended the turn, with the
+    same action or a different one. `cut_off` means that the policy would have given the player more
+    time. It does not refer to a gateway's failure.
+    """
     returned: bool
-    """Whether the player was back within that time."""
+    """Whether the player reconnected within the time that the policy would have given them."""
     disconnected_at: Timestamp | None
-    """The last contact with a player who was cut off, if their disconnect was reported."""
+    """For the result `cut_off`, the last contact with the player, if a disconnect was reported."""
     returned_at: Timestamp | None
     """When the player came back, if `returned`."""
     pot_big_blinds: str | None
@@ -546,7 +597,10 @@ class ComparisonData(TurnIdentity):
 
 
 class ComparisonRecord(_DatedEnvelope):
-    """How an engine's own timeout in a shadow turn compares with the policy."""
+    """How an engine's own timeout in a shadow turn compares with the policy.
+
+    In a shadow turn, the engine runs its own timer, and the service only observes.
+    """
 
     type: Literal["seatwarden.turn.comparison.v1"]
     data: ComparisonData
@@ -586,8 +640,11 @@ class GapData(_Object):
     """A period from which records may be missing."""
 
     reason: str
-    """`journal_rolled_back` or `queue_lost` if a worker found the gap. `retention`,
-    `stream_rolled_back` or `broker_replaced` if the archiver did."""
+    """The cause of the gap.
+
+    A worker reports `journal_rolled_back` or `queue_lost`. The archiver reports `retention`,
+    `stream_rolled_back` or `broker_replaced`.
+    """
     since: Timestamp | None
     """The start of the period, or null if it is unknown."""
     until: Timestamp
@@ -612,7 +669,7 @@ class UnreadableRecord(_Object):
     """The archiver set aside a message or record that it could not read."""
 
     reason: str
-    """What was wrong with it."""
+    """Why the message or record could not be read."""
     offset: int | None
     """The message's offset in the audit stream."""
 
@@ -623,13 +680,13 @@ class Requester(_Object):
     user: str
     """Who asked for the deletion, as given to the command."""
     reason: str
-    """Their reason."""
+    """The reason for the deletion, as given to the command."""
     login: str | None
     """The authenticated PostgreSQL login. Null on SQLite."""
 
 
 class PruneData(Requester):
-    """What was deleted, and for whom."""
+    """What was deleted, and who asked for the deletion."""
 
     removed: dict[str, Count]
     """The number of deleted records by kind."""
@@ -646,7 +703,7 @@ class PruneRecord(_Object):
 
 
 class ErasureData(Requester):
-    """What was erased, and for whom."""
+    """What was erased, and who asked for the erasure."""
 
     records: Count
     """The number of records about the player."""

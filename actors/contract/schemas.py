@@ -1,7 +1,8 @@
 """Generate JSON Schemas from the message models and `schemas.yaml`.
 
-Input schemas accept what the decoder accepts, apart from `EXTRA_CONSTRAINTS`. Output schemas
-describe what the models serialize, and audit schemas the types in `audit`.
+Input schemas accept what the decoder accepts, except that they cannot check the rules in
+`EXTRA_CONSTRAINTS`. Output schemas describe what the models serialize. Audit schemas describe the
+types in the module `audit`.
 """
 
 import json
@@ -144,7 +145,7 @@ def _input_data(event_type: EventType) -> tuple[Schema, bool]:
         kinds = [_payload(model) for model in TURN_MODELS.values()]
         return {"description": "The fields depend on `kind`.", "oneOf": kinds}, True
     data = _payload(event_type.model)
-    del data["description"]  # The envelope already has it.
+    del data["description"]  # `_event_schema` gives the whole event this description.
     return data, bool(data.get("required"))
 
 
@@ -182,7 +183,7 @@ def _output_data(output: type[Output]) -> Schema:
 
 
 def _non_nullable(schema: Schema) -> Schema:
-    """Remove null from the schema of a field that is omitted instead."""
+    """Remove null from a field's schema, for a field that is omitted when it has no value."""
     if "anyOf" not in schema:
         return schema
     branches = [item for item in schema["anyOf"] if item != {"type": "null"}]
