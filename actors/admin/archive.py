@@ -10,7 +10,10 @@ from actors.audit.schema import state
 from statecharts.base.time import SECOND, to_rfc3339
 
 MAX_LAG = 60 * SECOND
-"""A working archiver stays within 20 s of the present, even if no turns are played."""
+"""How far the archive may be behind the present before `doctor` warns.
+
+A working archiver stays within 20 s of the present, even if no turns are played.
+"""
 _BUSY = (
     "The database or this machine may be overloaded. To wait longer, use --timeout.\n"
     "If that does not help, check the database's host, disk and log."
@@ -27,7 +30,8 @@ async def check_archive(url: str | None, context: CheckContext) -> Finding:
         return Finding("archive", Level.SKIPPED, "not checked: SEATWARDEN_ARCHIVE_URL is not set")
     started = context.clock.now()
     try:
-        # Importing the driver can take a busy machine longer than the whole timeout.
+        # Create the `Archive` before the timeout starts. It imports the database driver, which on a
+        # busy machine can take longer than the whole timeout.
         archive = await start_thread(lambda: Archive(url))
         async with asyncio.timeout(context.timeout):
             until = await start_thread(lambda: _read_covered_until(archive))

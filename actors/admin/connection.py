@@ -23,7 +23,10 @@ class BrokerBlockedError(TransportError):
 
 
 async def unless_blocked(connection: Connection, operation: Awaitable[T]) -> T:
-    """Await an operation, which would otherwise hang for as long as a resource alarm lasts.
+    """Await an operation, but give up if the broker keeps blocking the connection.
+
+    RabbitMQ blocks publishers during a memory or disk alarm. The operation would otherwise hang for
+    as long as the alarm lasts.
 
     Raises:
         BrokerBlockedError: If the connection stays blocked for `BLOCKED_SECONDS`.
@@ -50,9 +53,11 @@ async def unless_blocked(connection: Connection, operation: Awaitable[T]) -> T:
 async def with_connection(
     transport: Transport, operation: Callable[[Connection], Awaitable[T]]
 ) -> T:
-    """Run an operation on a new connection, then close it.
+    """Run an operation on a new connection, then close the connection.
 
-    The operation starts again if the transport leaves a node that cannot serve one of its streams.
+    The transport may close the connection in order to move to another node, because the first node
+    has no running replica of a stream (see `broker.failover`). The operation then starts again from
+    its beginning, on a new connection.
 
     Raises:
         TransportError: If the broker is unreachable or blocks the connection.

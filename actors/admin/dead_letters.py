@@ -1,7 +1,8 @@
-"""Inspect the dead-letter queue.
+"""Inspect the dead-letter queue, which holds the messages that the workers have refused.
 
-AMQP cannot browse a queue, so messages are consumed without acknowledgement and requeued when the
-consumer closes. Requeuing only some would reorder the queue, so all are fetched at once.
+AMQP cannot browse a queue, so this module consumes the messages without acknowledging them. The
+broker requeues them when the consumer closes. Requeuing only some of the messages would reorder the
+queue, so all of them are fetched at once.
 """
 
 import asyncio
@@ -36,7 +37,10 @@ from statecharts.base.time import from_rfc3339
 from statecharts.messages.events import TABLE_ID_PATTERN
 
 PREFETCH = 65_535
-"""The AMQP maximum. A smaller value would reorder the queue."""
+"""The most messages that one read fetches, which is the largest prefetch that AMQP allows.
+
+With a smaller value, a long queue would be fetched only in part, and so be reordered.
+"""
 TIMEOUT_SECONDS = 5.0
 """How long to wait for the next delivery, or for another consumer to close."""
 MAX_SOURCES_SHOWN = 3
@@ -100,7 +104,8 @@ def parse_dead_letter(delivery: Delivery) -> DeadLetter:
         code=text["code"],
         detail=text["detail"],
         received=text["received"],
-        # A backend can add a dead letter through an exchange of its own, with any headers.
+        # Trust this header only on a dead letter that came through the service's exchange. A
+        # backend can add a dead letter through an exchange of its own, with any headers.
         publisher=text[PUBLISHER] if delivery.exchange == DEAD_LETTER_EXCHANGE else "",
         event=event,
         attributes=_read_attributes(event),
@@ -228,8 +233,10 @@ async def _check_delivery_limit(connection: Connection) -> None:
     except TransportError as error:
         if not is_access_refused(error):
             raise
-        # Comparing needs the permission to declare, with which a read-only user could replace the
-        # queue and stop the workers. The bundled definitions lift the limit with a policy.
+        # Skip the check for a read-only user. Comparing the queue's arguments needs the permission
+        # to declare the queue. Such a user must not have that permission, because they could then
+        # replace the queue and stop the workers. The bundled definitions.json disables the delivery
+        # limit with a RabbitMQ policy.
         return
     if differences:
         if _ARGUMENT_MISMATCH not in differences[0]:

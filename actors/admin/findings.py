@@ -9,7 +9,11 @@ from actors.worker.options import Options
 from statecharts.policies.policy import Policies
 
 TIMEOUT_SECONDS = 8.0
-"""With start-up and the closing of stuck connections, `doctor` then takes under 15 s."""
+"""The default time for all of `doctor`'s checks together.
+
+With this value the command takes under 15 s, including its start-up and the closing of stuck
+connections.
+"""
 
 
 class Level(StrEnum):
@@ -43,11 +47,18 @@ class CheckContext(NamedTuple):
 
     options: Options
     policies: Policies | None
-    """None if they could not be loaded."""
+    """The configured policies, or None if they could not be loaded."""
     clock: Clock
     timeout: float = TIMEOUT_SECONDS
     """The seconds allowed for all checks together."""
     shards: int | None = None
-    """SEATWARDEN_SHARDS, if it is set. Its default says nothing about an existing broker."""
+    """The value of SEATWARDEN_SHARDS, or None if that variable is not set.
+
+    `doctor` warns if the broker has another number of shards. It does not use `options.shards` for
+    that, because an existing broker need not have the default number.
+    """
     journals: Journals | None = None
-    """Shared by the checks of one run. A check that runs alone restores the journals itself."""
+    """The restored journals, which the checks of one run share.
+
+    If this is None, a check that needs the journals restores them itself.
+    """

@@ -96,7 +96,7 @@ def _affects_routing(problem: str) -> bool:
 async def find_obstacles(connection: Connection, policies: Policies) -> list[str]:
     """Return the reasons not to recreate the shards: running workers and open turns.
 
-    The turns of an unreadable journal may be open, so that is a reason too.
+    An unreadable journal is a reason too, because it may contain open turns.
     """
     obstacles = []
     turns = 0
@@ -126,12 +126,16 @@ async def recreate(connection: Connection, new: Layout, audit: Retention) -> Non
     await _delete_shards(connection)
     await connection.delete(LAYOUT)
     await connection.declare(new.claim())
-    await _delete_shards(connection)  # A running worker restores the old ones until this claim.
+    # Delete the shards again. Until the new number of shards was declared just above, a running
+    # worker could have recreated the old queues and journals.
+    await _delete_shards(connection)
     await layout.create(connection, new, audit)
 
 
 async def _delete_shards(connection: Connection) -> None:
-    names = Layout(SLOTS)  # An interrupted run may have left any of them.
+    # Use the largest possible layout. An interrupted `recreate` may have left the queues of any
+    # number of shards.
+    names = Layout(SLOTS)
     for shard in range(names.shards):
         await connection.delete(names.queue(shard))
         await connection.delete(names.journal(shard))
@@ -153,7 +157,8 @@ async def find_missing(connection: Connection, names: Iterable[str]) -> list[str
 class Journals:
     """Restores each journal once, however many of `doctor`'s concurrent checks need it.
 
-    If one check's connection fails, the next continues on its own.
+    If one check's connection fails, the next check restores the remaining journals through its own
+    connection.
     """
 
     def __init__(self) -> None:
@@ -185,7 +190,8 @@ async def read_journal(connection: Connection, journal: str, policies: Policies 
     if await connection.queue_stats(journal) is not None:
         end = await find_end_offset(connection, journal)
         if last := await reader.find_last_record(connection, journal, end):
-            loaded = policies or load_bundled()  # A journal includes the policies that it uses.
+            # Any policies will do, because a journal includes the policies that it uses.
+            loaded = policies or load_bundled()
             restored = await reader.restore(connection, journal, last, loaded)
             return restored.record
     return Record(ShardSnapshot({}, {}))
@@ -224,7 +230,9 @@ class AuditTail(NamedTuple):
     async def select(self, types: Collection[str]) -> AsyncIterator[Event]:
         """Yield the records of these types, oldest first."""
         for body in self.bodies:
-            await asyncio.sleep(0)  # Other checks are timing the broker's answers meanwhile.
+            # Let `doctor`'s other checks run. They time the broker's replies, and decoding all the
+            # messages at once would make the broker seem slow.
+            await asyncio.sleep(0)
             for record in _decode_records(body):
                 if record["type"] in types:
                     yield record
@@ -233,9 +241,10 @@ class AuditTail(NamedTuple):
 async def read_audit(
     connection: Connection, since: int, max_messages: int, max_bytes: int
 ) -> AuditTail:
-    """Read the audit stream from about a time until its end.
+    """Read the audit stream from approximately the time `since` until its end.
 
-    Only the latest `max_messages` are read, and of their content only the latest `max_bytes`.
+    At most the latest `max_messages` messages are read. The oldest of them are then dropped until
+    the rest decompress to at most `max_bytes`.
 
     Raises:
         StreamMissingError: If the audit stream does not exist.
@@ -277,7 +286,10 @@ def _find_first_commit_time(bodies: Iterable[bytes]) -> int:
 async def _keep_latest(
     deliveries: AsyncIterator[Delivery], max_bytes: int
 ) -> tuple[list[bytes], bool]:
-    """Return the latest bodies that expand to `max_bytes`, and whether there were more."""
+    """Return the latest bodies, and whether any older bodies were dropped.
+
+    Together, the returned bodies decompress to at most `max_bytes`.
+    """
     kept = deque[tuple[bytes, int]]()
     total = 0
     is_cut = False
