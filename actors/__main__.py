@@ -11,7 +11,8 @@ def main() -> None:
     worker and an early Ctrl-C prints no traceback.
     """
     if sys.argv[1:2] == ["run"]:
-        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGHUP])  # until the worker can reload
+        # `cli.run._on_sighup` unblocks the signal, once the worker can reload its policies.
+        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGHUP])
     has_default_handler = signal.getsignal(signal.SIGINT) is signal.default_int_handler
     if has_default_handler:
         signal.signal(signal.SIGINT, signal.SIG_DFL)

@@ -71,8 +71,8 @@ def recreate(
 ) -> None:
     """Replace the shard queues and journals with empty ones, keeping the audit stream.
 
-    Queued events, sessions, pauses and the players' budgets are lost. Stop the engines, gateways
-    and workers first.
+    Queued events, sessions, pauses and the players' grace budgets are lost. Stop the engines,
+    gateways and workers first.
     """
     settings = load_settings(amqp_url)
     if not force:
@@ -113,7 +113,7 @@ def shards(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
 
     Backlog is the number of messages waiting for a worker, including probes sent by `doctor`.
 
-    Lag is the time since the shard last made progress, normally under 2 seconds.
+    Lag is how far the shard's timers are behind the present, normally under 2 seconds.
     """
     settings = load_settings(amqp_url)
     active = run_on_broker(settings, layout.require)

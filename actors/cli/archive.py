@@ -99,7 +99,10 @@ UserOption = Annotated[
 ]
 
 _UNLIMITED_WIDTH = 10_000
-"""Wrapping a table in a file would split its ids and times."""
+"""The width of a table that is written to a file or a pipe.
+
+Wrapping such a table would split its ids and times across lines.
+"""
 
 archive_app = typer.Typer(help="Keep audit records in a database.", no_args_is_help=True)
 
@@ -117,8 +120,9 @@ def require_archive(url: str | None, *, writable: bool = False) -> Iterator[Arch
 def _read_snapshot(archive: Archive) -> Iterator[sa.Connection]:
     """Provide a read-only transaction that ends without waiting for the command's output.
 
-    A pager can hold up output for days. An open snapshot would meanwhile make SQLite's log grow
-    and `erase` fail, and keep PostgreSQL from vacuuming.
+    The output is queued by `spool_output`, because a pager can block it for days. A transaction
+    that stayed open for that long would make SQLite's write-ahead log grow, make `erase` fail, and
+    keep PostgreSQL from vacuuming.
     """
     with spool_output(), archive.read() as db:
         yield db
@@ -126,7 +130,12 @@ def _read_snapshot(archive: Archive) -> Iterator[sa.Connection]:
 
 @contextmanager
 def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connection]:
-    """Provide a read-only transaction on the archive or, without one, on an updated local one."""
+    """Provide a read-only transaction on the archive that the options or the settings select.
+
+    With neither option, that is the configured archive, or else `DEFAULT_ARCHIVE` in the current
+    directory. If there is no such archive, or if only `amqp_url` is given, the user's local copy of
+    the audit stream is updated from the broker, and read instead.
+    """
     settings = load_settings(amqp_url, archive_url=url)
     if not url and not amqp_url:
         url = settings.archive_url
@@ -330,7 +339,8 @@ def run(
 ) -> None:
     """Copy the audit stream into the archive until SIGTERM or Ctrl-C.
 
-    Retries while the broker or the database is unavailable, or needs `archive migrate`.
+    Keeps retrying while the broker or the database is unavailable, and while the database needs
+    `seatwarden archive migrate`.
     """
     settings = require_service_settings(amqp_url, archive_url=url)
     with Archive(settings.archive_url or DEFAULT_ARCHIVE, writable=True) as archive:
@@ -342,7 +352,8 @@ def run(
 
 async def _serve(archive: Archive, settings: Settings, *, once: bool, new_broker: bool) -> None:
     log = create_logger(settings.log_format, settings.log_level)
-    address = urlsplit(min(settings.amqp_urls))  # whatever their order
+    # Use the smallest URL, so that the broker's name does not depend on the order of the URLs.
+    address = urlsplit(min(settings.amqp_urls))
     broker = address.netloc.rpartition("@")[2] + (address.path or "/")
     ready = ReadyFile(None if once else settings.ready_file, log)
     archiver = Archiver(archive, log, broker=broker, new_broker=new_broker, ready=ready)
@@ -379,7 +390,10 @@ def migrate(*, url: ArchiveOption = None) -> None:
 
 
 def _show_progress() -> verification.Progress:
-    """Return a function that prints a line every few seconds and at the end, to suit a log."""
+    """Return a function that prints the progress every few seconds, and at the end.
+
+    It prints whole lines instead of a progress bar, so that the output suits a log file.
+    """
     printed_at = time.monotonic()
 
     def show(done: int, total: int) -> None:
@@ -403,7 +417,10 @@ def verify(
         bool, flag("--full", help="Also check that the records before --head are unchanged.")
     ] = False,
 ) -> None:
-    """Check the records and their hash chain, and print a head hash to keep elsewhere.
+    """Check the records and their hash chain, and print the chain's head hash.
+
+    Keep that hash outside the database. Pass it to a later run as --head, to detect a chain that
+    has been rewritten.
 
     Exit status: 0 if intact, 1 if the check fails, 2 for invalid input or a database error.
     """
@@ -474,7 +491,7 @@ def prune(
     yes: YesOption = False,
     url: ArchiveOption = None,
 ) -> None:
-    """Permanently delete the start of the chain, up to a time. The rest stays verifiable."""
+    """Permanently delete the oldest records, up to a time. The rest can still be verified."""
     cutoff = parse_time("--before", before) or 0
     now = SystemClock().now()
     if cutoff > now:
@@ -509,7 +526,7 @@ def erase(
     yes: YesOption = False,
     url: ArchiveOption = None,
 ) -> None:
-    """Permanently remove a player's id from all records. The chain stays verifiable.
+    """Permanently remove a player's id from all records. The records can still be verified.
 
     Exit status: 0 if erased, 1 if not found or cancelled, 2 for invalid input or a database error.
     """

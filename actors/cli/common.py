@@ -41,7 +41,8 @@ PolicyDirectoryOption = Annotated[
 def option_group(build: Callable[..., object]) -> Callable[[Command], Command]:
     """Return a decorator that adds the parameters of `build` to a command's options.
 
-    The command's first parameter receives the result of `build`. All others are keyword-only.
+    The decorated command receives the result of `build` as its first parameter. Its other
+    parameters must be keyword-only.
     """
     shared = signature(build).parameters
 

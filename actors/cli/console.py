@@ -96,17 +96,23 @@ class ConsoleSettings(BaseSettings):
     )
 
     console: Annotated[str, checked_by(parse_address)] = DEFAULT_ADDRESS
-    """The host:port to listen on."""
+    """The host:port on which the console listens."""
     console_token: Annotated[str, AfterValidator(_parse_token)] | None = Field(None, repr=False)
-    """An access token of 16 or more characters. Required unless the console listens on loopback."""
+    """The console's access token, of 16 or more characters.
+
+    Required unless the console listens on a loopback address.
+    """
     console_token_file: Annotated[Path, checked_by(_read_token)] | None = None
-    """A file that contains the access token."""
+    """A file that contains the console's access token."""
     console_origin: Annotated[str, checked_by(_check_origins)] = ""
-    """Additional comma-separated origins, such as that of a reverse proxy."""
+    """Other origins under which browsers reach the console, separated by commas.
+
+    For example, a reverse proxy's `https://console.example.org`.
+    """
     console_user_header: Annotated[str, checked_by(_check_header)] = ""
-    """The header in which an authenticating proxy names the user."""
+    """The HTTP header in which an authenticating proxy sends the user's name."""
     console_viewers: str = ""
-    """The comma-separated users who may view the console, or `*` for all."""
+    """The proxy's users who may view the console, separated by commas, or `*` for all."""
 
     @model_validator(mode="after")
     def _validate_proxy(self) -> Self:
@@ -209,7 +215,11 @@ async def temporary_console(
     log: FilteringBoundLogger,
     parent: Path | None = None,
 ) -> AsyncIterator[Archive]:
-    """Fill a temporary archive under `parent` and, given a listener, serve a console for it."""
+    """Run an archiver that writes to a temporary archive, and yield that archive.
+
+    The archive is created under the directory `parent`. If there is a `listener`, a console is
+    served on it too.
+    """
     async with AsyncExitStack() as stack:
         directory = stack.enter_context(TemporaryDirectory(prefix="seatwarden-", dir=parent))
         archive = stack.enter_context(Archive(Path(directory, "archive.db"), writable=True))

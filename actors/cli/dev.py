@@ -51,7 +51,10 @@ from statecharts.policies.policy import Policies
 
 MAX_TIME_SCALE = 1000
 SCALED_WORKER = "seatwarden-dev-scaled"
-"""The name under which a worker with shortened durations appears in the journals."""
+"""The name of a worker that runs with `--time-scale`.
+
+The journals record their owner's name, so `_has_other_workers` can recognize such a worker.
+"""
 _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 _SHARED_VHOST = (
     "other workers use this virtual host or have used it, and --time-scale would shorten their"
@@ -109,7 +112,8 @@ def dev(
         exit_with_error("--console-port cannot be used with --stdin, which starts several consoles")
     if stdin and (sys.stdin.seekable() or sys.stdin.isatty()):
         exit_with_error("--stdin needs a pipe as standard input")
-    # The environment may describe a real broker, whose credentials do not suit a private one.
+    # With a private broker, ignore the password file and the TLS files in the environment. They may
+    # be meant for a real broker, and would not suit the private one.
     unset = () if amqp_url else ("amqp_password_file", *tls.SETTINGS.values())
     settings = load_settings(
         amqp_url or f"amqp://{LOCALHOST}",
@@ -167,14 +171,16 @@ class DevServer:
                     stop = asyncio.Event()
                     tasks.create_task(self._serve_vhost(request, policies, stop))
                     line = await lines.readline()
-                    stop.set()  # The next worker does not wait for this one's clean-up.
+                    # Stop this worker. The next one starts without waiting for its clean-up.
+                    stop.set()
                     if not line:
                         break
                     try:
                         request = _parse_request(line, first)
                         policies = self._load_policies(request)
                     except (PolicyError, SettingsError) as error:
-                        # Raising here would cancel that clean-up, which then prints tracebacks.
+                        # Raise the error only after the task group has ended. Raising it here would
+                        # cancel the last worker's clean-up, which then prints tracebacks.
                         invalid = error
                         break
         except ExceptionGroup as errors:
@@ -207,7 +213,8 @@ class DevServer:
 
         async def announce_and_monitor(connection: Connection) -> None:
             await worker.ready.wait()  # The worker declares the audit stream.
-            # The broker's directory is removed even if this process is killed.
+            # Put the archive in the private broker's directory, because that directory is removed
+            # even if this process is killed.
             parent = self.node.directory if self.node else None
             listener = None
             console = None
@@ -259,7 +266,7 @@ def _parse_request(line: bytes, first: Request) -> Request:
 
 
 async def _has_other_workers(connection: Connection) -> bool:
-    """Return whether a worker is running, or an ordinary one was the last to own a shard."""
+    """Return whether a worker is running, or a shard's last owner ran without `--time-scale`."""
     active = await layout.find(connection)
     if active is None:
         return False

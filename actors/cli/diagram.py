@@ -87,7 +87,8 @@ def diagram(
     title = None
     if diff:
         other = policies.find(diff, folder).default
-        title = f"Changes from {name} to {diff}"  # An edited copy may keep the policy's name.
+        # Use the arguments as given, because an edited copy of a policy may have the same `name`.
+        title = f"Changes from {name} to {diff}"
     draws_every_feature = everything and not policy and not diff
     drawn = None if draws_every_feature else selected
     content = _render(format_ or _infer_format(output), drawn, other, title, recovery=everything)

@@ -1,6 +1,6 @@
-"""The errors whose messages are written for the user, by exit status.
+"""The errors whose messages are written for the user, grouped by the exit status they cause.
 
-Any other is a bug, unless the operating system reported it.
+Any other exception is a bug, unless it is an `OSError` from the operating system.
 """
 
 from actors.admin.connection import BROKER_ERRORS

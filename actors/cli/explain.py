@@ -59,9 +59,9 @@ def explain(
 ) -> None:
     """Explain how a turn ended, or list the decisions in a time range.
 
-    Select turns by any of their ids. To list decisions, give only --since, --until or both.
-
-    Without an archive, this command first updates a local one from the broker.
+    Select turns by any of their ids. To list decisions, give only --since, --until or both. If no
+    archive is configured, this command first copies the broker's new audit records to a local
+    archive, and reads that.
 
     Exit status: 0 if found, 1 if nothing was found, 2 for invalid input or any other error.
     """
@@ -103,7 +103,9 @@ def _find_turns(
         " them. A turn has no timeline until it is decided or closed"
     )
     found = queries.find_turns(db, turns, limit + 1).turns
-    if len(found) <= limit:  # Otherwise this could scan years of a table's records.
+    # Search for refused events only if few turns match. With more matches than the limit, that
+    # search could scan years of a table's records.
+    if len(found) <= limit:
         for line in queries.describe_refusals(db, turns):
             typer.echo(line, err=True)
     return _latest(db, found, limit, missing)

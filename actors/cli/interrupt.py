@@ -1,4 +1,4 @@
-"""How Ctrl-C ends a command. Servers catch it instead, to stop gracefully."""
+"""How Ctrl-C ends a short-lived command. Servers catch the signal instead, and stop gracefully."""
 
 import os
 import signal
@@ -10,19 +10,23 @@ from typing import NoReturn
 def die_by_sigint() -> NoReturn:
     """End the process at once by SIGINT, without flushing its output.
 
-    A shell assumes that a command which exits, even with status 130, has handled Ctrl-C. It would
-    continue with the rest of its script, such as the next export of a loop.
+    An ordinary exit is not enough. A shell assumes that a command which exits, even with status
+    130, has handled Ctrl-C. The shell would then continue its script, for example with the next
+    export in a loop.
     """
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     signal.raise_signal(signal.SIGINT)
-    os._exit(128 + signal.SIGINT)  # The first process of a container survives its own signal.
+    # Only the first process of a container gets here, because SIGINT does not kill it.
+    os._exit(128 + signal.SIGINT)
 
 
 @contextmanager
 def die_if_interrupted() -> Iterator[None]:
-    """Call `die_by_sigint` if the block ends with `KeyboardInterrupt`, or with what that became.
+    """Call `die_by_sigint` if the block ends with `KeyboardInterrupt`, or an error that it caused.
 
-    Typer and its prompts turn it into an exit status, and a failed clean-up into another error.
+    Typer and its prompts replace `KeyboardInterrupt` with an exception that sets the exit status,
+    and a clean-up that fails replaces it with another error. The whole chain of exceptions is
+    therefore searched.
     """
     try:
         yield

@@ -41,16 +41,18 @@ def reload(
 ) -> None:
     """Make a worker on this machine reload its policies, and wait until it uses them.
 
-    Run it with the worker's settings. Open turns keep their policy.
+    Run this command with the worker's settings. Open turns keep their policy.
 
-    Exit status: 0 reloaded, 1 the worker did not load them, 2 invalid options or policies.
+    Exit status: 0 reloaded, 1 the worker did not load the policies, 2 invalid options or policies.
     """
     try:
         host, port = parse_address(health)
     except ValueError as error:
         exit_with_error(f"--health: {error}")
     try:
-        # Even if a file is invalid: the worker then raises the alert, since it could not restart.
+        # Signal the worker before validating the files. If a file is invalid, the worker's failed
+        # reload then fires the alert `PolicyReloadFailed`. That alert is wanted, because the worker
+        # could not restart with such a file.
         os.kill(pid, signal.SIGHUP)
     except OSError as error:
         exit_with_error(f"cannot signal process {pid}: {error.strerror}", EXIT_FAILURE)

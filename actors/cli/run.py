@@ -63,8 +63,8 @@ def run(
 
     Settings come from SEATWARDEN_* environment variables; flags override them.
 
-    SIGTERM or Ctrl-C stops the worker gracefully. SIGHUP reloads the policies, and
-    `seatwarden reload` also checks the result.
+    SIGTERM or Ctrl-C stops the worker gracefully. SIGHUP makes it reload its policies. `seatwarden
+    reload` sends that signal, and checks that the reload succeeded.
     """
     settings = require_service_settings(
         amqp_url=amqp_url,
@@ -172,7 +172,10 @@ class ReadyFile(asyncio.Event):
         self._update_file()
 
     def _update_file(self) -> None:
-        """Log a failure instead of raising it, or a full disk would stop every shard."""
+        """Create or remove the file, to match the flag.
+
+        A failure is logged and not raised. Otherwise a full disk would stop every shard.
+        """
         if self._file is None:
             return
         try:
@@ -206,8 +209,8 @@ async def reload_policies(
 ) -> None:
     """Pass the result of `load` to `activate` whenever `requested` is set, until cancelled.
 
-    If any file is invalid, the active policies are kept and `on_failure` is called. A request
-    during a reload causes one more.
+    If any file is invalid, the active policies are kept and `on_failure` is called. A request that
+    arrives during a reload causes another reload afterwards.
     """
 
     def report_failure(**fields: object) -> None:

@@ -85,9 +85,12 @@ class Settings(BaseSettings):
     )
 
     amqp_user: str | None = None
-    """The broker user, for a URL without one."""
+    """The broker user, if the broker's URL does not contain one."""
     amqp_password_file: Annotated[Path, checked_by(read_secret)] | None = None
-    """File containing the broker password, for a URL without one. Read once at start-up."""
+    """File containing the broker password, if the broker's URL does not contain one.
+
+    It is read once, at start-up.
+    """
     amqp_ca_file: Path | None = None
     """Trusted CA certificates (PEM). Defaults to the system's trust store."""
     amqp_cert_file: Path | None = None
@@ -97,26 +100,43 @@ class Settings(BaseSettings):
     amqp_key_password_file: Path | None = None
     """File containing the private key's password."""
     amqp_url: str = Field("amqp://guest:guest@127.0.0.1:5672/", validate_default=True, repr=False)
-    """The broker's URL with its virtual host, or a comma-separated URL for each node."""
+    """The broker's URL, including its virtual host.
+
+    For a cluster, list the URL of every node, separated by commas.
+    """
     policy: str = DEFAULT
     """Name or file of the policy for turns that do not specify one."""
     policies: Annotated[Path, checked_by(_check_readable_directory)] | None = None
     """Directory of policy files to load in addition to the bundled ones."""
     commit_batch_size: int = Field(256, ge=1, le=4096)
-    """Maximum messages per journal commit."""
+    """The most messages that a worker processes in one batch, and saves in one journal commit."""
     commit_interval_seconds: float = Field(COMMIT_INTERVAL_SECONDS, ge=0, le=0.5)
-    """Time between batches under load. Deadlines do not wait for it."""
-    max_clock_lag: float = Field(2.0, ge=0, le=600)
-    """A turn's timer starts at most this many seconds before its `turn.started` arrived.
+    """How long a busy shard collects events before it processes and commits them as a batch.
 
-    A pause, resume or extension that arrives later than this can impair the turn.
+    A deadline that is due is processed without this wait.
+    """
+    max_clock_lag: float = Field(2.0, ge=0, le=600)
+    """How many seconds an engine's event may take to arrive, before it counts as late.
+
+    A turn's timer starts at the time in its `turn.started`, but at most this long before that event
+    arrived. A late pause, resume or extension can make the turn impaired.
     """
     outage_threshold_seconds: float = Field(3.0, ge=0.5, le=60)
-    """The gap in processing that counts as an outage, and the recovery time added after one."""
+    """An interruption of a shard's processing counts as an outage if it is longer than this.
+
+    After such an outage, the turns' clocks stay stopped for this much longer, so that the backend
+    can reconnect to the broker.
+    """
     heartbeat_seconds: int = Field(2, ge=1, le=60)
-    """A worker's AMQP heartbeat timeout. RabbitMQ disconnects it after two to three times this."""
+    """A worker's AMQP heartbeat timeout.
+
+    RabbitMQ disconnects a worker that has sent nothing for two to three times this long.
+    """
     lease_seconds: float = Field(5.0, ge=1, le=60)
-    """A shard without a commit for this long is released, unless it is waiting for a confirm."""
+    """A worker gives up a shard if it has committed nothing to the shard's journal for this long.
+
+    The worker keeps the shard while it is waiting for RabbitMQ to confirm a message.
+    """
     shards: int = Field(8, ge=1, le=SLOTS)
     """Number of shards on a new broker. `seatwarden topology recreate` changes it later."""
     audit_days: int = Field(DEFAULT_RETENTION.days, ge=1, le=36_500)
@@ -130,9 +150,16 @@ class Settings(BaseSettings):
     audit_all_turns: bool = False
     """Also record the timelines of turns that a connected player played in time."""
     all_changes: bool = False
-    """Also publish `seat.changed` when an ordinary turn starts or ends, or a decided one closes."""
+    """Also publish `seat.changed` for the changes that an engine can work out by itself.
+
+    These are the ordinary start of a turn, its end within the turn timer, and the closing of a turn
+    that has been decided.
+    """
     reconnect_timeout_seconds: float = Field(300.0, ge=0, le=86_400)
-    """Exit after this long unready without progress. Once it has worked, outages do not count."""
+    """A worker exits if it has not been ready for this long, and is making no progress.
+
+    Once a worker has been ready, it waits for the end of a broker outage, however long that takes.
+    """
     ready_file: Annotated[Path, checked_by(_check_creatable_file)] | None = None
     """A file that exists while the worker is ready."""
     health: Annotated[str, checked_by(parse_address)] | None = None
@@ -260,7 +287,7 @@ def load_settings(amqp_url: str | None = None, **flags: Any) -> Settings:  # noq
 
 
 def _settings_in_urls(text: str) -> Iterator[str]:
-    """Yield the names of the settings whose values some URLs contain."""
+    """Yield the name of each setting for which the comma-separated URLs already have a value."""
     for url in split_urls(text):
         if find_url_error(url):
             continue  # Validation reports it.
@@ -273,7 +300,8 @@ def _settings_in_urls(text: str) -> Iterator[str]:
 
 def describe_errors(error: ValidationError) -> str:
     """Return one line per invalid setting, starting with its environment variable."""
-    # A model validator starts its message with the name of the invalid setting.
+    # An error from a model validator belongs to no field, so `format_errors` labels it "settings".
+    # Remove that label: such a message itself starts with the name of the invalid setting.
     messages = [problem.removeprefix("settings: ") for problem in format_errors(error, "settings")]
     parts = [message.partition(":") for message in messages]
     return "\n".join(f"{PREFIX}{name.upper()}:{reason}" for name, _, reason in parts)

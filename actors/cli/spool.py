@@ -1,4 +1,10 @@
-"""Output that does not make a command wait for a pager, a slow pipe or a paused terminal."""
+"""Output that does not make a command wait for a pager, a slow pipe or a paused terminal.
+
+The archive's commands print while they have a database transaction open, and that transaction must
+end soon (see `cli.archive._read_snapshot`). Their output is therefore queued in memory or in a
+temporary file, and a thread writes it to the real streams. The *reader* is whatever receives those
+streams, such as a pager.
+"""
 
 import io
 import signal
@@ -14,11 +20,17 @@ from typing import Any, NamedTuple, Self, TextIO
 from actors.cli.interrupt import die_by_sigint
 
 MEMORY_BYTES = 8 << 20
-"""More waiting output than this goes to a temporary file."""
+"""The size above which queued output moves from memory to a temporary file."""
 MAX_WAITING_BYTES = 256 << 20
-"""Beyond this, the command waits for its reader. The disk may also be the broker's."""
+"""The most output that is queued. Beyond this, the command waits for its reader.
+
+The limit keeps the temporary file from filling a disk that the broker may also use.
+"""
 MAX_STALL_SECONDS = 60
-"""It then fails if the reader takes nothing for this long, and so releases its snapshot."""
+"""How long a command with a full queue waits for a reader that reads nothing.
+
+The command then fails, which ends its database transaction.
+"""
 _CHUNK_BYTES = 256 << 10
 _POLL_SECONDS = 0.1
 """The longest that the command's thread blocks at a time.
@@ -39,7 +51,8 @@ class _Segment(NamedTuple):
     content: SpooledTemporaryFile[bytes]
 
     def discard(self) -> None:
-        with suppress(OSError):  # Closing repeats a write that a full disk has already failed.
+        # If the disk is full, closing the file retries the failed write, and fails again.
+        with suppress(OSError):
             self.content.close()
 
 
@@ -57,7 +70,11 @@ class _Spool:
         self._thread.start()
 
     def add(self, stream: TextIO, data: bytes) -> None:
-        """Queue output. Raise the error of a failed stream, so that `| head` ends an export."""
+        """Queue output for a stream.
+
+        If an earlier write has failed, raise its error. An export that is piped to `head` then
+        stops when `head` exits.
+        """
         with self._changed:
             self._wait_for_room()
             if self._error:
@@ -129,7 +146,7 @@ class _Spool:
 
 
 class _SpooledStream(io.RawIOBase):
-    """Stands in for a stream, and is a terminal if that is one."""
+    """Replaces a stream, and queues what is written. It is a terminal if that stream is one."""
 
     def __init__(self, spool: _Spool, stream: TextIO) -> None:
         self._spool = spool
@@ -176,8 +193,9 @@ def spool_output() -> Iterator[None]:
 def _exit_on_interrupt() -> Iterator[None]:
     """Make Ctrl-C end the process at once, instead of raising `KeyboardInterrupt`.
 
-    That exception can leave a lock half acquired, and then turns into a `RuntimeError`. An ordinary
-    exit would also wait to flush the stream, whose lock is held by the write that the pager blocks.
+    `KeyboardInterrupt` can interrupt the acquisition of a lock, and then turns into a
+    `RuntimeError`. An ordinary exit would also hang: it flushes standard output, and so needs that
+    stream's lock, which the spool's thread holds while the pager blocks its write.
     """
     # Only the main thread may set a handler, and a background job must go on ignoring Ctrl-C.
     is_main_thread = threading.current_thread() is threading.main_thread()

@@ -14,7 +14,8 @@ MESSAGES_PER_TIMEOUT = 3
 def feed_watchdog(log: FilteringBoundLogger) -> None:
     """Send keep-alives for as long as the event loop runs, if the unit sets `WatchdogSec`.
 
-    Like `/live`, they do not depend on the broker or the database, which a restart cannot repair.
+    Like the `/live` endpoint, the keep-alives continue while the broker or the database is down,
+    because restarting this process would not repair either.
     """
     path = os.environ.get("NOTIFY_SOCKET")
     timeout = os.environ.get("WATCHDOG_USEC", "")
