@@ -1,10 +1,13 @@
 """Access rules: allowed hosts and origins, the token, users, sessions and rate limiting.
 
-If a token is configured, every client needs it. Loopback is not exempt, because behind a reverse
-proxy every request comes from there. With an authenticating proxy, only the proxy has the token,
-which is what makes the user's name in its header trustworthy.
+If a token is configured, every client needs it. Even requests from a loopback address need it,
+because behind a reverse proxy every request comes from such an address.
 
-Sessions are kept in memory, so that signing out ends them. So does a restart.
+With an authenticating proxy, only the proxy has the token. A request that has the token must
+therefore come from the proxy, so the user's name in its header can be trusted.
+
+A *session* here is a browser's sign-in, not a player's connection. Sessions are kept in the
+console's memory, so that signing out can end them. A restart of the console ends them all.
 """
 
 import hashlib
@@ -30,6 +33,7 @@ EVERYONE = "*"
 ANONYMOUS = "[anonymous]"
 """The user of a console that has no token."""
 TOKEN_HOLDER = "[token]"  # noqa: S105 - a user's name
+"""The user of a request that has the token or a session, if there is no authenticating proxy."""
 
 
 class Proxy(NamedTuple):

@@ -31,7 +31,10 @@ from statecharts.policies.policy import Policy
 MAX_ID_LENGTH = 256
 MAX_SIMULATION_BYTES = 64 * 1024
 MAX_STREAMS = 40
-"""Well below the server's connection limit, to leave room for other requests."""
+"""The most server-sent event streams that may be open at once.
+
+This is well below the server's connection limit, to leave room for other requests.
+"""
 STREAM_SECONDS = 3600.0
 """After this long an event stream ends, so that the client is authenticated again."""
 UPDATE_SECONDS = 1.0
@@ -109,7 +112,9 @@ class Api:
 
     async def _report(self, request: Request) -> Response:
         period = _parse_filter(request)
-        async with self._report_lock:  # Reports are slow and must not use up the connections.
+        # Build one report at a time. Reports are slow, and must not use up the connections to the
+        # database.
+        async with self._report_lock:
             report, warnings = await query(
                 self._monitor.archive,
                 lambda db: (build_report(db, period.since, period.until), describe_skipped(db)),
@@ -132,7 +137,9 @@ class Api:
         before = _parse_cursor(request)
         limit = _parse_limit(request, default=50, maximum=200)
         page = await turns.find_turns(self._monitor, match, limit, before)
-        if not page["turns"] and len(match.any_ids) > 1:  # The text may be one id with spaces.
+        # The search text was split into ids at its spaces. If that found nothing, try the whole
+        # text as a single id.
+        if not page["turns"] and len(match.any_ids) > 1:
             match = replace(match, any_ids=(request.query_params["q"].strip(),))
             page = await turns.find_turns(self._monitor, match, limit, before)
         return JSONResponse(page)
@@ -155,7 +162,7 @@ class Api:
         )
 
     async def _diagram(self, request: Request) -> Response:
-        """Return the diagram for a policy digest, or the full statechart if it is unknown."""
+        """Return the diagram of the policy with a digest, or the full statechart if none has it."""
         digest = request.query_params.get("policy")
         policies = (*diagrams.list_policies(self._monitor), *self._simulated_policies)
         selected = next((policy for policy in policies if policy.digest == digest), None)
@@ -236,7 +243,7 @@ def _parse_time(request: Request, name: str) -> int | None:
     value = request.query_params.get(name)
     if not value:
         return None
-    # A form submits neither seconds nor an offset.
+    # A browser's form submits a time without seconds or a UTC offset, so add both.
     timestamp = re.sub(r"T\d\d:\d\d$", r"\g<0>:00Z", value)
     try:
         return from_rfc3339(timestamp)

@@ -35,7 +35,7 @@ WEB = Path(__file__).parent / "web"
 async def serve_console(
     listener: socket.socket, access: Access, monitor: Monitor
 ) -> AsyncIterator[None]:
-    """Run the monitor and serve the console until the context ends and closes the socket."""
+    """Run the monitor and serve the console during the context. Close the socket afterwards."""
     api = Api(monitor, access)
     log = monitor.log
     app = create_app(api.routes(), Authenticator(access, log))
@@ -57,7 +57,8 @@ def create_app(api_routes: Sequence[Route], authenticator: Authenticator) -> ASG
             *api_routes,
             Route("/api/sign-out", authenticator.sign_out, methods=["POST"]),
             Route(SIGN_IN, authenticator.sign_in, methods=["POST"]),
-            # Under "no-referrer" a browser would submit the form with `Origin: null`.
+            # Under the console's usual policy, "no-referrer", a browser would submit the form with
+            # `Origin: null`, which `security._check_source` rejects.
             _file_route(SIGN_IN, WEB / "sign-in.html", {"referrer-policy": "same-origin"}),
             Route("/", _home),
             *(_file_route(page, WEB / f"{page[1:]}.html") for page in PAGES),
@@ -65,7 +66,8 @@ def create_app(api_routes: Sequence[Route], authenticator: Authenticator) -> ASG
         ],
         exception_handlers=dict.fromkeys((ApiError, HTTPException, Exception), _handle_error),
     )
-    # Wrapped from outside, so that responses to unhandled exceptions get the headers too.
+    # Wrap the whole application, instead of using Starlette's list of middleware. The responses to
+    # unhandled exceptions then get the security headers too.
     return SecurityMiddleware(app, authenticator)
 
 
@@ -86,7 +88,8 @@ async def _handle_error(_: Request, error: Exception) -> Response:
         code = status.phrase.lower().replace(" ", "-")
         error = ApiError(status, code, status.phrase, f"Start at {HOME}.", headers=error.headers)
     elif not isinstance(error, ApiError):
-        # The message may contain secrets. Starlette re-raises the exception, and it is logged.
+        # Send only the exception's type, because its message may contain secrets. Starlette raises
+        # the exception again after this handler, so the details reach the log.
         detail = f"internal error ({type(error).__name__})"
         error = ApiError(500, "internal-error", detail, "See the console's log.")
     return error_response(error)

@@ -18,9 +18,13 @@ from statecharts.base.time import SECOND, from_rfc3339
 MINUTE = 60 * SECOND
 HOUR = 60 * MINUTE
 LATE_MS = 1000
+"""A decision or timer counts as late if it was processed more than this long after its deadline."""
 MAX_MOVED = 20_000
 MAX_TURNS = 200
-"""Transitions are counted in this many of the latest turns, because each must be decoded."""
+"""How many of the latest turns are read to count transitions.
+
+The number is limited because each turn's record must be decoded.
+"""
 TurnKey = tuple[str, int, str]
 """Table id, seat number and turn id."""
 _T = TypeVar("_T")
@@ -48,15 +52,18 @@ async def query(archive: Archive | None, read: Callable[[sa.Connection], _T]) ->
 
 @dataclass(frozen=True, slots=True)
 class Statistics:
-    """The last hour according to the archive. Without a `since`, there is no data."""
+    """The last hour's statistics from the archive. If `since` is None, there is no data."""
 
     error: str | None = None
     since: int | None = None
     decisions: Sequence[sa.Row[Any]] = ()
-    """Of live turns: a row for each `minute` and `rule`, with `total`, `late` and `max_late_ms`."""
+    """Counts of decisions, excluding those of shadow turns.
+
+    There is a row for each `minute` and `rule`, with the columns `total`, `late` and `max_late_ms`.
+    """
     transitions: dict[str, Counter[str]] = field(default_factory=dict)
     moved: Sequence[tuple[int, TurnKey]] = ()
-    """The turns whose deadline an outage moved, each with the time of that step."""
+    """The turns whose deadline an outage moved, each with the time at which it was moved."""
 
 
 def read_statistics(db: sa.Connection, now: int) -> Statistics:
@@ -104,15 +111,17 @@ def _count_transitions(db: sa.Connection, period: queries.TurnFilter) -> dict[st
 def _find_moved_turns(
     db: sa.Connection, period: queries.TurnFilter
 ) -> Iterator[tuple[int, TurnKey]]:
-    """Yield the latest moved deadlines from their columns alone.
+    """Yield the time and the turn of the latest deadlines that outages have moved.
 
-    Each outage adds one per table, and every poll reads them all for an hour. Decoding `MAX_MOVED`
-    records would take over 60 MiB and several seconds each time.
+    This reads only the records' columns, and does not decode their content. Each outage adds a
+    record for every table, and for the next hour every poll reads all those records. Decoding
+    `MAX_MOVED` records would take over 60 MiB and several seconds each time.
     """
     column = records.c
     moved = sa.select(column.time, column.table_id, column.seat, column.turn_id).where(
         column.kind == Kind.MOVED_DEADLINE,
-        column.table_id.is_not(None),  # A forged row without one would break the list of tables.
+        # A forged row without a table id would break the outage's list of tables.
+        column.table_id.is_not(None),
         queries.IS_LIVE,
         *period.conditions(),
     )
@@ -122,7 +131,10 @@ def _find_moved_turns(
 
 
 def transitions_taken(data: TurnData) -> Iterator[tuple[str, int | None]]:
-    """Yield the id of each transition in a timeline, with its lateness in ms if timed."""
+    """Yield the id of each transition in a timeline, and by how many ms its timer fired late.
+
+    The delay is None if no timer caused the transition.
+    """
     for entry in data["entries"]:
         if entry["kind"] == "transition":
             yield entry["transition_id"], entry.get("late_ms")

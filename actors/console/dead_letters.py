@@ -21,7 +21,10 @@ from actors.console.errors import CHECK_ACCESS, ApiError
 from actors.console.views import Json
 
 MAX_DEAD_LETTERS = 2_000
-"""Bounds the console's memory use. Larger queues need `seatwarden dead-letters`."""
+"""The length of the longest queue that the console reads, which bounds its memory use.
+
+A longer queue must be read with `seatwarden dead-letters`.
+"""
 MAX_EXAMPLES = 20
 MAX_BODY_BYTES = 4_096
 CACHE_SECONDS = 2.0
@@ -105,7 +108,11 @@ def _describe_letter(letter: DeadLetter) -> Json:
 
 
 def _describe_body(text: str) -> str:
-    """Withhold a body that may contain cards. It may be malformed, so they cannot be cut out."""
+    """Return a message's body, or `WITHHELD` if the body may contain a player's cards.
+
+    The whole body is withheld because it may be malformed, so the cards cannot be reliably removed
+    from it.
+    """
     if _MAY_HAVE_CARDS.search(text.replace("\0", "")):
         return WITHHELD
     return text

@@ -17,9 +17,10 @@ CACHE_SIZE = 64
 
 
 def list_policies(monitor: Monitor) -> list[Policy]:
-    """Return the local policies and those in the journals, the most used first.
+    """Return the console's own policies and those in the journals, the most used first.
 
-    Use is the number of seats with a turn. The default policy wins a tie.
+    The most used policy is the one that the most seats' current turns have. The default policy wins
+    a tie.
     """
     default = monitor.policies.default
     policies = {default.digest: default, **monitor.policies.by_digest}

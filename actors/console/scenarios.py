@@ -30,7 +30,7 @@ MAX_TEXT_LENGTH = 16_000
 MAX_STEPS = 100
 MAX_SCENARIOS = 25
 MAX_EVENTS = 300
-"""The limit for all scenarios of a request together."""
+"""The most events in all the scenarios of a request together."""
 SOURCE_NAME = "the scenario"
 """Stands in for a file name in error messages."""
 CARDS = ["As", "Kd", "7c"]
@@ -176,7 +176,7 @@ def _run_form(form: Form, policies: Policies) -> Json:
 
 
 async def _run_file(text: str, policies: Policies, on_policy: Callable[[Policy], None]) -> Json:
-    # Parsing YAML is slow enough to stall the other viewers' event streams.
+    # Parse in a thread, because parsing YAML is slow enough to stall other viewers' live updates.
     policies, cases, document = await asyncio.to_thread(_parse_file, text, policies)
     on_policy(policies.default)
     runs = []
@@ -252,7 +252,8 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
         run["decision"] = {**first.data(), "at_seconds": _elapsed(first.at)}
     if record := _select_record(recorded.records, turn_id):
         run |= describe_record(record["data"], is_simulated=True)
-        # No engine applies a simulated decision.
+        # No engine applies a simulated decision. So omit the reply to the player, and do not show
+        # the decision as unconfirmed.
         run["reply"] = None
         if run["ending"] and run["ending"]["how"] == How.UNCONFIRMED:
             run["ending"] = None
@@ -260,7 +261,7 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
 
 
 def _select_record(audit: list[AuditRecord], turn_id: str | None) -> TimelineRecord | None:
-    """Return the most complete record of a turn, by default of the one that closed last."""
+    """Return the most complete record of a turn, or of the last recorded turn if none is given."""
     timelines = [item for item in audit if isinstance(item, Timeline)]
     if not timelines:
         return None

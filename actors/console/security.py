@@ -70,7 +70,8 @@ class Authenticator:
         if proxy is None:
             return TOKEN_HOLDER if has_token else None
 
-        # A second header would be the client's own, which the proxy has failed to replace.
+        # Require exactly one user header. If there are two, one was sent by the client itself, and
+        # the proxy has failed to replace it.
         names = [_decode(name).strip() for name in request.headers.getlist(proxy.header)]
         if not has_token or len(names) != 1 or not 0 < len(names[0]) <= MAX_USER_LENGTH:
             raise _proxy_required(proxy)
@@ -112,7 +113,8 @@ class Authenticator:
 
     async def sign_out(self, request: Request) -> Response:
         """End the session, and delete the browser's cookie."""
-        # A page on another origin cannot send a custom header.
+        # Require a custom header, as protection against CSRF. A page from another origin cannot
+        # send one.
         if request.headers.get("x-seatwarden-console") != "sign-out":
             raise ApiError(
                 403,
@@ -127,7 +129,8 @@ class Authenticator:
         return response
 
     def _check_token(self, token: str, request: Request) -> bool:
-        # A valid token always passes, so that clients behind one proxy cannot lock out others.
+        # Accept a valid token even from an address that is rate limited. All clients behind a proxy
+        # share one address, so otherwise one of them could lock out the others.
         if self.access.is_valid_token(token.strip()):
             return True
         address = client_address(request)
@@ -170,7 +173,10 @@ class SecurityMiddleware:
         await handler(scope, receive, send_with_headers)
 
     def _authorize(self, request: Request) -> ASGIApp:
-        """Set `request.user` and return the application, or a redirect to the sign-in page."""
+        """Return the application for an allowed request, after setting any `request.user`.
+
+        A request for a page without a valid session gets a redirect to the sign-in page instead.
+        """
         _check_source(request, self._authenticator.access)
         path = request["path"]
         if path == SIGN_IN or path.startswith("/static/"):

@@ -45,7 +45,9 @@ _PAGE_SIZE = 100
 async def find_turns(
     monitor: Monitor, match: TurnFilter, limit: int, before: Cursor | None
 ) -> Json:
-    """Return up to `limit` archived turns, newest first, after any open ones on the first page.
+    """Return up to `limit` archived turns, newest first.
+
+    On the first page, the matching open turns come before them.
 
     Raises:
         ApiError: If the archive is unavailable and no open turn matches.
@@ -96,7 +98,8 @@ async def list_decided_turns(monitor: Monitor) -> Json:
 async def get_turn(monitor: Monitor, match: TurnFilter) -> Json:
     """Return the latest matching turn: its seat if it is open, or else its explained record.
 
-    If the filter has a start time, as a link does, the first matching record is taken instead.
+    A link to an archived turn includes the turn's time, which sets `match.since`. In that case the
+    oldest matching record is returned, instead of the latest.
 
     Raises:
         ApiError: If the turn is not found or the archive is unavailable.
@@ -105,16 +108,20 @@ async def get_turn(monitor: Monitor, match: TurnFilter) -> Json:
     if seat := next(_open_turns(monitor, match), None):
         return {**NO_RECORD, "open": seat}
     page, coverage, skipped = await _search(monitor, match, 1, None)
-    if not page.turns and match.until:  # A turn's closing can be archived before its decision.
+    # If no record has exactly the link's time, accept a later one. A turn's closing can be archived
+    # before its decision.
+    if not page.turns and match.until:
         match = replace(match, until=None)
         page, coverage, skipped = await _search(monitor, match, 1, None)
-    # A copy that was appended with another seat or start must not take over a link to the original.
+    # Page back to the oldest matching record. Someone could append a forged copy of the record,
+    # with another seat or start time, and a link to the original must not open that copy.
     while match.since is not None and page.next:
         older, coverage, warnings = await _search(monitor, match, _PAGE_SIZE, page.next)
         page = queries.Page(older.turns or page.turns, older.next)
         skipped = warnings or skipped
 
-    # The page explains an unknown turn as one that was played in time, which would hide tampering.
+    # If damaged records were skipped, do not return `unknown-turn`. For that error the page shows
+    # that the player probably acted in time, which would hide tampering with the record.
     if not page.turns and skipped:
         advice = " ".join([*skipped, coverage])
         raise ApiError(404, "damaged-record", "this turn's record is damaged", advice)
@@ -144,7 +151,7 @@ def summarize_record(record: TimelineRecord) -> Json:
 
 
 def _describe_ending(data: TurnData) -> Json:
-    """Return how and when a turn ended, with the action and, if that was the decision, its rule."""
+    """Return how and when a turn ended, and its action. Include the rule if the decision stood."""
     ending = find_ending(data["entries"])
     description = {
         "how": ending.how.value,
@@ -199,8 +206,9 @@ def _find_decision_row(data: TurnData, decision: DecisionEntry) -> int | None:
     if not rows:
         return None
 
-    # Two rows check under `turn-timeout`: the first for a player who counts as present (see
-    # `guards.present`), and the second for one whose gateway has failed.
+    # A record names only the rule and the action, and two rows have the rule `turn-timeout` with
+    # the action check. The first is for a player who counts as present (see `guards.present`), and
+    # the second for a player whose gateway has failed. Work out from the record which applied.
     facts = get_facts(data)
     if any(entry["to"] in GRACE_STATES for entry in select_transitions(data["entries"])):
         is_present = decision["connected"]

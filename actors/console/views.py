@@ -68,7 +68,10 @@ def overview(monitor: Monitor) -> Json:
 
 
 def _is_waiting(seat: Seat) -> bool:
-    """Return whether a live turn is past its turn time, or its player is not connected."""
+    """Return whether a seat's turn is past its turn timer, or its player is not connected.
+
+    A shadow turn never counts, because its engine does not wait for the service.
+    """
     if seat.turn is None or seat.turn.is_shadow:
         return False
     return seat.state in PAST_TURN_TIME or seat.presence() is not Presence.CONNECTED
@@ -210,7 +213,7 @@ def describe_outages(
 
     Args:
         by_shard: Each shard's outages, oldest first.
-        moved: The turns whose deadline an outage moved, each with the time of that step.
+        moved: The turns whose deadline an outage moved, each with the time at which it was moved.
         now: The current time in microseconds.
     """
     intervals = []
@@ -226,7 +229,8 @@ def describe_outages(
         merged[-1].shards.add(shard)
 
     for time, turn in moved:
-        # A worker applies an outage when it ends, and so before the next one starts.
+        # Attribute the turn to the last outage that started before its deadline was moved. A worker
+        # moves deadlines when an outage ends, and so before the next outage starts.
         if index := bisect_right(merged, time, key=lambda outage: outage.start):
             merged[index - 1].turns.add(turn)
     return [_describe_outage(outage) for outage in reversed(merged)]

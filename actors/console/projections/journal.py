@@ -1,7 +1,11 @@
 """A shard's current state, rebuilt from its journal and kept up to date.
 
-Records are fenced by the same rule as in a worker: whatever a former owner writes after its
-successor's marker is ignored.
+A `JournalFollower` restores the state as of a recent record, as a new owner would, and then applies
+each later record. The console shows that state only once it has caught up with the journal, or has
+taken too long to do so.
+
+Records are fenced by the same rule as in a worker (`FencingFilter`): whatever a former owner writes
+after its successor's epoch marker is ignored.
 """
 
 import asyncio
@@ -41,14 +45,22 @@ from statecharts.model.table import Table
 from statecharts.policies.policy import Policies
 
 IDLE_SECONDS = 1.0
+"""A state that is still loading is shown if its journal has had no new message for this long."""
 EMPTY_SECONDS = 4.0
 """A journal is reported as empty after waiting this long for a first record."""
 RESUBSCRIBE_SECONDS = 5.0
-"""A reader whose replica has stopped gets no error, only silence, until it subscribes again."""
+"""The follower subscribes again if the journal has had no new message for this long.
+
+If the stream's replica on the console's node has stopped, a reader gets no error. It just receives
+nothing more, until it subscribes again.
+"""
 CURRENT_SECONDS = 2
-"""A state is published as soon as its last tick is this recent."""
+"""A state that is still loading is shown as soon as its last tick is this recent."""
 MAX_LOAD_SECONDS = 3.0
-"""After this long a state is published anyway, because a lagging shard never becomes current."""
+"""After loading for this long, a state is shown even if its last tick is older.
+
+Otherwise a lagging shard, whose last tick is never recent, would never be shown.
+"""
 RETRY_SECONDS = 5.0
 
 
@@ -196,13 +208,19 @@ class JournalFollower:
                     await self._tail(connection, reader, fence, committed)
 
     async def _find_recent_record(self, connection: Connection) -> CommittedRecord | None:
-        """Return one of the last records. Every later one has to be decoded in full."""
+        """Return a committed record near the end of the journal, or None if there is none.
+
+        Starting near the end saves time, because every later record has to be decoded in full.
+        """
         async with read_stream(connection, self._stream, "last") as reader:
             delivery = await self._read_first(reader)
         return await find_last_record(connection, self._stream, delivery.offset or 0)
 
     async def _read_first(self, reader: StreamReader) -> Delivery:
-        """Return the next message, while no record has been found yet."""
+        """Return the next message, or report the journal as empty if none arrives.
+
+        Use this only until the first committed record has been found.
+        """
         delivery = await reader.next(EMPTY_SECONDS)
         if delivery is None:
             problem = f"the journal {self._stream} is empty: no worker has run this shard yet"
@@ -216,12 +234,13 @@ class JournalFollower:
         fence: FencingFilter,
         committed: list[CommittedRecord],
     ) -> None:
-        """Apply records forever, and publish the state once it has caught up."""
+        """Apply records forever, and set `self.state` once the state has caught up."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + MAX_LOAD_SECONDS
         state = ShardState(self.shard, self._policies)
         first = committed.pop(0)
-        # A variable would keep the first version of every seat for as long as this runs.
+        # Do not assign the result of `restore` to a variable. This function runs indefinitely, and
+        # the variable would keep the first version of every seat in memory.
         state.load(await restore(connection, self._stream, first, self._policies))
 
         is_idle = False  # The journal of a shard without an owner is idle.

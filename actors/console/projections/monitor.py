@@ -1,4 +1,10 @@
-"""Keeps all projections up to date for as long as the console has viewers."""
+"""Keeps the console's copy of the service's state up to date, for as long as it has viewers.
+
+The parts of that copy are called *projections*: each shard's state from its journal, the queues'
+lengths, and the archive's statistics. Requests for live data call `Monitor.keep_alive`. The monitor
+connects to the broker at the first such request, and disconnects when there has been none for
+`KEEP_ALIVE_SECONDS`.
+"""
 
 import asyncio
 import gc
@@ -36,7 +42,7 @@ WAIT_SECONDS = 5.0
 """The longest that a request waits for the projections."""
 POLL_SECONDS = 3.0
 STALL_SECONDS = 15.0
-"""The statistics are withdrawn while the archive has taken longer than this to update them."""
+"""If the archive's query takes longer than this, an error replaces the statistics until it ends."""
 MIN_RETRY_SECONDS = 0.5
 MAX_RETRY_SECONDS = 2.0
 
@@ -47,7 +53,7 @@ class Monitor:
 
     transport: Transport | None
     archive: Archive | None
-    """The archive need not be available yet."""
+    """The archive, if one is configured. Its database need not be reachable yet."""
     policies: Policies
     clock: Clock
     log: FilteringBoundLogger
@@ -143,8 +149,10 @@ class Monitor:
                 delay = min(2 * delay, MAX_RETRY_SECONDS) if self._error else MIN_RETRY_SECONDS
                 self._record_error(error)
                 await asyncio.sleep(delay)
-            # The followers' tracebacks hold every shard's state in a cycle. Seats do not count
-            # towards a full collection, so each reconnect would leave another copy for hours.
+            # Free the previous connection's shard states. The tracebacks of the followers'
+            # exceptions refer to them from a reference cycle, which only a full collection frees.
+            # Seats do not count towards triggering such a collection, so each reconnect would
+            # otherwise leave another copy of every shard's state in memory for hours.
             gc.collect()
 
     def _is_loaded(self) -> bool:
@@ -174,7 +182,8 @@ class Monitor:
             self.log.info("console_read_failed", reason=reason)
 
         if is_access_refused(error):
-            # Only an unreachable broker marks the data as stale, so old seats would look current.
+            # Drop the data. The pages mark it as stale only while the broker is unreachable, so
+            # after a refusal of access the old seats would look current.
             self._reset()
         elif isinstance(error, LayoutError):
             self._disconnected_at = None
@@ -209,7 +218,11 @@ class Monitor:
                 raise ConnectionLostError(connection.lost.result())
 
     async def _follow_journals(self, connection: Connection) -> None:
-        """Follow every journal. Recreating them closes the connection, so the layout is fixed."""
+        """Follow every shard's journal.
+
+        The layout is read only once. It cannot change during a connection, because recreating the
+        journals closes the connection.
+        """
         layout = await require(connection)
         self._error = None
         self._disconnected_at = None
@@ -229,8 +242,9 @@ class Monitor:
             self.statistics = Statistics(f"{problem} Check the database.")
 
         while True:
-            # A frozen server never answers, and no connection timeout notices. The query is not
-            # abandoned, because repeating it would pile more of them on a server that is slow.
+            # Report a slow query, because a frozen database never replies, and no connection
+            # timeout detects that. Keep waiting for the query, though. Abandoning and repeating it
+            # would pile up more queries on a database that is merely slow.
             stall = asyncio.get_running_loop().call_later(STALL_SECONDS, report_stall)
             try:
                 now = self.clock.now()

@@ -21,7 +21,11 @@ PREFETCH = 100
 CAUGHT_UP_SECONDS = 0.005
 """A reader that has to wait this long for a message has no backlog."""
 WAIT_SLICES = 10
-"""A wait is split up, so that a stall of this process is not mistaken for a silent stream."""
+"""The number of shorter waits into which `StreamReader.next` divides its timeout.
+
+If this process stalls, only one of those waits expires. A single wait would expire as a whole, and
+the stream would seem idle although messages were waiting.
+"""
 
 
 @dataclass

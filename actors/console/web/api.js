@@ -18,7 +18,8 @@ export function get(path, parameters = {}) {
   return request(query ? `${path}?${query}` : path, {});
 }
 
-/** Send a POST request. Endpoints with side effects require `action`, as CSRF protection. */
+/** Send a POST request. `action` is sent in a custom header, which endpoints with side effects
+    require as protection against CSRF. */
 export function post(path, body, action = null) {
   const headers = { "Content-Type": "application/json" };
   if (action) headers["X-Seatwarden-Console"] = action;

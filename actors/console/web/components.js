@@ -46,7 +46,7 @@ const ENDINGS = {
   unconfirmed: "Not confirmed",
 };
 
-/** Render how a turn ended. Only a decision that stands has a rule. */
+/** Render how a turn ended. `rule` is set only if the service's decision is the turn's outcome. */
 export function renderEnding({ how, action, card, rule, shadow, uncovered }) {
   const chip = (text) => [" ", el("span", { class: "chip" }, text)];
   const origin = uncovered && how === "fallback" ? "by the engine's timer" : ENDINGS[how];

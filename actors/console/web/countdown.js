@@ -50,7 +50,8 @@ function refresh(element) {
 function describe(deadline) {
   const now = estimateServerTime();
   const remainingMs = deadline - now;
-  // The service may have decided since the last update, so lateness is judged as of that update.
+  // Judge lateness as of the last update, and not as of now. The service may have decided on time
+  // since that update.
   const isLate = (lastUpdateTime ?? now) - deadline > LATE_MS;
   if (isStale && remainingMs < 0) return ["unknown", "countdown muted"];
   if (isLate) return [`${formatCountdown(-remainingMs)} late`, "countdown late"];

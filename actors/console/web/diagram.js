@@ -16,8 +16,9 @@ const EDGE_POSITIONS = [0.5, 0.4, 0.6, 0.3, 0.7, 0.2, 0.8, 0.1, 0.9];
 
 const latestRequests = new WeakMap();
 
-/** Show the diagram of the policy with this digest, or the full statechart if it is unknown.
-    Return null if the server cannot draw it, or if a later call has replaced this one. */
+/** Show the diagram of the policy with this digest, or the full statechart for an unknown digest.
+    Return the `Diagram`. Return null if the server cannot draw it, or if a later call for the same
+    container has replaced this call. */
 export async function loadDiagram(container, digest) {
   const request = get("/api/diagram", { policy: digest ?? "" }).catch((error) => {
     if (error.code === "diagram-unavailable") return error;
@@ -109,7 +110,8 @@ class Diagram {
     return boxes.find((box) => !obstacles.some((other) => overlaps(box, other))) ?? boxes[0];
   }
 
-  /** Highlight the visited states, and mark each edge that was taken with its entry's `number`. */
+  /** Highlight a turn's path, given the transition entries of its timeline. Each edge that was taken
+      gets a badge with the `number` of its entry. */
   showPath(transitions) {
     for (const { node, ids } of this.edges) {
       const taken = transitions.filter((entry) => ids.includes(entry.transition_id));

@@ -43,8 +43,9 @@ export const humanize = (name) => printable(name).replaceAll("_", " ");
 export const formatState = (state) =>
   state === "disconnection_grace" ? "grace period" : humanize(state);
 
-/** Presence is unknown while the player's gateway sends no heartbeats. It is unobserved during an
-    outage, and before any gateway has reported the player. */
+/** Labels for the values of a player's presence that are not self-explanatory. The value is
+    `unknown` while the player's gateway sends no heartbeats. It is `unobserved` during an outage,
+    and before any gateway has reported the player. */
 const PRESENCES = { unknown: "gateway silent", unobserved: "not known", left: "left the table" };
 export const formatPresence = (presence) => PRESENCES[presence] ?? printable(presence);
 

@@ -22,7 +22,9 @@ export async function initPage() {
       !info.has_broker && " · Archive only: live pages need a broker URL",
     );
     if (!info.has_broker) hideLivePages();
-    byId("sign-out").hidden = !info.requires_token || Boolean(info.user); // The proxy has the session.
+    // `info.user` is set only behind an authenticating proxy. The user is then signed in to the
+    // proxy, so the console has no session to end.
+    byId("sign-out").hidden = !info.requires_token || Boolean(info.user);
     return info;
   } catch (error) {
     showError(error);

@@ -68,7 +68,8 @@ function buildModel(entries, connection, start) {
   };
 }
 
-/** Choose the visible time range. Outliers would squash the turn, so they are drawn at the edge. */
+/** Choose the visible time range. It excludes events long before or after the turn, which would
+    squeeze the turn into a small part of the width. Such events are drawn at the edge. */
 function chooseRange({ events, transitions, outages, decision }) {
   const turnTimes = [
     0,

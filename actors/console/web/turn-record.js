@@ -40,7 +40,8 @@ const SESSION_COLUMNS = [
 ];
 
 /** Render a response of `/api/turn`, using `headingTag` for its sections.
-    Add the returned `content` to the page before calling `drawDiagram`, which measures it. */
+    Add the returned `content` to the page before calling `drawDiagram`, because drawing the
+    diagram measures its elements. */
 export function renderTurn(turn, headingTag = "h2") {
   const { record } = turn;
   const sessions = (record.sessions ?? []).map((item) => ({

@@ -18,7 +18,7 @@ import { SeatTable } from "./seats.js";
 
 const ID_PARAMETERS = ["table", "hand", "turn", "player"];
 const POLL_MS = 2000;
-/** How often to ask again for a turn that is not recorded, in case it has only just ended. */
+/** How many times to request a turn again if it has no record, in case it has only just ended. */
 const MAX_RETRIES = 10;
 const EXACT_IDS = "Ids must be exact: the whole id as the game sent it, in the same case.";
 const RESULT_COLUMNS = [
@@ -39,7 +39,7 @@ const RESULT_COLUMNS = [
 /** The seat table of the displayed turn, or null unless that turn is open. */
 let openTurnTable = null;
 
-/** Explain that closed turns are not recorded, which is a choice and not a failure. */
+/** Explain that the console has no archive. That is a valid setup, and not an error. */
 function showNoArchive(advice) {
   const title = "Without an archive, only open turns can be shown";
   openTurnTable = null;
@@ -72,7 +72,8 @@ async function showLatestDecisions() {
 
 // Search
 
-/** Show a page of results. The query has a `before` cursor for each page after the first. */
+/** Show a page of results. The query gains a `before` cursor with each step to an older page. The
+    server uses only the last cursor, and the "Newer" link removes it. */
 async function search(query) {
   const ids = ID_PARAMETERS.map((name) => query.get(name)).filter(Boolean);
   byId("query").value = query.get("q") ?? ids.join(" ");
