@@ -1,8 +1,11 @@
 """A simulated poker backend, without clock or I/O.
 
-Each table is a generator that yields events and receives the decisions it waits for. Times are
-microseconds since 1970 and derive only from earlier events and decision deadlines, so a seed always
-produces the same events.
+Each table is a generator (`Table.play`). It yields the events to publish, or a `DecisionWait` when
+it needs a decision, which `Engine` then sends into the generator. For each turn, the table picks a
+`script.Plan`, whose *steps* are what the player and their connection do.
+
+Times are microseconds since 1970. They are computed only from earlier events and from the
+decisions' deadlines, so a seed always produces the same events.
 """
 
 import random
@@ -33,7 +36,11 @@ _RECONNECT_BEFORE_HAND_PROBABILITY = 0.8
 
 @dataclass(frozen=True, slots=True)
 class DecisionWait:
-    """A wait for a turn's decision, which times out at the time `arrival`."""
+    """A table's wait for a turn's decision.
+
+    The wait times out at `arrival`. That field has the same name as an `InputEvent`'s, so that
+    `Engine` can order waits and events together.
+    """
 
     turn_id: str
     arrival: int
@@ -63,7 +70,7 @@ class _ScheduledStep(NamedTuple):
     arrival: int
     turn: _OpenTurn
     step: Step | None
-    """None for the start of the turn."""
+    """The player's step, or None for the start of the turn."""
 
 
 class Table:
@@ -103,7 +110,7 @@ class Table:
         yield self._event(Trigger.TABLE_CLOSED, {})
 
     def _participants(self) -> list[Player]:
-        """Return the players in the hand; for a partial hand, only those about to act."""
+        """Return the players in the hand or, if only one turn is played, those who act in it."""
         seats = self._game.record.seats
         if self._deal.only_turn is not None:
             seats = tuple(seats[turn.player] for turn in self._game.next_turns())
@@ -124,7 +131,11 @@ class Table:
     # Turns
 
     def _play_turns(self, turns: Sequence[Turn]) -> TableRun:
-        """Play one betting turn, or all discards at once: first the steps, then the decisions."""
+        """Play one betting turn, or all players' discard turns at once.
+
+        First perform the players' planned steps. Then wait for the decision of each turn that is
+        still open, and apply it.
+        """
         self._pause()
         start = self._now
         if isinstance(turns[0], DiscardTurn):
@@ -365,7 +376,8 @@ class Engine:
             rng = random.Random(f"{seed}/{number}")  # noqa: S311 - not used for security
             at = start + (number - 1) * from_seconds(timing.stagger)
             self.table_ids.add(table_id)
-            # Tables start lazily, which keeps start-up fast when there are hundreds.
+            # Start the table with a wait for no turn, which times out at `at`. Its generator runs
+            # only then, which keeps start-up fast when there are hundreds of tables.
             table = Table(table_id, timing, policy, rng, at)
             self._pending[table.play(hands, last_start)] = DecisionWait("", at)
 

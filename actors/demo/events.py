@@ -19,7 +19,11 @@ from statecharts.messages.payloads import EVENT_TYPES, Role, full_type
 
 HEARTBEAT_INTERVAL = 60 * SECOND
 TTL_SECONDS = 600
-"""Far longer than a real gateway's, because heartbeats are sent only along with other events."""
+"""The TTL of the demo's heartbeats.
+
+It is far longer than a real gateway's, because the demo sends heartbeats only along with other
+events.
+"""
 NAMES = (
     "Ada", "Aki", "Amir", "Ana", "Ben", "Bao", "Cleo", "Chidi", "Dana", "Dov", "Edna", "Emre",
     "Fay", "Finn", "Gita", "Hana", "Hugo", "Ines", "Ivan", "Jude", "Kemi", "Kofi", "Lars", "Lena",
@@ -109,11 +113,15 @@ class Heartbeats:
         source = event.cloud_event["source"]
         at = event.arrival
         if event.trigger is Trigger.TABLE_CLOSED:
-            for gateway in self._due.pop(event.table_id):  # The service then soon forgets them.
+            # Give each of the table's gateways a short TTL, and reset it. The service then soon
+            # forgets those gateways.
+            for gateway in self._due.pop(event.table_id):
                 yield _broadcast(Trigger.GATEWAY_HEARTBEAT, gateway, at - 1, {"ttl_seconds": 30})
                 yield _broadcast(Trigger.GATEWAY_RESET, gateway, at, {"gateway": gateway})
             return
-        # A reset ends the sessions as of the last heartbeat, and must be followed by another.
+        # Send a heartbeat just before a reset, because the service dates the end of the gateway's
+        # sessions at its last heartbeat. A gateway must also send a heartbeat after a reset, so the
+        # next one stays due at once.
         is_reset = event.trigger is Trigger.GATEWAY_RESET
         if is_reset or (event.trigger is Trigger.PLAYER_CONNECTED and source not in due):
             due[source] = at

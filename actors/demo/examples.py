@@ -1,4 +1,4 @@
-"""Choosing the two turns whose timelines end the demo."""
+"""Choosing the two example turns whose timelines are printed at the end of the demo."""
 
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
@@ -39,7 +39,10 @@ def find_examples(events: Iterable[InputEvent], policies: Policies) -> list[Exam
 
 
 def _replay(events: Iterable[InputEvent], policies: Policies) -> Iterator[TurnData]:
-    """Yield the timelines that a worker records for these events. The demo has no archive."""
+    """Yield the timelines that a worker would record for these events.
+
+    The events are replayed because the demo has no archive from which to read the timelines.
+    """
     shard = Shard(policies)
     recorder = Recorder(all_turns=False)
     for event in sorted(events, key=lambda event: event.arrival):

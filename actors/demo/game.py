@@ -3,8 +3,10 @@
 An automatic action can make a hand diverge from its record. From then on, recorded actions are
 played where they are legal; otherwise the player checks or folds.
 
-Two PokerKit behaviours differ from card room rules and are corrected here: a short blind lowers
-the price of a call, and a player is asked to act when no opponent could respond to a bet.
+PokerKit differs from card room rules in two ways, which this module corrects:
+
+- If a player is too short of chips to post the full blind, PokerKit lowers the price of a call.
+- PokerKit gives a player a turn even when no opponent could respond to a bet.
 """
 
 import random
@@ -37,7 +39,7 @@ class BettingTurn:
     pots: tuple[Decimal, ...]
     big_blind: Decimal
     stack: Decimal | None
-    """None if the record does not include it."""
+    """The player's remaining chips, or None if the record does not include them."""
 
     @property
     def pot(self) -> Decimal:
@@ -72,7 +74,10 @@ class Game:
         self._has_discarded = record.variant != CRAZY_PINEAPPLE
 
     def next_turns(self) -> list[Turn]:
-        """Advance to the next betting turn or simultaneous discards; empty once betting ends."""
+        """Advance the hand, and return the next betting turn, or all players' discard turns.
+
+        The list is empty once the betting has ended.
+        """
         state = self._state
         while state.status and not self._is_replay_complete():
             actor = state.actor_index
@@ -82,7 +87,7 @@ class Game:
                     continue
                 return [self._betting_turn(actor)]
             if state.stand_patter_or_discarder_index is not None:
-                state.stand_pat_or_discard()  # the service does not handle draws
+                state.stand_pat_or_discard()  # The demo starts no turns for draws.
             elif state.card_burning_status:
                 state.burn_card(_UNKNOWN)
             elif state.hole_dealee_index is not None:
@@ -143,7 +148,8 @@ class Game:
         """The main pot and the side pots, including bets on the current street."""
         state = self._state
         antes = [Decimal(0)] * state.player_count
-        if not state.ante_trimming_status:  # Such antes are dead money, and go to the main pot.
+        # Without PokerKit's ante trimming, antes are dead money, and all go to the main pot.
+        if not state.ante_trimming_status:
             antes = [Decimal(state.get_effective_ante(player)) for player in state.player_indices]
         live = [self._contributed(player) - antes[player] for player in state.player_indices]
         caps = {

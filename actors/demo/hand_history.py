@@ -136,7 +136,8 @@ def _find_problem(record: RecordedHand) -> str | None:
 def _separate_dead_blinds(history: HandHistory) -> HandHistory:
     """Treat the part of a returning player's post that exceeds the big blind as an ante.
 
-    PHH records the whole post as live, but the excess is a dead blind that nobody has to match.
+    PHH records such a post as a negative blind, and treats all of it as a live bet. But the excess
+    is a dead blind, which nobody has to match.
     """
     posts = list(history.blinds_or_straddles or ())
     antes = list(history.antes)

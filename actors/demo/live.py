@@ -43,13 +43,20 @@ from statecharts.policies.policy import Policies
 PREFETCH = 1000
 RETRY_SECONDS = 0.2
 LATE_PUBLISH_MS = 200
-"""Smaller delays cannot change a decision, because events are scheduled away from deadlines."""
+"""The delay in publishing an event from which it is reported as the likely cause of a mismatch.
+
+Smaller delays cannot change a decision, because events are scheduled away from deadlines.
+"""
 _MAX_STEP = SECOND // 10
 OPTIONS = Options(all_changes=True, outage_threshold_seconds=3600, max_clock_lag=600, shards=1)
-"""The embedded worker's options. `ScaledClock` pauses with the process, so there are no outages.
+"""The options of the worker that runs in the demo's process.
 
-Nor are there backlogs. On a busy machine, a fast clock can pass seconds while one event is queued,
-and the worker would then give its turn more time than `simulate` does.
+The outage threshold is so high that the worker detects no outage. The demo has no real outages,
+because `ScaledClock` pauses whenever the process does.
+
+`max_clock_lag` is so high that no event counts as late. On a busy machine, the accelerated clock
+can advance by seconds while one event is queued. The worker would otherwise give that event's turn
+more time than `simulate` does.
 """
 _IGNORED_FIELDS = ("late_ms", "seq", "deadline")
 """Decision fields that depend on latency, the seat's earlier history or clock skew."""
@@ -139,7 +146,7 @@ class LiveRun:
     clock: Clock
     listeners: Sequence[Listener]
     hold: Callable[[int | None], None] = lambda _: None
-    """Called with the time at which the engine next advances."""
+    """Called with the time of the engine's next step, so that a `ScaledClock` does not pass it."""
     _inbox: deque[Delivery] = field(default_factory=deque, init=False)
     _heartbeats: Heartbeats = field(default_factory=Heartbeats, init=False)
     _wakeup: asyncio.Event = field(default_factory=asyncio.Event, init=False)
@@ -185,7 +192,9 @@ class LiveRun:
         last = None
         while self._inbox:
             last = self._inbox.popleft()
-            event, *_ = load_all(last.body)  # The demo asks for no batches, but other engines may.
+            # A message may be a batch, but only for another engine, because the demo requests no
+            # batches. Its first event is enough to skip it.
+            event, *_ = load_all(last.body)
             if event["data"].get("table_id") not in self.engine.table_ids:
                 continue  # not one of the demo's tables
             if event_name(event) == DecisionMade.name:
@@ -242,7 +251,7 @@ class RunRecorder:
     hands: set[str] = field(default_factory=set)
     _acted_turns: set[str] = field(default_factory=set)
     _publish_delays_ms: Counter[str] = field(default_factory=Counter)
-    """The longest delay of an event at the same table, by turn."""
+    """By turn, the longest delay in publishing any event of its table while the turn was open."""
     _open_turns: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
     """Turn ids by table."""
 

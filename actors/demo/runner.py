@@ -41,7 +41,7 @@ START = from_rfc3339("2026-01-01T20:00:00Z")
 """A fixed start time for accelerated runs, so that a seed always gives the same events."""
 TABLES = 6
 LAST_START = 260 * SECOND
-"""In the default run no hand starts later than this into the run, which keeps it short."""
+"""How long after its start the default run still begins new hands. This keeps the run short."""
 TARGET_SECONDS = 28
 """How long an accelerated run takes unless a speed is given."""
 FRAMES_PER_SECOND = 12
@@ -61,7 +61,7 @@ class DemoOptions:
     every_turn: bool = False
     record: BinaryIO | None = None
     console_url: str | None = None
-    """Shown in the title, where it does not scroll out of view."""
+    """The web console's URL. It is shown in the title, where it does not scroll out of view."""
 
 
 def run(options: DemoOptions, console: Console, observer: Observer | None = None) -> bool:
@@ -139,7 +139,10 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
 
 @contextmanager
 def _blame_files(paths: Sequence[Path]) -> Iterator[None]:
-    """Report a failure to play the user's hands. Some mistakes show only when a hand is played."""
+    """Turn a failure to play the user's own hands into a `HandHistoryError` that names the files.
+
+    Some mistakes in a file show only when a hand is played, and not when the file is read.
+    """
     try:
         yield
     except (*hand_history.INVALID_HAND, EventRefusedError) as error:

@@ -60,8 +60,10 @@ class Plan:
     name: str
     weight: int
     preconditions: frozenset[str]
-    """Any of `betting`, `discard`, `connected`, `disconnected`, `grace` (faces a bet with money in
-    the pot) and `bank` (has a time bank), which must hold at the start of the turn.
+    """The conditions that must all hold at the start of the turn, for this plan to be chosen.
+
+    The possible conditions are `betting`, `discard`, `connected`, `disconnected`, `grace` (the
+    player faces a bet and has money in the pot) and `bank` (the player has a time bank).
     """
     steps: tuple[Step, ...] = ()
 
@@ -152,11 +154,14 @@ class Timing:
     pause: tuple[float, float]
     """Minimum and maximum pause between turns."""
     reaction: float
-    """Delay from a deadline to the engine's `turn.acted`. From 1 s, `explain` counts it as late."""
+    """The delay from a decision's deadline to the engine's `turn.acted`.
+
+    `explain` counts a delay of 1 s or more as late.
+    """
     stagger: float
     """Delay between the starts of consecutive tables."""
     decision_timeout: float
-    """How long after the last possible deadline the engine acts itself."""
+    """How long after the last possible deadline the engine stops waiting, and acts by itself."""
 
 
 ACCELERATED = Timing(

@@ -39,7 +39,10 @@ RULE_SUMMARIES: Mapping[Rule, str] = {
     Rule.CHOSEN_CARD: "a card was chosen",
     Rule.RIGHTMOST_CARD: "no card chosen in time",
 }
-"""The other rules occur only if the service overrides the default policy. They get no summary."""
+"""A summary of each rule that the demo expects.
+
+Other rules occur only if the service overrides the default policy, and get no summary.
+"""
 
 COLOURS = {
     State.ACTING: "green",
@@ -60,13 +63,13 @@ _TABLE_COLUMNS = {
 _DECISION_COLUMNS = {
     "time": 10, "seat": 5, "player": 6, "decision": 10, "rule": 15, "clause": 10, "reason": None,
 }  # fmt: skip
-"""Widths by title. A column without one takes the remaining space."""
+"""Column widths by title. A column whose width is None takes the remaining space."""
 _PLAIN_ROW = "{time:<10}  {seat} {player} {decision:<11}{rule:<17}{reason} ({clause})"
 _WIDE_ONLY = ("game", "board", "time", "seat", "clause")
 _WIDE_TERMINAL_WIDTH = 110
 _LABEL_WIDTH = 8
 _ID_MARGIN = len("xenia@-10")
-"""What a player's id adds to the name of the run."""
+"""The most that a player's id adds to the run's name, as in `xenia@demo-7-10` for `demo-7`."""
 _BAR_WIDTH = 10
 _MIN_ROWS = 6
 """Minimum height of the table list and of the decision list."""
@@ -159,7 +162,8 @@ class LiveView:
             yield Text()
         height = available - self._rows
         latest = list(self._decisions)[-height:]
-        # A shortened id could not be searched for.
+        # Make the column wide enough for whole player ids. A user could not search for a shortened
+        # id.
         id_width = max([len("player"), *(len(row["player"]) for row in latest)])
         columns = {**_DECISION_COLUMNS, "player": id_width}
         yield _render_rows(columns, latest, height, is_wide=is_wide)
