@@ -43,7 +43,8 @@ def render_svg(dot: str) -> str:
         lambda match: f'<g data-{match[1]}="{html.unescape(match[2])}"',
         svg,
     )
-    # A cell's link serves only to make Graphviz keep its id.
+    # Replace the link around each cell of the decision table with `data-row`. The link exists only
+    # to make Graphviz keep the cell's id.
     svg = re.sub(
         r'<g id="a_row (\d+)"><a [^>]*>(.*?)</a>', r'<g data-row="\1">\2', svg, flags=re.DOTALL
     )

@@ -23,7 +23,10 @@ _STRING_TAG = "tag:yaml.org,2002:str"
 _NUMBER_TAGS = ("tag:yaml.org,2002:int", "tag:yaml.org,2002:float")
 
 _DECIMAL = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?|[-+]?\.(inf|nan)", re.IGNORECASE)
-"""Infinity and NaN match because the policy model rejects them with a better message."""
+"""A number in plain decimal notation.
+
+Infinity and NaN match too, because the policy model rejects them with a better message.
+"""
 
 
 class Problem(NamedTuple):
@@ -160,7 +163,9 @@ def load(text: str, file: str, max_size: int) -> Document:
         root = yaml.compose(text, _LOADER)
         if root is None:
             return Document(file, value=None, root=None, duplicate_keys=())
-        # Construction inlines merged keys, after which an override looks like a duplicate.
+        # Look for duplicates before `_construct`, which copies the keys of each YAML merge (`<<`)
+        # into its mapping. After that, a key that overrides a merged key would look like a
+        # duplicate.
         duplicates = tuple(_find_duplicate_keys(root, file))
         return Document(file, _construct(root), root, duplicates)
     except yaml.YAMLError as error:
@@ -188,8 +193,9 @@ class _Extent:
 
 
 def _check_limits(events: Iterable[yaml.Event], file: str, max_size: int) -> None:
-    """Measure a document from parser events, before any nodes are built.
+    """Raise `PolicyError` if a document is too large, too deeply nested or circular.
 
+    This uses the parser's events, because building the nodes of such a document is already unsafe.
     Nested aliases can expand exponentially, and deep nesting overflows the C parser's stack.
     """
     anchors: dict[str | None, _Extent] = {}

@@ -32,7 +32,8 @@ class PolicyFile(NamedTuple):
         return Problem(str(self.path), self.line, "name", reason)
 
 
-@cache  # An upgrade may replace the files while the process is running.
+# Read the files only once, because an upgrade may replace them while this process is running.
+@cache
 def load_bundled() -> Policies:
     """Return the policies that ship with seatwarden."""
     folder = resources.files("statecharts") / "policies"
@@ -76,7 +77,11 @@ def find(
 
 
 def load_for_service(name_or_path: str, folder: Path | None = None) -> Policies:
-    """Load policies as `find` does, but reject a file whose policy name is used in `folder`."""
+    """Load policies as `find` does, but do not let a policy file override one in `folder`.
+
+    If `name_or_path` is a file, and another file in `folder` defines a policy of the same name,
+    this raises `PolicyError`.
+    """
     custom = load_custom(folder)
     policies, file = _resolve(name_or_path, custom, None)
     other = custom.get(policies.default.name)

@@ -18,7 +18,8 @@ def scale_policies(policies: Policies, factor: float) -> Policies:
 
     def scale_policy(policy: Policy) -> Policy:
         keys = {key: scale(key, value) for key, value in policy.model_dump().items()}
-        # Rounding can make two grace tiers equal, which would be an error in a policy file.
+        # Use `from_journal`, which skips some checks. Rounding can make two grace tiers equal,
+        # which would be an error in a policy file.
         return Policy.from_journal(keys)
 
     if factor == 1:

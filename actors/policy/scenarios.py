@@ -306,7 +306,9 @@ def _matches(expected: tuple[Any, ...], actual: Entry) -> bool:
     attributes = {}
     if isinstance(values[-1], dict):
         attributes = values.pop()
-    if actual_attributes.keys() == _DEFAULT_SEAT.keys():  # `states` entries default to seat 1.
+    # Only `states` entries have just a seat and a table as their attributes. An expected state that
+    # omits them refers to seat 1 at table t1.
+    if actual_attributes.keys() == _DEFAULT_SEAT.keys():
         attributes = {**_DEFAULT_SEAT, **attributes}
 
     has_values = actual_values[: len(values)] == values
@@ -351,7 +353,8 @@ def _collect(outputs: list[Output]) -> dict[str, list[Entry]]:
             until = None if output.until is None else _elapsed(output.until)
             key = (output.table_id, output.seat)
             state = [output.to.value, until]
-            if states.get(key) != state:  # Otherwise only `act_by` has changed.
+            # Skip a `seat.changed` that changes only the forecast time of the decision (`act_by`).
+            if states.get(key) != state:
                 entries["states"].append([at, *state, seat])
             states[key] = state
             if output.time_bank_used_ms is not None:

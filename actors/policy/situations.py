@@ -1,7 +1,11 @@
 """Situations in which a player times out, derived from policies and played through a shard.
 
-A *basic* situation is a player's first timeout, in a 20 s turn without a time bank. A *variation*
-changes one circumstance of it, such as a reconnect or earlier timeouts. Times are in seconds.
+`policy.diff` uses them to compare two policies. A *basic* situation is a player's first timeout, in
+a 20 s turn without a time bank. A *variation* changes one circumstance of a basic situation, for
+example by adding a reconnect or earlier timeouts. A *run* is a series of turns in which the same
+player times out.
+
+Times are in seconds.
 """
 
 import math
@@ -23,18 +27,26 @@ TURN_SECONDS = 20
 MAX_TIMEOUTS = 250
 """The longest run of timeouts that is played."""
 BIG_BLIND = 1_000_000
-"""Large enough for a pot to lie between any two limits that a room would write."""
+"""The big blind in every situation, in chips.
+
+It is large, so that there is a whole number of chips between any two pot limits that a room would
+write in its policy.
+"""
 
 
 class PotRange(NamedTuple):
-    """Pot sizes between two limits, each a number of big blinds and whether it is `at_most`."""
+    """The pot sizes between two limits of grace tiers. A limit of None leaves that side open.
+
+    Each limit is a number of big blinds, and whether a pot of exactly that size belongs to the
+    range below the limit (`GraceTier.bound`).
+    """
 
     lower: tuple[float, bool] | None
     upper: tuple[float, bool] | None
 
     @property
     def example(self) -> int:
-        """A pot in the range, in the unit of `BIG_BLIND`."""
+        """A pot in the range, in chips."""
         lower = self.lower[0] if self.lower else 0
         upper = self.upper[0] if self.upper else lower + 20
         return round((lower + upper) / 2 * BIG_BLIND)
@@ -59,7 +71,7 @@ class PotRange(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Situation:
-    """A run of turns in which a player does not act. The last one is of interest."""
+    """A run of turns in which a player does not act. Policies are compared on the last turn."""
 
     format: str
     is_connected: bool
@@ -75,7 +87,7 @@ class Situation:
     turn_seconds: float = TURN_SECONDS
     time_bank: float = 0
     disconnects_at: float | None = None
-    """Measured from the start of the turn. None is halfway through it."""
+    """When the player disconnects, measured from the start of the turn. None means halfway."""
     reason: str | None = None
     is_cut_off: bool = False
     """Whether the disconnect is a reset of the player's gateway."""
@@ -91,7 +103,11 @@ class Situation:
     stays_away: bool = False
     in_one_hand: bool = False
     break_after: int = 0
-    """The number of turns before the player plays `break_hands` hands or, if 0, changes seats."""
+    """The number of turns after which the run is interrupted, or 0 if it is not.
+
+    In the interruption the player plays `break_hands` hands or, if `break_hands` is 0, leaves the
+    seat and takes it again.
+    """
     break_hands: int = 0
     first_call_after: float | None = None
     """When the player calls in the first turn, measured from the end of the turn timer."""
@@ -101,14 +117,14 @@ class Situation:
 
 @dataclass(frozen=True, slots=True)
 class Variation:
-    """A change to a basic situation. Those with the same `topic` are alternatives."""
+    """A change to a basic situation. Variations with the same `topic` are alternatives."""
 
     topic: str
     text: str
     fields: Mapping[str, Any]
-    """The values that it sets. Variations that set the same field cannot be combined."""
+    """The fields of `Situation` to set. Variations that set the same field cannot be combined."""
     seems_connected: bool = False
-    """Whether the service takes the player for connected when the turn timer ends."""
+    """Whether the player appears connected to the service when the turn timer ends."""
 
     @property
     def timeouts(self) -> int:
@@ -199,7 +215,11 @@ def _reconnect(after: float) -> Variation:
 
 
 def _turn_lengths(policies: Sequence[Policy]) -> list[int]:
-    """Return turn times on both sides of every point where a multiple overtakes a fixed time."""
+    """Return the turn times to try, or none if no grace period depends on the turn time.
+
+    A grace period that is a multiple of the turn time is shorter than a fixed one in short turns,
+    and longer in long turns. The result includes times on both sides of every such crossing.
+    """
     tiers = [tier for policy in policies for tier in policy.grace]
     factors = [tier.turn_time_factor for tier in tiers if tier.turn_time_factor]
     if not factors and all(policy.grace_starts_at == "turn_end" for policy in policies):
@@ -240,7 +260,7 @@ def _disconnects(policies: Sequence[Policy], longest: int) -> Iterator[Variation
 def _histories(
     basic: Situation, policies: Sequence[Policy], waits: Sequence[float]
 ) -> Iterator[Variation]:
-    """Yield runs of timeouts, up to the one that exceeds every limit."""
+    """Yield ever longer runs of timeouts, until a run exceeds every limit of the policies."""
     last = _longest_run(basic, policies, waits)
     runs: dict[str, dict[str, Any]] = {"timeout in a row": {}}
     if basic.pot:
@@ -279,7 +299,7 @@ def _longest_run(situation: Situation, policies: Sequence[Policy], waits: Sequen
 
 
 def _longest_count(policy: Policy) -> int:
-    """Return the largest number of a player's timeouts that the policy counts."""
+    """Return the largest number of timeouts at which one of the policy's rules takes effect."""
     counts = [policy.grace_uses_per_hand or 0, len(policy.consecutive_grace_seconds)]
     if policy.all_in_protection:
         counts.append(policy.all_in_protection.uses)
@@ -312,7 +332,11 @@ class Comparison:
         self._outcomes: dict[Situation, tuple[Outcome, ...]] = {}
 
     def outcomes(self, situation: Situation) -> tuple[Outcome, ...]:
-        """Return the outcome under each policy. A run of turns also settles every shorter run."""
+        """Return the outcome of a situation's last turn under each policy.
+
+        Playing a run also gives the outcomes of every shorter run, which are cached too, unless the
+        earlier turns differ from the last.
+        """
         if situation not in self._outcomes:
             events = self.events(situation)
             runs = [_play(events, policy) for policy in self.policies]
@@ -333,7 +357,7 @@ class Comparison:
 
             connected_at = end + 2
             start = connected_at + 1 - min(0, turn.disconnects_at or 0)
-            # The margin covers the time for which a failure stops the turn's clock.
+            # The extra 60 s leave room for a cut-off stop of the turn's clock.
             wait = _longest_wait(self.policies, turn.turn_seconds) + 60
             end = start + turn.turn_seconds + turn.time_bank + wait
 
@@ -345,16 +369,17 @@ class Comparison:
         return events
 
     def after_gain(self, gain: Situation, text: str) -> Iterator[Variation]:
-        """Yield variations in which a player has used up a limit on another situation's gain.
+        """Yield variations in which earlier turns in the situation `gain` have used up a limit.
 
-        A policy that grants grace in more spots also drains the budget in more spots, which costs
-        the player in a later turn whose own rules have not changed.
+        A policy that gives a grace period in more situations also uses up the grace budget in more
+        situations. The player then loses time in a later turn, although the rules for that turn
+        have not changed.
         """
         waits = [outcome.seconds for outcome in self.outcomes(gain)]
         last = _longest_run(gain, self.policies, waits)
         for in_one_hand in (False, True):
             run = replace(gain, in_one_hand=in_one_hand)
-            # The longest run goes first, because it settles the others.
+            # Play the longest run first, which caches the outcomes of the shorter runs.
             endings = []
             for timeouts in range(last, 0, -1):
                 new = self.outcomes(replace(run, timeouts=timeouts))[-1]
@@ -402,7 +427,8 @@ def _turn_events(
     yield start, "turn.started", {**turn, **_turn_fields(situation)}
     if situation.chooses_card:
         yield start + 1, "card.chosen", {**turn, "card": "Kd"}
-    # A player who faces a bet has another turn in the hand only after a call of their own.
+    # Close the turn as the player's own action if another turn follows in the same hand. A player
+    # who faces a bet gets another turn only by calling, and not after a decision.
     by = "player" if situation.in_one_hand and situation.turn == "bet" else "decision"
     if situation.first_call_after is not None and not index:
         by = "player"

@@ -17,7 +17,7 @@ from statecharts.policies.policy import Policy, find_conflicts, is_set
 _MAX_REPORTED_ERRORS = 100
 
 _PLACEHOLDER_TIERS = ({"pot_below_big_blinds": 1, "seconds": 1}, {"seconds": 2})
-"""Replaces an invalid `grace` so that the other keys can still be checked for conflicts."""
+"""Valid tiers that replace an invalid `grace`, so that other keys can be checked for conflicts."""
 
 
 def validate(document: Document, within: KeyPath = ()) -> Policy:
