@@ -1,12 +1,13 @@
--- The archive's database and roles. rabbitmq/passwords.py writes a copy with the passwords filled
--- in; run that once with psql, as a role with CREATEROLE and CREATEDB. Then `seatwarden archive
--- migrate`, as archive_owner, creates the tables, and lets archive_writer add records and update
--- its position and the head.
+-- The archive's database and roles. rabbitmq/passwords.py writes a copy of this file with the
+-- passwords filled in. Run that copy once with psql, as a role with CREATEROLE and CREATEDB. Then
+-- run `seatwarden archive migrate` as archive_owner. That command creates the tables. It also lets
+-- archive_writer add records, and update the archiver's position in the audit stream and the head
+-- of the hash chain.
 CREATE ROLE archive_owner LOGIN PASSWORD :'archive_owner';
 CREATE ROLE archive_writer LOGIN PASSWORD :'archive_writer';
 CREATE ROLE archive_reader LOGIN PASSWORD :'archive_reader' CONNECTION LIMIT 50;
--- An administrator who is no superuser, as on a managed server, needs this to create, back up and
--- restore the database.
+-- An administrator who is not a superuser, as on a managed server, needs this role to create, back
+-- up and restore the database.
 GRANT archive_owner TO CURRENT_USER;
 CREATE DATABASE seatwarden OWNER archive_owner ENCODING 'UTF8' TEMPLATE template0;
 REVOKE ALL ON DATABASE seatwarden FROM PUBLIC;

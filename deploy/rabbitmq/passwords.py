@@ -3,8 +3,12 @@
 
     python3 deploy/rabbitmq/passwords.py FOLDER
 
-FOLDER receives definitions.json, archive.sql, a URL file for each archive role, and a password file
-for each broker user, Grafana and the PostgreSQL superuser, and the console's token.
+The script writes these files to FOLDER:
+
+- definitions.json for RabbitMQ, and archive.sql for PostgreSQL;
+- a file with the database URL of each archive role;
+- a password file for each broker user, for Grafana and for the PostgreSQL superuser;
+- a file with the console's token.
 Existing passwords are kept. To rotate one, delete its file and run this script again. Then import
 the definitions or, for an archive role, set the new password with ALTER ROLE.
 
