@@ -4,9 +4,9 @@ A timeline lists events in the order of their arrival, but this module orders th
 happened. After an outage, a disconnect arrives long after it happened, so the arrival times would
 show the player as connected meanwhile.
 
-A player *leaves* when they close the table on purpose, which the gateway reports as a disconnect
-with the reason `LEFT`. A *pong* is the answer to a gateway's ping. The module `ending` defines the
-other terms. Times are RFC 3339 strings, which sort in time order.
+A *leave* is a disconnect with the reason `LEFT`, by which a gateway reports that the player has
+left the table. A *pong* is the answer to a gateway's ping. The module `ending` defines the other
+terms. Times are RFC 3339 strings, which sort in time order.
 """
 
 from __future__ import annotations

@@ -46,7 +46,8 @@ def find_facts(seat: Seat, used: Reading, stopped: int = 0) -> Facts:
     assert turn is not None  # noqa: S101 - the seat is from before the turn's end
     turn_time = turn.end
     extra_time = 0
-    # Without `grace`, the player got at most the buffer, which is not extra time.
+    # Without `grace`, the player got at most the buffer. That alone does not count as extra time,
+    # because a connected player gets the buffer too.
     if grace := turn.grace:
         turn_time += grace.extension
         counted = min(max(used, grace.extended_until), grace.end)

@@ -182,9 +182,9 @@ class Rebalancer:
     async def _wait_for_reports(self) -> None:
         """Wait for an interval, and until every peer has reported again or has expired.
 
-        A worker that has just died is still on the roster. If checks were counted meanwhile, the
-        other standbys would move behind the dead worker's consumers, and the broker would give the
-        released shards to those consumers.
+        A worker that has just stopped reporting, for example because it is frozen, is still on the
+        roster. If checks were counted meanwhile, the other standbys would move behind that worker's
+        consumers, and the broker would give the revoked shards (see `revoke`) to those consumers.
         """
         since = asyncio.get_running_loop().time()
         while True:

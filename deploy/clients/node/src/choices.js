@@ -51,7 +51,7 @@ export class CardChoices {
   }
 }
 
-/** Return whether a choice is for the turn's hand, and is one of its cards or is cleared. */
+/** Return whether the turn is a discard in the choice's hand, and the choice is one of its cards or is cleared. */
 function fits(choice, turn) {
   if (turn.kind !== 'discard' || choice.hand_id !== turn.hand_id) return false;
   return !choice.card || turn.cards.includes(choice.card);

@@ -98,8 +98,9 @@ export class Client {
 
   /**
    * Buffer an event and return it. If `maxPending` events are unconfirmed, the event is dropped, and has
-   * `isDropped` set. `force` ignores that limit. It is for events that end something, such as a turn or a session.
-   * Each of those follows an accepted event, so their number is bounded too.
+   * `isDropped` set. `force` ignores that limit. It is for events that end something, such as a turn, a session or a
+   * pause, and for the connects that restate a gateway's sessions after a reset. Each of those belongs to something
+   * that has already begun, which bounds their number.
    */
   _queue(type, fields, { force, ...attributes } = {}) {
     const { promise: confirmed, resolve, reject } = deferred();
