@@ -28,9 +28,9 @@ These inputs change the status:
 
 `Shard` passes these changes on to the seats. When a gateway expires, its live sessions are
 *suspended*: nobody knows whether their players are connected. A new heartbeat resumes those
-sessions, and they end if the gateway is forgotten. A stopped gateway differs from a silent one in
-two ways. Its expiry is not logged as a failure, and it does not impair the turns of players who had
-already disconnected by themselves (`impairment.is_silent`).
+sessions, and they end if the gateway is forgotten. Unlike a silent gateway, a stopped gateway is
+not logged as a failure. Nor does its silence impair the turns of players who had already
+disconnected by themselves (`impairment.is_silent`).
 
 Outages stop the clock on which TTLs run, as they stop a turn's clock. A TTL starts at about the
 time when its heartbeat was sent, even if the gateway's clock is wrong: see `_start_of_ttl`.

@@ -1,7 +1,7 @@
 """The one value that a shard returns for each input. Times are Unix microseconds.
 
-The worker needs nothing else from the shard: it publishes the result's outputs, journals the seats
-and tables that the result names, and derives timelines and metrics from the result's steps.
+The result tells the worker what to do next. The worker publishes the result's outputs, journals the
+seats and tables that the result names, and derives timelines and metrics from the result's steps.
 """
 
 from enum import StrEnum

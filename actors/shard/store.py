@@ -38,7 +38,8 @@ be at least `late_reports.RETENTION`, or a disconnect that was reported late wou
 record.
 """
 SETTLED_AFTER = 60 * SECOND
-"""How long a closed table must have had no events for gateways' events to skip its seats."""
+"""A gateway's event skips the finished seats of a closed table whose last event is this much older
+than the gateway's event."""
 
 
 _SLACK = 64

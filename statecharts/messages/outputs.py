@@ -53,7 +53,7 @@ def routing_token(value: str | int | None) -> str:
 
 
 def gateway_key(gateway: str) -> str:
-    """Return the extra routing key through which a gateway receives countdowns and refusals."""
+    """Return a gateway's extra routing key, for its tables' countdowns and its own refusals."""
     return f"gateway.{routing_token(gateway)}"
 
 
@@ -321,7 +321,8 @@ class SeatState(_Model):
     state: State
     """The current state."""
     seq: Count
-    """The `seq` of the latest message about the seat. This state reflects all messages up to it."""
+    """The seat's sequence number. This state reflects every message about the seat whose `seq` is
+    at most this number."""
     hand_id: str | None = None
     """The `hand_id` from `turn.started`."""
     turn_id: str | None = None

@@ -13,8 +13,9 @@ and not on their presence now (`Seat.presence`). Suppose that the turn ends at 2
 - A player who disconnects at 21 s is disconnected now, but had their whole turn. They are owed no
   grace period.
 
-The rules that cut a disconnected player's time short, such as an immediate fold, use
-`is_disconnected`, which requires a disconnect at both moments.
+The rules that skip a disconnected player's buffer or grace period, such as an immediate fold, use
+`is_disconnected`, which requires a disconnect at both moments. Whether the time bank starts
+(`has_bank`) depends on the presence at the end of the turn timer, and not on the presence now.
 
 The length of a grace period comes from the policy's *tier* for the size of the pot (`GraceTier`).
 The player's *limits* can shorten it: the grace budget, `grace_uses_per_hand` and
