@@ -80,7 +80,11 @@ def find_facts(seat: Seat, used: Reading, stopped: int = 0) -> Facts:
 
 
 def find_uncovered_facts(seat: Seat, timeline: Timeline) -> Facts:
-    """Return the facts of a turn that was left to the engine, with the presence updated."""
+    """Return the facts of a turn that was left to the engine.
+
+    The service runs no timers for such a turn, so only the facts about the player's connection are
+    updated.
+    """
     start = timeline.entries[0]
     engine_connected = None
     if isinstance(start, EventEntry):

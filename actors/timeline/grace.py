@@ -53,8 +53,8 @@ def _describe(step: Step) -> GracePeriod:
     tier = policy.grace[index]
     allowed = entitlements.grace_length(step)
     _, end = entitlements.grace_period(step)
-    # The extra time lasts at least until the end of the buffer (`actions.start_grace`), which can
-    # be after the end of a short grace period. Do not count that difference in `moved_ms`, where it
+    # The wait in the buffer can outlast a short grace period. `actions.start_grace` then moves the
+    # end of the extra time to the end of that wait. Do not count that move in `moved_ms`, where it
     # would look like the effect of a reconnect.
     end = max(end, min(step.grace.start, turn.buffer_end))
     # The period can count from the disconnect only in an unimpaired turn whose player is still

@@ -1,6 +1,6 @@
 """Detect disconnects and reconnects that are reported after a turn has timed out.
 
-An engine closes a turn as soon as it is decided, so such a report comes too late for the turn's
+An engine closes a turn as soon as it is decided, so such a *late report* misses the turn's
 timeline. The recorder therefore remembers each seat's recent timeouts. A report that concerns one
 of those timeouts gets its own audit record, which readers `merge` into the turn's record. Decisions
 never depend on this module. Times are microseconds since the Unix epoch.
@@ -72,7 +72,7 @@ class Timeout(Stored, frozen=True):
     decided_at: int = 0
     """The decision's deadline or, if there was no decision, when the engine acted."""
     lost_at: int = 0
-    """When the player's last session ended, or 0 if no session has ended."""
+    """When the player's last session ended or was suspended. 0 if there is no such session."""
     reconnected_at: int | None = None
     """The date of the latest reconnect that was recorded, if there has been one."""
     is_lost: bool = False
@@ -90,9 +90,10 @@ class Timeout(Stored, frozen=True):
                 return True
             # A player who appeared connected may have left a dead socket that nobody had noticed.
             return self.started_at < date <= self.decided_at
-        # A reconnect after the decision has already been recorded. Record this one too if it was in
-        # time. That happens when a player gives up on a stalled gateway and connects to another:
-        # the second gateway reports its connect before the stalled gateway reports the earlier one.
+        # A reconnect has already been recorded. If that one was after the deadline and this one was
+        # in time, record this one too. That happens when a player gives up on a stalled gateway and
+        # connects to another: the second gateway reports its connect before the stalled gateway
+        # reports the earlier connect.
         return date <= self.decided_at < self.reconnected_at
 
     def find_disconnect(self, sessions: Sessions) -> SessionEnd | None:
@@ -137,7 +138,7 @@ class LateReport(NamedTuple):
         timeout = self.timeout
         type_ = RECONNECT_TYPE if self.missed is None else DISCONNECT_TYPE
         # `is_in_time` makes the id unique. A turn has at most three late reports: a disconnect, a
-        # reconnect dated by its deadline, and a reconnect dated after its deadline.
+        # reconnect that happened in time, and a reconnect that happened after the deadline.
         is_in_time = self.missed is None and self.date <= timeout.decided_at
         id_ = digest128(
             type_, self.table_id, self.seat, timeout.turn_id, timeout.ended_at, is_in_time
@@ -319,12 +320,13 @@ def _select_entries(
 ) -> Iterator[audit.LateDisconnectEntry | audit.LateReconnectEntry]:
     """Yield the entries for at most one late disconnect and one late reconnect.
 
-    The disconnect is the first that was reported. The reconnect is the first that is dated by the
-    turn's deadline or, if there is no such reconnect, the first that was reported.
+    The disconnect is the first that was reported. The reconnect is the first that happened no later
+    than the turn's deadline or, if there is no such reconnect, the first that was reported.
 
-    A reconnect that arrived before the turn closed is already in the timeline as an event. It is
-    not repeated, unless the player appeared connected both at the timeout and in the turn's facts.
-    The event alone would then not show that the player had been away.
+    A reconnect that arrived before the turn closed is usually in the timeline already, as an event.
+    If it is there, it gets no second entry. The exception is a player who appeared connected both
+    at the timeout and in the turn's facts, because the event alone would then not show that the
+    player had been away.
     """
     timeout = _find_recorded_timeout(data)
     if timeout is None:

@@ -186,8 +186,9 @@ def _step_all(shadows: tuple[Shadow, ...], outcome: Outcome) -> Iterator[tuple[S
         return
 
     for earlier in shadows:
-        # Fire deadlines up to the event's date or the last tick, and not up to its arrival. An
-        # event that waited in the queue is still in time if it happened before the deadline.
+        # Fire deadlines up to the later of the event's date and the last tick, and not up to the
+        # event's arrival. An event that waited in the queue is still in time if it happened before
+        # the deadline.
         shadow = _advance(earlier, max(outcome.date, context.last_tick or 0), context)
         turn = shadow.seat.turn
         if turn and event.name in _FOLLOWED and shadow.seat.state in OPEN_STATES:

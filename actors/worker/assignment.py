@@ -20,7 +20,7 @@ class Assignment:
     assignee: str
     """The member that should own the shard."""
     successor: str | None
-    """The member that should take the shard over if the assignee leaves. None if it is alone."""
+    """The member that should own the shard if the assignee leaves. None if there is no other."""
 
     def ahead_of(self, member: str) -> tuple[str, ...]:
         """Return the members that the broker should activate before `member`, in that order."""

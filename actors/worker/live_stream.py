@@ -36,7 +36,7 @@ class LiveStream:
 
     def __init__(self, name: str, clock: Clock, on_message: Callable[[Delivery], None]) -> None:
         self.read_until = 0
-        """The broker stored every message that is still unread after this time."""
+        """Every message that the broker stored before this time has been read, or will never be."""
         self._name = name
         self._clock = clock
         self._on_message = on_message

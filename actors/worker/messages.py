@@ -42,8 +42,9 @@ _SOURCE = re.compile(rb'"source"\s*:\s*("(?:[^"\\]|\\.){1,2048}+")')
 
 def output_message(output: Output, gateways: Iterable[str] = ()) -> Message:
     """Return the message that publishes an output, with a copy for each of these gateways."""
-    # `seat.changed` is not mandatory, because subscribing to it is optional. The broker would
-    # return each message that has no subscriber, which doubles the cost of a publish.
+    # `seat.changed` is sent without AMQP's `mandatory` flag, because subscribing to it is optional.
+    # With the flag, the broker would return each message that has no subscriber, which doubles the
+    # cost of a publish.
     mandatory = not isinstance(output, SeatChanged)
     bcc = tuple(map(gateway_key, gateways))
     event = output.cloudevent()

@@ -18,8 +18,8 @@ class Options:
     prefetch: ClassVar[int] = 1000
     """The most unacknowledged deliveries per shard.
 
-    It is not a setting, because it must not be lowered between two owners of a shard. The queue
-    could then redeliver its messages in another order. `recovery.find_gap` would mistake that for a
+    It is not a setting, because lowering it is unsafe. After a lower value has been used, a queue
+    can redeliver its messages in another order. `recovery.find_gap` would mistake that for a
     rollback of the journal, and the open turns would be dropped.
     """
 

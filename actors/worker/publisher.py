@@ -1,8 +1,8 @@
 """The connection on which a worker's outboxes publish to exchanges.
 
-These messages reach queues that the service does not control, and such a queue can make the broker
-block the connection. Because the messages have a connection of their own, that cannot delay a tick,
-a commit or an audit record.
+These messages reach queues that the service does not control. Such a queue can disrupt the
+connection, for example by making the broker block it. Because the messages have a connection of
+their own, that cannot delay a tick, a commit or an audit record.
 """
 
 import asyncio
@@ -36,7 +36,7 @@ class OutputPublisher:
         self.positions = itertools.count(1)
         """Numbers the messages of all the worker's outboxes as they are sent."""
         self.answered = Counter[str]()
-        """The highest position that the broker has answered, by lane."""
+        """By lane, the highest position that the broker has confirmed, rejected or returned."""
         self._transport = transport
         self._clock = clock
         self._log = log

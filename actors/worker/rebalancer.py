@@ -2,23 +2,28 @@
 
 A worker cannot choose who gets a shard. The broker activates the consumer that has waited longest,
 which would usually be the same worker's for every shard. So the workers keep each shard's consumers
-in order: first the *assignee*, which should own the shard, then its *successor*, and then the rest.
-A consumer that is waiting to be activated is a *standby*.
+in order: first the *assignee*, which should own the shard, then the *successor*, which should own
+it if the assignee leaves, and then the rest. A consumer that is waiting to be activated is a
+*standby*.
 
-About once a second, each worker makes a *check*: it computes a *plan* for each shard from the
-roster. It acts only on a plan that has stayed the same for several checks.
+Each worker publishes a *report* of its shards to the `roster`, and reads the reports of the other
+workers, its *peers*. About once a second, it makes a *check*: it computes a *plan* for each shard
+from the reports. It acts only on a plan that has stayed the same for several checks.
 
-- A standby that may be ahead of its place resubscribes, which makes it the last.
+- A worker cannot see the broker's order of consumers. So unless a standby knows that it is behind
+  those that should precede it, it resubscribes, which makes it the last.
 - An assignee on standby then requests the shard, and the owner releases only that shard.
 - A worker that reconnects gives a head start to the workers that belong ahead of it.
 - A worker that is stopping first waits for a rebalance in progress to finish.
 
 Whatever the roster contains, every running worker soon subscribes to every shard again. At worst, a
 wrong roster leaves the shards unbalanced, or makes a shard wait for a head start or for the broker
-to time out a dead consumer.
+to time out the consumer of a worker that has gone silent.
 
-The assignee, and not the owner, decides when a handover is safe. An owner with a backlog has an
-event loop that stalls for seconds, so to the owner its peers would seem gone and the broker slow.
+The assignee decides when to hand a shard over. It requests the shard only if every worker is
+reporting, its own output connection is open, and it can subscribe to a stream quickly. The owner
+could not judge that. With a backlog, the owner's event loop stalls for seconds, so its peers would
+seem gone and the broker slow.
 """
 
 import asyncio
@@ -55,12 +60,15 @@ HANDOVER_SECONDS = 2.5
 Subscribing can be that slow for as long as a broker node is down.
 """
 HEAD_START_SECONDS = 2.5
-"""How long to wait for another worker to reconnect, which may have died in the same failure."""
+"""How long to wait for another worker to reconnect.
+
+The wait is limited, because that worker may have died in the same failure.
+"""
 LEAVE_SECONDS = 12.0
 """The longest that a stopping worker waits for a rebalance.
 
-A rebalance takes 5 or 6 s. It takes `REQUEST_CHECKS` more checks if a change of plan restarts the
-count.
+A rebalance takes 5 or 6 s. If its plan changes, the count of checks restarts, which adds about 4 s
+(`REQUEST_CHECKS` checks). This limit allows for one such change.
 """
 POLL_SECONDS = 0.1
 
@@ -98,14 +106,20 @@ class Rebalancer:
         self._requests: dict[int, str] = {}
 
     def next_report(self, supervisors: Sequence[ShardSupervisor]) -> WorkerReport:
-        """Return the report to publish. A request is repeated only if another check confirms it."""
+        """Return the report to publish.
+
+        Each request is published once. It is repeated only if the next check makes it again.
+        """
         report = create_report(self._roster.worker, supervisors)
         requests = self._requests
         self._requests = {}
         return structs.replace(report, requests=requests)
 
     def revoke(self, report: WorkerReport, supervisors: Sequence[ShardSupervisor]) -> None:
-        """Release the restored shards that a peer's new report requests from this worker."""
+        """Release the shards that a peer's new report requests from this worker.
+
+        A shard whose journal this worker is still reading is not released.
+        """
         for supervisor in supervisors:
             if supervisor.lease and report.requests.get(supervisor.shard) == self._roster.worker:
                 supervisor.release()
@@ -227,7 +241,8 @@ def _find_owners(reports: Mapping[str, WorkerReport], shards: int) -> dict[int, 
     every member is a standby for a shard, its active consumer belongs to a worker that is not
     reporting, and a released shard could go to that worker too.
 
-    A shard that the members are failing to run shows neither sign. It is left out of the result, so
+    A worker that is failing to run a shard reports itself as neither its owner nor its standby. If
+    no other worker owns that shard, neither sign applies. The shard is left out of the result, so
     that the other shards can still be rebalanced.
     """
     owners = {}

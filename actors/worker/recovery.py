@@ -64,7 +64,7 @@ def forget_uncertain(restored: Record) -> Record:
 
     Sessions are kept, because a disconnected player who has no session could count as connected.
     The gateways correct outdated sessions, by reporting all their sessions again when they
-    reconnect.
+    reconnect to the broker.
     """
     shard = restored.changes
     if not restored.dedup_keys:

@@ -35,7 +35,7 @@ class WorkerReport(msgspec.Struct, frozen=True):
     standby: dict[int, int] = {}
     """For each shard that the worker waits for, the number of its subscription."""
     requests: dict[int, str] = {}
-    """The shards that the worker is ready to take over, each with its current owner."""
+    """The shards that the worker is ready to take over, and which owner should release each."""
 
     def owns(self, shard: int) -> bool:
         """Return whether the worker is the shard's active consumer."""

@@ -16,9 +16,10 @@ from statecharts.messages.payloads import TurnActed, TurnExtended
 from statecharts.model.seat import Seat
 
 MAX_DELAY = 2 * SECOND
-"""How long a decision may take to reach its engine.
+"""The longest that a message should normally take between the backend and the service.
 
-If the engine closes the turn within this time, its event and the decision may have crossed.
+Two things that happen within this time of each other may have crossed in transit, such as a
+decision and the engine's event that closes the turn.
 """
 
 
@@ -79,7 +80,8 @@ class DecisionMonitor:
         """Yield the seats whose decisions are overdue at a tick.
 
         The tick's time is used, and not the clock, because in a backlog the engine's report may
-        still be waiting in the queue. A report that was sent before the tick has been applied.
+        still be waiting in the queue. Any report that reached the broker before the tick has been
+        applied.
         """
         resumed = max((end for _, end in self._shard.outages), default=0)
         for key, (due, seat) in list(self._waiting.items()):

@@ -392,7 +392,7 @@ def _entries(snapshot: ShardSnapshot) -> dict[Key, object]:
 
 
 async def is_readable(connection: Connection, stream: str) -> bool:
-    """Return whether a journal is empty, or its last record has a format that this release reads.
+    """Return whether this release can read a journal's last record, or the journal has no record.
 
     This writes no epoch marker, so it does not fence the owner.
 

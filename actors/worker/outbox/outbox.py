@@ -8,9 +8,14 @@
 The shard's next owner calls `restore`, and republishes everything after `sent_through` with the
 same id and body. So a message is published at least once, and consumers can deduplicate it.
 
+A *lane* holds the messages for one AMQP channel. It has *stalled* if the broker confirms the
+shard's ticks, but not the lane's messages (see `stalls`). The outputs of turns normally share one
+lane. If that lane stalls, their recipients are *isolated*: each engine and gateway gets its own
+*copy* of a message, in a lane of its own, so that one broken queue cannot delay the others.
+
 Three kinds of message are dropped: outputs that match no queue, messages that a stalled lane has
-held for too long (see `stalls`), and refusals beyond `MAX_REFUSALS`. Audit records and rerouted
-events are never dropped.
+held for too long, and *refusals* beyond `MAX_REFUSALS`. A refusal is the notice or the dead letter
+for an event that the service has refused. Audit records and rerouted events are never dropped.
 """
 
 import asyncio
@@ -86,7 +91,10 @@ class Outbox:
         """The number of the latest message."""
         self._uncommitted: list[OutboxEntry] = []
         self._unconfirmed: dict[int, int] = {}
-        """How many copies of each message are left, by number."""
+        """For each message's number, how many of its copies are neither confirmed nor dropped.
+
+        The count is 0 until the message has been committed.
+        """
         self._lanes: dict[str, Lane] = {}
         self._stalls = StallDetector(clock.now())
         self._has_failures = asyncio.Event()
@@ -107,7 +115,10 @@ class Outbox:
 
     @property
     def stalled(self) -> Counter[str]:
-        """The number of messages in stalled lanes, by the recipient's `source` or the lane."""
+        """The number of messages in stalled lanes.
+
+        The key is the recipient's `source`, or the lane's name if the lane has no single recipient.
+        """
         counts = Counter[str]()
         for lane in self._lanes.values():
             if lane.is_stalled:
@@ -204,14 +215,15 @@ class Outbox:
             while True:
                 await self._clock.wait(self._to_send, held_until)
                 self._to_send.clear()
-                # In a storm, hold back the messages that are not urgent, unless the lease is
-                # waiting for confirms. The lease would otherwise expire, or its handover would be
-                # delayed.
+                # In a storm (see `storm`), hold back the messages that are not urgent. But send
+                # them if the lease is waiting for confirms, in `wait_for_capacity` or `flush`. The
+                # lease commits nothing while it waits, so holding them back would delay its
+                # handover, or make `LeaseWatchdog` end the lease.
                 held_until = None if self._is_awaited else self._storm.until
-                # Also hold those messages back if decisions are about to be committed. A channel
-                # sends one message per pass of the event loop, and a pass is long while shards fire
-                # deadlines. If a storm's decisions were queued behind countdowns, they would not be
-                # sent until the storm had ended.
+                # Also hold back the messages that are not urgent while the shard is committing more
+                # decisions. A channel sends one message per pass of the event loop, and a pass is
+                # long while shards fire deadlines. If a storm's decisions were queued behind
+                # countdowns, they would not be sent until the storm had ended.
                 decisions_follow = any(is_decision(entry.message) for entry in self._uncommitted)
                 only_urgent = decisions_follow or held_until is not None
                 for lane in self._lanes.values():
@@ -345,7 +357,8 @@ class Outbox:
             self._remove(copy)
         self._log.error("messages_dropped", recipient=lane.label, count=len(dropped))
         self._metrics.dropped.inc(len(dropped))
-        # The lane has queued its other messages again.
+        # `StallDetector.drop_oldest` has put the lane's remaining messages back, either to be
+        # retried or to be sent again. Wake both of the tasks that handle them.
         self._has_failures.set()
         self._to_send.set()
 

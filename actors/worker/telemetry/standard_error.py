@@ -89,7 +89,7 @@ def install() -> None:
     if sys.stderr:
         descriptor = sys.stderr.fileno()
         encoding = sys.stderr.encoding
-    else:  # Closed. Occupy its descriptor, so that no socket or database gets it instead.
+    else:  # Standard error is closed. Occupy its descriptor, so that no socket or database gets it.
         descriptor = os.open(os.devnull, os.O_RDONLY)
         encoding = "utf-8"
     file = LossyFile(descriptor)
