@@ -220,8 +220,8 @@ func (c *client) publish(e event) (id string) {
 	c.enqueue(func() {
 		for l := c.link.Load(); !c.send(l, key, message); l = c.link.Load() {
 			if l != nil {
-				// End the start-up. The first heartbeat waits behind this failing event, and
-				// startGateway would keep players out until then.
+				// End the start-up, so that startGateway returns and players can connect. The first heartbeat
+				// would normally end it, but waits behind this failing event.
 				c.endStartup()
 			}
 			time.Sleep(retryDelay)

@@ -65,9 +65,10 @@ type engine struct {
 
 // turn is a player's turn. Set the first group of fields, and call start.
 //
-// Its field moved is the total length of the turn's pauses and extensions, and waited is the time for
-// which stalls have kept it open. isGivenUp means that no decision will come, because the turn is
-// uncovered or refused. isUncovered means that it is also a plain timer, which has no allowance.
+// Its field moved is the total length of the turn's pauses and extensions, and waited is the time
+// for which stalls have kept it open. isGivenUp means that no decision will come, because the turn
+// is uncovered or refused. isUncovered means that the turn is uncovered, and that no failure or
+// delay of the service has affected it. Such a turn gets no allowance.
 type turn struct {
 	seat          string
 	seconds, bank float64
@@ -77,7 +78,7 @@ type turn struct {
 	outcome                chan outcome
 	startID                string
 	seq                    int
-	bankEnds, actBy        time.Time // The time bank's end and the latest act_by. Neither includes moved.
+	bankEnds, actBy        time.Time // The time bank's original end, and the latest act_by as announced.
 	ends, shown            time.Time // The end of the countdown, and the last value passed to show.
 	noticeDue              time.Time // After this, turn.uncovered is late.
 	queryAt, lastQueryAt   time.Time
@@ -387,8 +388,8 @@ func (e *engine) find(table string, s seatState) *turn {
 	return nil
 }
 
-// announce moves the countdown to a message's deadlines (duty 6). The argument sent is the time in the
-// message.
+// announce moves the countdown to a message's deadlines (duty 6). The argument sent is the time at
+// which the service created the message.
 func (t *turn) announce(state string, s seatState, sent time.Time) {
 	if s.Until.IsZero() {
 		return

@@ -19,8 +19,11 @@ const DEFAULTS = { timeoutMs: 10_000, maxPending: 100_000, allowanceSeconds: 300
  * for this package's other modules. A subclass implements `_run`, which does the role's periodic work, and
  * `_onClose`, which buffers its last events.
  *
- * The service's messages are called *outputs*. A *denial* is a broker node's refusal of the client's login or
- * permissions. Unconfirmed events are buffered by *slot group*, which messages.js defines.
+ * A client has two connections to the same broker node. One publishes events, and the other consumes the service's
+ * messages, which are called *outputs*. A *denial* is a node's refusal of the client's login or permissions.
+ *
+ * The tables are divided into eight fixed sets, called *slot groups* (see messages.js). Each slot group has its own
+ * buffer of unconfirmed events, which are sent in order.
  */
 export class Client {
   #stop = new AbortController();
@@ -30,8 +33,9 @@ export class Client {
   #backlogs = new Map(); // Unhandled outputs by table.
   #seenIds = new Set();
   #queries = new Map();
-  // Resolves when `start` may return: after a success, or after the first failure that is not a denial. If `start`
-  // waited for each dead node in turn, a gateway could not accept players meanwhile.
+  // Resolves when `start` may return: once an attempt to connect has succeeded, or has failed for any reason but a
+  // denial. If `start` waited in turn for each node that does not answer, a gateway could not accept players
+  // meanwhile.
   #startupEnded = deferred();
   #opened = deferred(); // Resolves when the next publishing connection opens.
   #hasStarted = false;
@@ -322,9 +326,11 @@ export class Client {
       for (let isFirst = true; events.length; isFirst = false) {
         const count = await this.#retry('Publishing', async (failures) => {
           const connection = await this._connected();
-          // Send the first event alone, and also the first event after a failure. Its confirm proves that the
-          // service has finished binding the slot group to all of its shards. Before that, a batch could be
-          // confirmed although only some of its shards had received it.
+          // Send the first event alone, and also the first event after a failure. A slot group's tables can belong
+          // to several shards, so its routing key can be bound to several queues. While a starting worker is still
+          // declaring those bindings, the broker could confirm a batch that had reached only some of the queues. A
+          // single event is routed by its slot instead. The worker binds the slots only after all the slot groups,
+          // so that event's confirm proves that batches are safe.
           const goesAlone = isFirst || failures > 0;
           const message = goesAlone ? events[0] : encodeBatch(events);
           await connection.send(message);
@@ -356,9 +362,10 @@ export class Client {
   }
 
   #receive({ content, fields: { exchange }, properties: { correlationId } }) {
-    // Accept only the service's exchange, and the default exchange, which only the service may use. Over AMQP 1.0,
-    // RabbitMQ lets any backend reach this queue through the exchange to which that backend publishes. Without this
-    // check, a gateway could forge a fold.
+    // Discard a message that did not come through the service's exchange or the default exchange. The broker's
+    // permissions let only the service publish to those two. But they leave a loophole: over AMQP 1.0, any backend
+    // can send a message to this queue through its own events exchange, so a gateway could forge a fold. The
+    // exchange's name reveals such a forgery.
     if (exchange && exchange !== OUTPUTS) {
       this._log('error', `Discarding a forged message from the exchange ${JSON.stringify(exchange)}`);
       return;

@@ -6,10 +6,13 @@ import { checkCall } from './validation.js';
 // See "Timing limits" in the protocol reference.
 const INTERVAL_MS = 1000;
 const TTL_INTERVALS = 2.5;
-// The longest time without a confirmed heartbeat that does not count as a *gap*. After a gap, the gateway
-// *restates* its sessions: it publishes a reset, and reports each session again. The service ends a silent
-// gateway's sessions only after 300 seconds. Until then, a heartbeat is enough to restore them. Restating the
-// sessions takes seconds, so doing it after one late heartbeat would make the next heartbeat late too.
+// The longest time without a confirmed heartbeat that does not count as a *gap*. A new connection to the broker
+// always counts as a gap. After a gap, the gateway *restates* its sessions: it publishes a reset, which ends them in
+// the service, and reports each session again.
+//
+// The service ends a silent gateway's sessions only after 300 seconds. Until then, a heartbeat is enough to restore
+// them. Restating the sessions takes seconds, so doing it after one late heartbeat would make the next heartbeat
+// late too.
 const GAP_MS = 60_000;
 // How long a closed session is kept, so that its disconnect can be repeated after a broker's power cut. A broker
 // has written to disk whatever it confirmed this long ago.
@@ -78,8 +81,11 @@ export class Gateway extends Client {
       if (isConfirmed && !hasGap()) {
         confirmedAt = performance.now();
         routingKey = 'heartbeat';
-        // Count from when this heartbeat was started, not from its confirm. A stalled process may read the confirm
-        // long after a broker's power cut, and would forget disconnects that it still has to repeat.
+        // Forget the sessions whose disconnects a power cut can no longer undo. The confirm proves only that the
+        // broker was still running at `startedAt`, so measure their age at that time, and not now. Suppose that a
+        // session closes at 0 s, the broker confirms a heartbeat at 11 s, and it loses power at 12 s. A stalled
+        // process may read that confirm at 65 s. The session is then over a minute old, but its disconnect may be
+        // lost, and must still be repeated.
         this.#forgetSessionsClosedBefore(startedAt - SYNC_MS);
       }
       await this._sleep(startedAt + this.#intervalMs - performance.now());

@@ -1,6 +1,8 @@
 """Reads the service's messages, called outputs, from the process's own queue.
 
 Duplicates are dropped, and each table's outputs are handled in the order of their arrival.
+
+A *link* is one connection to the broker, with its channel (see `_connection`).
 """
 
 import asyncio
@@ -36,7 +38,9 @@ OUTPUTS_PER_PASS = 64
 """How many outputs are applied before the consumer yields to the event loop.
 
 When many turns time out together, their decisions arrive in large batches. Applying them all in one
-pass would stall the loop, and `_turns` would then hold those decisions because of the stall.
+pass of the event loop would stall the loop. After a stall, `_turns` keeps expired turns open for a
+while, so those same decisions would be delayed. A batch is never split, so a pass can exceed this
+number.
 """
 MAX_TOKEN_BYTES = 96
 REMEMBERED_IDS = 100_000
@@ -56,9 +60,10 @@ def token(value: str) -> str:
 
 def _decode(message: Delivery) -> list[OutputEvent]:
     """Return a message's outputs, or log why it is discarded."""
-    # Accept only the service's exchange, and the default exchange, which only the service may use.
-    # Over AMQP 1.0, RabbitMQ lets any backend reach this queue through the exchange to which that
-    # backend publishes. Without this check, a gateway could forge a fold.
+    # Discard a message that did not come through the service's exchange or the default exchange.
+    # The broker's permissions let only the service publish to those two. But they leave a loophole:
+    # over AMQP 1.0, any backend can send a message to this queue through its own events exchange,
+    # so a gateway could forge a fold. The exchange's name reveals such a forgery.
     if message.exchange not in (EXCHANGE, ""):
         log.error("discarding a forged message from the exchange %r", message.exchange)
         return []
@@ -137,10 +142,10 @@ class Consumer:
                 last_error = cause
             may_publish.set()
 
-            # When the publishing link fails, `Client._use_link` cancels this task, unless the task
-            # is already being cancelled. An expiring `broker_timeout` also cancels the task, but
-            # only to raise `TimeoutError`. In that case the task survives, and must end itself
-            # here.
+            # When the publishing link fails, `Client._use_link` normally cancels this task. It does
+            # not if the task is already being cancelled. But an expiring `broker_timeout` above
+            # also cancels the task, and then turns that cancellation into a `TimeoutError`. If the
+            # link fails at that moment, the task survives, and must end itself here.
             if publishing.failed:
                 return
             await backoff.sleep()

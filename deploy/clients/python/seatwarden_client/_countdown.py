@@ -118,7 +118,7 @@ class Countdown:
     def check_overdue(self, now: float, *, is_answering: bool) -> float:
         """Set `is_overdue` if the service's next message is late. Return when to check again."""
         due = self.end
-        # Allow the next message some extra time, unless the service is known to be down.
+        # Allow the next message some extra time, but only if the service is answering queries.
         if now >= due and is_answering:
             due = max(due, self._state_end) + NOTICE_SECONDS
         if now >= due:

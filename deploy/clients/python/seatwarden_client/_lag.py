@@ -3,8 +3,9 @@
 A timer takes a *sample* every 0.1 seconds. The *lag* is how late that timer runs, and a lag of over
 half a second is a *stall*.
 
-After a stall, the backend is *catching up* until it has run for as long as it was stalled. After a
-stall from 19 s to 25 s, it has caught up at 31 s. `_turns` lets no turn time out before then.
+After a stall, the backend is *catching up* until it has run for as long as it was stalled, but for
+at most 15 seconds. After a stall from 19 s to 25 s, it has caught up at 31 s. `_turns` keeps an
+expired turn open until then, up to a limit for each turn.
 """
 
 import asyncio

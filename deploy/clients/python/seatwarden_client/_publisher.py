@@ -3,6 +3,8 @@
 A table's id hashes to one of 256 *slots*, and 32 consecutive slots form a *slot group*. Each slot
 group has a buffer of unconfirmed events. A single event is routed by its slot, and a batch by its
 slot group. Events that belong to no table, such as a gateway's reset, form the group `all`.
+
+A *link* is one connection to the broker, with its channel (see `_connection`).
 """
 
 import asyncio
@@ -192,7 +194,8 @@ class Publisher:
 
         If `max_pending` events are unconfirmed, the event is dropped, and the returned future has
         already failed. `force` ignores that limit. It is for events that end something, such as a
-        turn or a session. Each of those follows an accepted event, so their number is bounded too.
+        turn, a session or a pause. Each such event belongs to something that has already begun,
+        which bounds their number.
         """
         event_id = event_id or uuid4().hex
         time = time or self.now()
@@ -310,9 +313,12 @@ class Publisher:
     async def _send_group(self, link: Link, group: str) -> None:
         buffer = self._buffers[group]
         backoff = Backoff(max_seconds=2)
-        # Send the first event alone, and also the first event after a failure. Its confirm proves
-        # that the service has finished binding the slot group to all of its shards. Before that, a
-        # batch could be confirmed although only some of its shards had received it.
+        # Send the first event alone, and also the first event after a failure. A slot group's
+        # tables can belong to several shards, so its routing key can be bound to several queues.
+        # While a starting worker is still declaring those bindings, the broker could confirm a
+        # batch that had reached only some of the queues. A single event is routed by its slot
+        # instead. The worker binds the slots only after all the slot groups, so that event's
+        # confirm proves that batches are safe.
         count = 1
         while buffer:
             if count == 1:
