@@ -4,9 +4,10 @@ The archive stores a *position*: the offset and the digest of the last message a
 of messages is committed in one transaction with the new position. A batch commits only if the
 stored position has not moved since it was read, so several archivers can run at once.
 
-Reading resumes at the last archived message, and not after it. If the same message arrives again,
-the stream is still the same one, and no unread message has expired. Otherwise records may be
-missing, and the archiver stores a *gap* record for that period.
+Reading resumes at the last archived message, and not after it. If the first message read has the
+stored offset and digest, the stream *continues* the archive: it is still the same stream, and no
+unread message has expired. Otherwise records may be missing, and the archiver stores a *gap* record
+for that period.
 
 The archive also stores the *period covered*, for which it has every record apart from the gaps.
 Readers show that period to explain why a turn was not found. Records of gaps and of unreadable
@@ -86,10 +87,10 @@ class Archiver:
         archive: A writable archive.
         log: Receives failures, gaps and unreadable records. By default nothing is logged.
         clock: The source of the current time.
-        broker: The broker's address. If given, a stream that does not continue the archive is
-            accepted only from the address that the archive was last filled from. This keeps a
-            wrong address from mixing the records of two installations.
-        new_broker: Accept such a stream from another address, until the first commit.
+        broker: The broker's address. If the stream lacks the last archived message, and the archive
+            was last filled from a different address, the archiver raises `ArchiveError`. This keeps
+            a wrong address from mixing the records of two installations.
+        new_broker: Accept such a stream instead of raising, until the first commit.
         ready: Is set while the archiver can read the stream and write to the database.
 
     Attributes:
@@ -210,7 +211,9 @@ class Archiver:
         first = since if isinstance(since, int) else None
         resumed_at = first
         if position.stream_offset is None and position.covered_until is not None:
-            resumed_at = -1  # The stream was empty, so it must be read from its very first message.
+            # The stream was empty when it was last read, so the next message should have offset 0.
+            # With -1 as the previous offset, `_find_gaps` detects that the first ones have expired.
+            resumed_at = -1
         last = resumed_at
 
         async with read_batches(connection, AUDIT, since, QUIET_SECONDS) as next_batch:
@@ -225,7 +228,7 @@ class Archiver:
                     break
 
                 gaps = await _find_gaps(connection, batch, last, gap)
-                gap = None  # It precedes only the first batch.
+                gap = None  # The gap that `_locate` found precedes only the first batch.
                 # Skip the message at the stored position, which is already archived. Its records
                 # may have been pruned or erased since, and storing them again would undo that.
                 new = batch[1:] if position.is_start_of(batch) else batch
@@ -277,8 +280,9 @@ class Archiver:
         if has_expired:  # `_find_expired` reports the gap.
             return offset, None
         # A power cut has rolled the stream back, or the stream was recreated, so the stored offset
-        # is useless. Resume by time instead. The new messages are later than the archived ones, and
-        # starting from the first message could mean reading years of records again.
+        # is useless. Resume by time instead. That skips nothing, because the messages written since
+        # the rollback or recreation are later than all the archived ones. Starting from the first
+        # message could mean reading years of records again.
         since = to_datetime(max(0, (position.covered_until or 0) - CLOCK_MARGIN))
         return since, "stream_rolled_back"
 

@@ -5,7 +5,8 @@ a record therefore breaks the chain, which `verification` detects.
 
 A player's id must be erasable without changing any hash. So a stored record has a *reference* in
 place of each player id. The reference is a salted hash of the id, and the table `players`, which is
-outside the chain, maps it back to the id. Erasing a player deletes only their row in that table.
+outside the chain, maps it back to the id. Erasing a player deletes their row in that table,
+and leaves the existing records unchanged.
 """
 
 from __future__ import annotations

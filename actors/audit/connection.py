@@ -169,7 +169,7 @@ def find_last_contact(data: TurnData, date: str) -> str:
 
 
 def with_last_contact(data: TurnData, late: LateDisconnectEntry) -> LateDisconnectEntry:
-    """Return a late report, dated at `find_last_contact` unless the player had left."""
+    """Return a late-reported disconnect, dated at `find_last_contact` unless it is a leave."""
     if is_leave(late):
         return late
     contact = find_last_contact(data, late["disconnected_at"])
@@ -414,7 +414,7 @@ def _ends_last_session(event: EventEntry, data: TurnData) -> bool:
     """
     if event["type"] != Trigger.PLAYER_DISCONNECTED:
         return False
-    if data["omitted_entries"]:  # The connect of another session may be among them.
+    if data["omitted_entries"]:  # The omitted entries may include another session's connect.
         return False
     events = select_events(data["entries"])
     reports = [item for item in events if "presence" in item and "session_id" in item["payload"]]

@@ -238,7 +238,7 @@ def _sqlite_engine(path: Path, *, writable: bool) -> sa.Engine:
                 _enable_wal(connection)
                 connection.executescript("PRAGMA synchronous = FULL; PRAGMA secure_delete = ON")
                 # The write-ahead log grows during a long check or backup. Without this limit, the
-                # file would never shrink again.
+                # file would keep that size afterwards.
                 connection.execute(f"PRAGMA journal_size_limit = {_LOG_BYTES}").close()
         except sqlite3.Error:
             connection.close()

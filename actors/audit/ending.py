@@ -68,7 +68,7 @@ class Ending(NamedTuple):
     by: str | None = None
     """The `by` field of `turn.acted`. If another trigger closed the turn, that trigger's name."""
     at: str = ""
-    """When the turn closed, by the engine's clock. The report can arrive much later."""
+    """When the turn closed at the table. The engine's report of that can arrive much later."""
     reported_at: str = ""
     action: str | None = None
     """The engine's name for its action, if it gave one."""

@@ -2,8 +2,9 @@
 
 The module `ending` defines the terms *at the table*, *closing*, *shadow turn* and *left to the
 engine*. *Extra time* is the time after the end of the turn that a player used because they had
-disconnected or reconnected. In an impaired turn it is counted as *free time* instead, because the
-player is not responsible for it.
+disconnected or reconnected. An impaired turn has *free time* instead, for which the player is not
+responsible. Free time is all the time used beyond the turn timer and its extensions, so it also
+includes the time bank and the cut-off stop.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ HIDDEN_OTHER_CARD = "[another card, hidden until the hand ends]"
 _ADJUSTMENTS = (
     LEFT_TO_ENGINE,
     ALREADY_PAUSED,
-    # An event has one of these ids if it arrived before the service left the turn to the engine.
+    # The next three ids are for events that arrived before the service left the turn to the engine.
     Admission.PAUSE_RECORDED.id,
     Admission.EXTENDED.id,
     Admission.CARD_CHOSEN.id,
@@ -52,7 +53,10 @@ class Decision(NamedTuple):
 
 
 class LateChoice(NamedTuple):
-    """A disconnected player's choice during the discard timer (clause D6b)."""
+    """A disconnected player's card choice, made after the discard timer had started.
+
+    Under some policies such a choice does not count (clause D6b of the default policy).
+    """
 
     time: str
     is_hidden: bool

@@ -144,7 +144,7 @@ def to_record(event: Event, now: int = 0) -> Record | None:
     _check_storable(row, event)
 
     body = event
-    if kind is Kind.GAP:  # It is stored like the gaps that the archiver finds.
+    if kind is Kind.GAP:  # Store a worker's gap in the same form as the archiver's own gaps.
         row["time"] = from_rfc3339(data["until"])
         body = data
     return {**row, "kind": kind.value, "body": body}

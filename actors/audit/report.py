@@ -64,7 +64,8 @@ class ShadowReport:
         turns: The number of shadow turns that the policy covers.
         uncovered: The number of other shadow turns, whose timeouts the service does not record.
         timeouts: The number of timeouts compared, which is the sum of the next three.
-        same_action: The timeouts at which the policy would have taken the same action.
+        same_action: The timeouts at which the policy would have taken the same action, or would
+            have left the action to the engine.
         other_action: The timeouts at which the policy would have taken a different action, or
             one that the engine names differently.
         cut_off: The timeouts at which the policy would have given the player more time.
@@ -121,8 +122,8 @@ class Report:
             time first. This and `protection` leave out impaired turns.
         protection: The `count` of turns with all-in protection by `player_id`, most first.
         free_time: By `player_id`, the number of impaired `turns` that gave time beyond the turn
-            timer, and the total of that time as `free_ms`, most time first. A player who stalls a
-            gateway on purpose appears in this list.
+            timer, and the total of that time as `free_ms`, most time first. This list has the
+            victims of real failures, but also any player who stalls a gateway on purpose.
         free_protection: Like `protection`, but for impaired turns, in which the protection is
             not charged to the player.
         fallbacks: The turns that an engine ended with its fallback, because no decision reached it,

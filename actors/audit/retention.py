@@ -4,8 +4,9 @@ A *prune* deletes records from the start of the chain only. It appends a record 
 hash of the last deleted record, and `verification` checks the chain from there. Policy texts are
 appended again, because remaining records may refer to them.
 
-An *erasure* deletes one player's row in the table `players`. The records themselves contain only a
-reference to that row (see `chain`), so no hash changes.
+An *erasure* deletes one player's row in the table `players`, and any unreadable content that may
+contain the player's id. The records themselves contain only a reference to that row (see `chain`),
+so no hash changes.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ class Attribution(BaseModel, frozen=True):
 
 
 class PrunePlan(NamedTuple):
-    """What a prune would delete: the first records of the chain, all dated before `before`."""
+    """What a prune would delete from the start of the chain, for the cutoff time `before`."""
 
     before: int
     through: int
@@ -60,8 +61,8 @@ class PrunePlan(NamedTuple):
 def plan_prune(db: sa.Connection, before: int, now: int) -> PrunePlan:
     """Find what a prune at the time `now` would delete.
 
-    A prune stops at the first record that is not older than `before`, because a hole in the chain
-    could not be verified.
+    A prune stops at the first record that is dated between `before` and `now`, because a hole in
+    the chain could not be verified. A policy text never stops a prune.
     """
     seq = records.c.seq
     is_dated = records.c.kind.in_(set(Kind) - {Kind.POLICY})

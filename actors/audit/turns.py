@@ -99,8 +99,8 @@ def check_explainable(kind: str, body: Any) -> None:  # noqa: ANN401 - its type 
 
 def _check_timeline(record: TimelineRecord) -> None:
     list(formatting.format_turn(record, verbose=True))
-    # Also check the two fields by which the console counts transitions. `format_turn` does not
-    # depend on their types, so it would not detect a wrong one.
+    # Also check the two fields by which the console counts transitions. `format_turn` can
+    # succeed even if these fields have the wrong types.
     for entry in select_transitions(record["data"]["entries"]):
         has_id = isinstance(entry["transition_id"], str)
         has_lateness = isinstance(entry.get("late_ms", 0), int)

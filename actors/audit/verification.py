@@ -109,8 +109,9 @@ def check_records(
         last: The number of the last record.
         progress: Called after each batch of records.
         checked: The `seq` of a head that an earlier check returned, if its hash is unchanged.
-            That hash covers every column and body up to that record, so only the hashes of those
-            records are checked again. Player ids are outside the chain, and are always checked.
+            That hash covers every column and body up to that record. So for the records up to
+            `checked`, the hashes are checked again, but the bodies are not validated again. Player
+            ids are outside the chain, and are always checked.
 
     Raises:
         VerificationError: For the first record that is altered, invalid or missing.

@@ -44,7 +44,11 @@ _POLL_SECONDS = 0.2
 
 
 class NodeCheck(Protocol):
-    """A test of whether a node works. Use the strongest that the user's permissions allow."""
+    """A test of whether a node works.
+
+    Use `check_confirms` if the broker user may publish, because that is the stronger test.
+    Otherwise use `check_subscribes`.
+    """
 
     async def __call__(self, connection: Connection, queue: str = ..., /) -> None:
         """Return once a queue or stream works through this connection's node.
@@ -100,10 +104,13 @@ class FailoverTransport:
         self._watchers: set[asyncio.Task[None]] = set()
 
     async def connect(self) -> Connection:
-        """Connect to the first node that passes the check, starting with the last one used.
+        """Connect to the first node that passes the check.
+
+        The node that was used last is tried first. If the transport has left that node for a better
+        one, the better node is tried first instead.
 
         Raises:
-            ConnectError: If none does. The message has the reason for each node. It is a
+            ConnectError: If none passes. The message has the reason for each node. It is a
                 `LoginError` if any of them refused the login.
         """
         order = [self._preferred, *self._others(self._preferred)]

@@ -108,8 +108,8 @@ async def exists(connection: Connection, stream: str) -> bool:
         async with asyncio.timeout(LOOKUP_SECONDS):
             return await connection.queue_stats(stream) is not None
     except TimeoutError:
-        # A node reports a missing stream at once, without asking another node. A slow answer
-        # therefore means that the stream exists, and that the node is waiting for its leader.
+        # A node reports a missing stream at once, without asking another node. So treat a slow
+        # answer as a sign that the stream exists.
         return True
 
 

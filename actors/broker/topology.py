@@ -21,11 +21,11 @@ AUDIT = "seatwarden.audit"
 LAYOUT = "seatwarden.layout"
 """An empty queue whose size limit is the number of shards. See `Layout.claim`."""
 WORKERS = "seatwarden.workers"
-"""A queue that only receives probes. Every worker consumes from it, so that they can be counted."""
+"""A queue that only receives probes. Each worker consumes it, so that workers can be counted."""
 HEARTBEATS = "seatwarden.heartbeats"
 """The stream of the gateways' heartbeats."""
 ROSTER = "seatwarden.roster"
-"""The stream in which each worker reports which shards it owns."""
+"""The stream in which each worker reports which shards it owns or waits for."""
 SHARED_STREAMS = (AUDIT, HEARTBEATS, ROSTER)
 _JOURNAL_PREFIX = "seatwarden.journal."
 PROBE_TYPE = "seatwarden.probe"
@@ -102,8 +102,8 @@ class Layout(NamedTuple):
 
         Declare the bindings in the returned order, which has the groups first. While a group is
         bound to only some of its shards, the other shards' events would be lost. So publishers use
-        a group's key only after a slot's key has proved routable, which shows that all groups are
-        bound.
+        a group's key only after the broker has routed a message with a single slot's key. Slots are
+        bound after all the groups, so that message shows that all groups are bound.
         """
         shards = {self.queue(shard): self.slots(shard) for shard in range(self.shards)}
         groups = []

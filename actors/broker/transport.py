@@ -145,7 +145,11 @@ class Message:
     expires: float | None = None
     """The time to live in seconds. The broker drops an expired message when it is next in line."""
     user: str | None = None
-    """The `user_id` property. The broker closes the connection if this names a different user."""
+    """The `user_id` property.
+
+    If this names another user than the connection's, the broker closes the channel, and the
+    connection then fails as a whole.
+    """
     reply_to: str | None = None
     correlation_id: str | None = None
     mandatory: bool = field(default=True, compare=False)

@@ -166,6 +166,8 @@ class LateReconnect(Publisher):
 class EventPayload(_Object, total=False):
     """The fields of an event's `data` that are recorded. Which are present depends on its type."""
 
+    # These are the `audit_fields` of all event types, and `card`.
+
     hand_id: str
     turn_id: str
     player_id: str
@@ -574,12 +576,13 @@ class ComparisonData(TurnIdentity):
     result: Literal["same_action", "other_action", "cut_off"]
     """How the engine's timeout compares with the policy.
 
-    `same_action` and `other_action` mean that the policy would also have ended the turn, with the
-    same action or a different one. `cut_off` means that the policy would have given the player more
-    time. It does not refer to a gateway's failure.
+    `cut_off` means that the policy would have given the player more time. It does not refer to a
+    gateway's failure. Otherwise the result is `other_action` if the policy's action differs from
+    the engine's, or has a different name. It is `same_action` if the two agree, or if the policy
+    would have made no decision.
     """
     returned: bool
-    """Whether the player reconnected within the time that the policy would have given them."""
+    """Whether the player was back within the time that the policy would have given them."""
     disconnected_at: Timestamp | None
     """For the result `cut_off`, the last contact with the player, if a disconnect was reported."""
     returned_at: Timestamp | None

@@ -34,10 +34,10 @@ STREAM_OFFSET = "x-stream-offset"
 WINDOW = 192
 """The most messages that a channel may have sent, counting from its oldest unconfirmed message.
 
-RabbitMQ's internal flow control gives each channel credit for 200 to 400 messages. While a channel
-waits for a queue, that credit is not renewed. When it runs out, RabbitMQ stops reading from the
-whole connection. Later messages use up credit even if other queues confirm them, so a limit on only
-the unconfirmed messages would not be enough.
+RabbitMQ's flow control lets a channel take in 200 to 400 messages, which is called its *credit*.
+While a channel waits for a queue, the credit is not renewed. When the credit runs out, RabbitMQ
+stops reading from the whole connection. Later messages use up credit even if other queues confirm
+them, so a limit on only the unconfirmed messages would not be enough.
 """
 SUSPECT_SECONDS = 2.0
 """How long a stream's confirm may take before `StreamPublisher` sends a probe on a new channel.

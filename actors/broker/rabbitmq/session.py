@@ -28,9 +28,10 @@ _NULL_HANDLER = logging.NullHandler()
 
 
 class Session:
-    """An open connection. Any failure of the connection ends the session, once, with a reason.
+    """An open connection to the broker, which fails as a whole.
 
-    This has nothing to do with a player's session.
+    The first failure ends the session, and gives every caller the same reason. This class has
+    nothing to do with a player's session.
 
     An *operation* is a coroutine function that uses the connection. Every operation runs in a task
     of the session, while its caller awaits a separate future. This isolates the caller and aiormq
@@ -77,7 +78,8 @@ class Session:
         # print those tracebacks to stderr.
         for library in ("aio_pika", "aiormq"):
             logging.getLogger(library).addHandler(_NULL_HANDLER)
-        # Not a RobustConnection: reconnecting silently would hide the loss of a shard.
+        # Do not use aio-pika's `RobustConnection`. It reconnects silently, so a worker would not
+        # notice that it had lost its shards along with the old connection.
         connection = aio_pika.Connection(URL(url), client_properties={"connection_name": name})
         connection.kwargs["transport_factory"] = factory
         try:

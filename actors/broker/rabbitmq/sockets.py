@@ -15,8 +15,8 @@ from yarl import URL
 LOOKUP_SECONDS = 12.0
 """The initial time limit for looking up a host name, which `Resolver` doubles after a timeout.
 
-A command that connects only once gets no longer limit. Each name server that does not respond
-delays a lookup by 5 s, so this limit allows for two of them.
+A command that does not retry has only this initial limit. The limit is long because each name
+server that does not respond delays a lookup by 5 s.
 """
 
 _Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
