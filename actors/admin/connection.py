@@ -55,9 +55,9 @@ async def with_connection(
 ) -> T:
     """Run an operation on a new connection, then close the connection.
 
-    The transport may close the connection in order to move to another node, because the first node
-    has no running replica of a stream (see `broker.failover`). The operation then starts again from
-    its beginning, on a new connection.
+    The transport may close the connection in order to move to another node, because the current
+    node has no running replica of a stream (see `broker.failover`). The operation then starts again
+    from its beginning, on a new connection.
 
     Raises:
         TransportError: If the broker is unreachable or blocks the connection.

@@ -222,7 +222,7 @@ def _required_topology(active: Layout, audit: Retention) -> Topology:
 
 
 class AuditTail(NamedTuple):
-    """The audit stream's latest messages, and the time since which none is left out."""
+    """The audit stream's latest messages. They include every message from the time `since` on."""
 
     bodies: list[bytes]
     since: int

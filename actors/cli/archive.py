@@ -133,8 +133,8 @@ def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connectio
     """Provide a read-only transaction on the archive that the options or the settings select.
 
     With neither option, that is the configured archive, or else `DEFAULT_ARCHIVE` in the current
-    directory. If there is no such archive, or if only `amqp_url` is given, the user's local copy of
-    the audit stream is updated from the broker, and read instead.
+    directory. If no archive is configured and that file does not exist, or if only `amqp_url` is
+    given, the user's local copy of the audit stream is updated from the broker, and read instead.
     """
     settings = load_settings(amqp_url, archive_url=url)
     if not url and not amqp_url:

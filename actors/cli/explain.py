@@ -60,8 +60,9 @@ def explain(
     """Explain how a turn ended, or list the decisions in a time range.
 
     Select turns by any of their ids. To list decisions, give only --since, --until or both. If no
-    archive is configured or found in the current directory, this command first copies the broker's
-    new audit records to a local archive, and reads that.
+    archive is configured or found in the current directory, or if you give --amqp without
+    --archive, this command first copies the broker's new audit records to a local archive, and
+    reads that.
 
     Exit status: 0 if found, 1 if nothing was found, 2 for invalid input or any other error.
     """

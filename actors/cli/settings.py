@@ -125,7 +125,7 @@ class Settings(BaseSettings):
     """An interruption of a shard's processing counts as an outage if it is longer than this.
 
     After such an outage, the turns' clocks stay stopped for this much longer, so that the backend
-    can reconnect to the broker.
+    can reconnect to the broker. A shorter handover stops the clocks too, but adds no such time.
     """
     heartbeat_seconds: int = Field(2, ge=1, le=60)
     """A worker's AMQP heartbeat timeout.
@@ -135,7 +135,7 @@ class Settings(BaseSettings):
     lease_seconds: float = Field(5.0, ge=1, le=60)
     """A worker gives up a shard if it has committed nothing to the shard's journal for this long.
 
-    The worker keeps the shard while it is waiting for RabbitMQ to confirm a message.
+    The worker waits longer while RabbitMQ is slow to confirm a message, or blocks publishers.
     """
     shards: int = Field(8, ge=1, le=SLOTS)
     """Number of shards on a new broker. `seatwarden topology recreate` changes it later."""

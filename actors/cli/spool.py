@@ -169,7 +169,9 @@ class _SpooledStream(io.RawIOBase):
 
 @contextmanager
 def spool_output() -> Iterator[None]:
-    """Queue standard output and standard error. Only leaving the block waits for their readers.
+    """Queue standard output and standard error, and wait for their readers on leaving the block.
+
+    Inside the block, a write waits only if more than `MAX_WAITING_BYTES` are queued.
 
     Ctrl-C drops the rest of the output, which could scroll past for hours, and ends the process.
 

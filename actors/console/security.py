@@ -173,9 +173,10 @@ class SecurityMiddleware:
         await handler(scope, receive, send_with_headers)
 
     def _authorize(self, request: Request) -> ASGIApp:
-        """Return the application for an allowed request, after setting any `request.user`.
+        """Return the application if a request is allowed, and set `request.user`.
 
-        A request for a page without a valid session gets a redirect to the sign-in page instead.
+        The sign-in page and the static files need no authentication, so their requests get no user.
+        An unauthenticated request for any other page gets a redirect to the sign-in page.
         """
         _check_source(request, self._authenticator.access)
         path = request["path"]

@@ -108,8 +108,9 @@ async def get_turn(monitor: Monitor, match: TurnFilter) -> Json:
     if seat := next(_open_turns(monitor, match), None):
         return {**NO_RECORD, "open": seat}
     page, coverage, skipped = await _search(monitor, match, 1, None)
-    # If no record has exactly the link's time, accept a later one. A turn's closing can be archived
-    # before its decision.
+    # If no record has exactly the link's time, accept a later one. A link to a decided turn has the
+    # time of the decision. But the turn's closing can be archived before its decision, and the turn
+    # is then found only under the closing's later time.
     if not page.turns and match.until:
         match = replace(match, until=None)
         page, coverage, skipped = await _search(monitor, match, 1, None)

@@ -376,8 +376,8 @@ class Engine:
             rng = random.Random(f"{seed}/{number}")  # noqa: S311 - not used for security
             at = start + (number - 1) * from_seconds(timing.stagger)
             self.table_ids.add(table_id)
-            # Start the table with a wait for no turn, which times out at `at`. Its generator runs
-            # only then, which keeps start-up fast when there are hundreds of tables.
+            # Give the table a placeholder wait, which names no turn and times out at `at`. The
+            # table's generator first runs then, which keeps start-up fast with hundreds of tables.
             table = Table(table_id, timing, policy, rng, at)
             self._pending[table.play(hands, last_start)] = DecisionWait("", at)
 

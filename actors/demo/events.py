@@ -120,8 +120,8 @@ class Heartbeats:
                 yield _broadcast(Trigger.GATEWAY_RESET, gateway, at, {"gateway": gateway})
             return
         # Send a heartbeat just before a reset, because the service dates the end of the gateway's
-        # sessions at its last heartbeat. A gateway must also send a heartbeat after a reset, so the
-        # next one stays due at once.
+        # sessions at its last heartbeat. A gateway must also send a heartbeat after a reset, so
+        # leave the next heartbeat due. It is sent with the table's next event.
         is_reset = event.trigger is Trigger.GATEWAY_RESET
         if is_reset or (event.trigger is Trigger.PLAYER_CONNECTED and source not in due):
             due[source] = at

@@ -43,7 +43,7 @@ from statecharts.policies.policy import Policies
 PREFETCH = 1000
 RETRY_SECONDS = 0.2
 LATE_PUBLISH_MS = 200
-"""The delay in publishing an event from which it is reported as the likely cause of a mismatch.
+"""An event that was published at least this late is reported as the likely cause of a mismatch.
 
 Smaller delays cannot change a decision, because events are scheduled away from deadlines.
 """

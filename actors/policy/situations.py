@@ -215,7 +215,9 @@ def _reconnect(after: float) -> Variation:
 
 
 def _turn_lengths(policies: Sequence[Policy]) -> list[int]:
-    """Return the turn times to try, or none if no grace period depends on the turn time.
+    """Return the turn times to try, or an empty list if the turn time makes no difference.
+
+    The turn time matters if a grace period is a multiple of it, or starts at the disconnect.
 
     A grace period that is a multiple of the turn time is shorter than a fixed one in short turns,
     and longer in long turns. The result includes times on both sides of every such crossing.
@@ -299,7 +301,7 @@ def _longest_run(situation: Situation, policies: Sequence[Policy], waits: Sequen
 
 
 def _longest_count(policy: Policy) -> int:
-    """Return the largest number of timeouts at which one of the policy's rules takes effect."""
+    """Return the largest number of timeouts that any of the policy's limits or advice counts."""
     counts = [policy.grace_uses_per_hand or 0, len(policy.consecutive_grace_seconds)]
     if policy.all_in_protection:
         counts.append(policy.all_in_protection.uses)
@@ -427,8 +429,8 @@ def _turn_events(
     yield start, "turn.started", {**turn, **_turn_fields(situation)}
     if situation.chooses_card:
         yield start + 1, "card.chosen", {**turn, "card": "Kd"}
-    # Close the turn as the player's own action if another turn follows in the same hand. A player
-    # who faces a bet gets another turn only by calling, and not after a decision.
+    # If the run is in one hand and the player faces a bet, close each turn as the player's own
+    # action. Such a player gets another turn in the hand only by calling, and not after a decision.
     by = "player" if situation.in_one_hand and situation.turn == "bet" else "decision"
     if situation.first_call_after is not None and not index:
         by = "player"

@@ -243,7 +243,8 @@ class JournalFollower:
         # the variable would keep the first version of every seat in memory.
         state.load(await restore(connection, self._stream, first, self._policies))
 
-        is_idle = False  # The journal of a shard without an owner is idle.
+        # Whether the last wait for a message timed out. That happens if the shard has no owner.
+        is_idle = False
         while True:
             for record in committed:
                 state.apply(records.parse(record.body))

@@ -49,7 +49,10 @@ MAX_RETRY_SECONDS = 2.0
 
 @dataclass
 class Monitor:
-    """The console's view of the service. While `run` is active, `keep_alive` connects it."""
+    """The console's view of the service.
+
+    `run` must be running, but it connects to the broker only after a call to `keep_alive`.
+    """
 
     transport: Transport | None
     archive: Archive | None
@@ -151,8 +154,9 @@ class Monitor:
                 await asyncio.sleep(delay)
             # Free the previous connection's shard states. The tracebacks of the followers'
             # exceptions refer to them from a reference cycle, which only a full collection frees.
-            # Seats do not count towards triggering such a collection, so each reconnect would
-            # otherwise leave another copy of every shard's state in memory for hours.
+            # The collector does not track seats (`gc=False`), so creating them triggers no such
+            # collection. Each reconnect would otherwise leave another copy of every shard's state
+            # in memory for hours.
             gc.collect()
 
     def _is_loaded(self) -> bool:
