@@ -1,7 +1,8 @@
 """The decision table: what is done for a player whose time has run out, and under which rule.
 
 The statechart decides when the time runs out. The first row whose conditions all hold then applies.
-Clauses and assumptions are listed in `policies/adda52.md`.
+A decision's *basis* records whether the poker room has published the rule, or the rule is an
+assumption. Clauses and numbered assumptions are listed in `policies/adda52.md`.
 """
 
 from dataclasses import dataclass
@@ -38,11 +39,12 @@ DECISION_TABLE = (
     _row([when.discard], Action.DISCARD, Rule.RIGHTMOST_CARD, "covers_discards"),
     _row([when.bring_in], Action.POST, Rule.BRING_IN_POSTED, "covers_bring_ins"),
     _row([when.draw], Action.STAND_PAT, Rule.STOOD_PAT, "covers_draws"),
-    # Clause D7 rules out all-in protection, but other policies offer it
+    # All-in protection, which the default policy rules out (clause D7). The fold comes first, so a
+    # player who lost the grace period by disconnecting before the turn is not protected either.
     _row([when.forfeited], Action.FOLD, Rule.AWAY_BEFORE_TURN, "disconnected_before_turn"),
     _row([when.protected], Action.PROTECT, Rule.ALL_IN_PROTECTED, "all_in_protection"),
-    # The player is, or may be, connected (assumption 9). If their gateway has failed, they get a
-    # connected player's check even under a policy that folds a disconnected player.
+    # The player is, or may be, connected (assumption 9). The third row is for a policy that folds a
+    # disconnected player who could check. A player whose gateway has failed is checked even then.
     _row([when.present, when.can_check], Action.CHECK, Rule.TURN_TIMEOUT),
     _row([when.present], Action.FOLD, Rule.TURN_TIMEOUT),
     _row([when.check_forbidden, when.gateway_failed], Action.CHECK, Rule.TURN_TIMEOUT),
@@ -77,6 +79,8 @@ def find_basis(step: Step, row: DecisionRow) -> Basis:
         if not is_disconnected(step):
             return Basis.ASSUMED
         if turn.choice != turn.early_choice:
+            # The player changed their choice during the timer. Which choice counts then depends on
+            # `discard_choice`, and on whether they were really disconnected when the timer ended.
             if not is_certainly_disconnected(step):
                 return Basis.ASSUMED
             keys += ("discard_choice",)

@@ -26,7 +26,7 @@ class Guard:
     """False if the condition never holds under a policy."""
     certain: Callable[[Policy], object] = lambda _: False
     """True if a policy makes the test unnecessary: the condition then holds whenever no earlier
-    branch or row applies."""
+    branch, or earlier row of the decision table, applies."""
 
 
 def guard(

@@ -1,7 +1,8 @@
 """Admission: is an input new, valid and about the open turn, and which signal is it, if any?
 
 Events can be repeated, delayed and reordered. Admission deals with that, so the statechart only
-receives signals that concern its current turn. An input has one of four results:
+receives signals that concern its current turn. A *signal* is one of the few inputs that the chart
+responds to, such as `START` or `TIMEOUT` (`base.states.Signal`). An input has one of four results:
 
 - It is *refused* with `EventRefusedError`, and its publisher is notified.
 - It is *ignored*, as a duplicate is.
@@ -15,8 +16,9 @@ seat, which `machine.step` discards if the input is refused or ignored.
 those modules, a `_classify` function judges the input and changes nothing. Its caller, an `admit`
 function, records the input in the seat and returns the final result.
 
-The clocks of different sources may disagree, so dates are compared within one source unless a
-function says otherwise. The terms for time are defined in actors/README.md, under "Time".
+An event's *source* is the engine or gateway that published it. The clocks of different sources may
+disagree, so dates are compared within one source unless a function says otherwise. The terms for
+time are defined in actors/README.md, under "Time".
 """
 
 from collections.abc import Callable, Mapping

@@ -1,11 +1,13 @@
 """Admit `seat.vacated` and `table.closed`, which are both called *departures*.
 
 A departure is handled in two parts. Before the chart runs, `admit_departure` decides whether the
-departure closes the turn. After the chart, `forget_departed` clears the player's data. It must come
-last, because closing the turn may still charge the account that it resets.
+departure closes the turn. After the chart, `forget_departed` clears the player's data. That part
+must come last, because closing the turn may still charge the player's account, which the departure
+then resets.
 
-A delayed departure must not affect a player who has since taken the seat. It therefore spares a
-later turn from the same engine, and any session with a later event.
+A delayed departure must not affect a player who has since taken the seat. So a departure does not
+close a turn that the same engine dated later, and does not end a session that has an event with a
+later date. An event's *source* is the engine or gateway that published it.
 """
 
 from msgspec.structs import replace
@@ -25,14 +27,14 @@ from statecharts.model.table import PlayerEvent, add_if_newer, is_newer
 FORGET_PLAYER_AFTER = 900 * SECOND
 """How long a former player's sessions are kept, to recognize duplicates and late reports.
 
-A closed table's seats are kept for the same time. Without a limit, every seat of a cash game would
-fill up with such sessions within hours. That would double the seat's size, both in memory and in
-each journal record.
+Without a limit, every seat of a cash game would fill up with such sessions within hours. That would
+double the seat's size, both in memory and in each journal record. The shard keeps a closed table's
+seats for the same time (`actors.shard.store.EVICT_CLOSED_AFTER`).
 """
 
 
 def admit_departure(step: Step) -> Admission:
-    """Admit `seat.vacated` or `table.closed`. The table has already recorded its own closing."""
+    """Admit `seat.vacated` or `table.closed`. `model.table` has already applied the latter."""
     admission = _classify_departure(step)
 
     data = step.event.data
@@ -72,11 +74,14 @@ def _as_player_event(step: Step, vacated: payloads.SeatVacated) -> PlayerEvent:
 
 
 def forget_departed(step: Step, admission: Admission) -> None:
-    """Discard the sessions, card choices and per-sitting budget of a player who has left.
+    """Retire the sessions and card choices of a player who has left, and reset their counters.
 
-    A session with an event that is dated after the departure is kept, whatever its source. The
-    departure is *outdated* if its source has already started a later turn in this seat. It then
-    discards only the earlier sessions that the same source reported.
+    The sessions are marked `GONE`, and stay in the seat only so that duplicates are recognized. A
+    session with an event that is dated after the departure is left as it is, whatever its source.
+
+    The departure is *outdated* if its source has already started a later turn in this seat. This
+    function then retires only the earlier sessions that the same source reported, and leaves the
+    card choices and the account alone.
     """
     seat = step.seat
     latest_start = dict(seat.latest_starts).get(step.source, step.date)

@@ -9,9 +9,10 @@ holds two of them:
 
 Which of the two counts is known only when the time runs out: see `entitlements.find_choice`.
 
-Among the choices from one source, the latest is the one with the latest date. Between sources, it
-is the last to arrive (assumption 7 in `policies/adda52.md`). A choice of a card that the player
-does not hold never applies.
+A choice's *source* is the engine or gateway that published it. Among the choices from one source,
+the latest is the one with the latest date. Between sources, it is the last to arrive (assumption 7
+in `policies/adda52.md`). A choice of no card withdraws the previous choice. A choice of a card that
+the player does not hold never applies.
 """
 
 from msgspec.structs import replace
@@ -60,8 +61,10 @@ def _apply_choice(step: Step, choice: CardChoice) -> None:
 def precedes_timer(turn: Turn, source: str, timestamp: int, arrival: int) -> bool:
     """Return whether a choice that arrived during a discard was made before its timer started."""
     # If the backend's clocks are ahead of the shard's, both the choice and `turn.started` are dated
-    # at their arrival. Only their timestamps then show that the choice came first. So convert the
-    # choice's timestamp to the shard's clock, by subtracting the turn's skew.
+    # at their arrival. Only their timestamps then show that the choice came first. `Turn.skew` is
+    # how far the engine's clock is known to be ahead, so subtracting it converts a timestamp to the
+    # shard's clock. Convert the timestamp of another source only if it is in the future, which
+    # shows that this source's clock is ahead too.
     if source == turn.engine or timestamp > arrival:
         timestamp -= turn.skew
     return _is_early(turn, min(timestamp, arrival))
@@ -75,8 +78,8 @@ def _is_early(turn: Turn, date: int) -> bool:
 def apply_paused_choices(step: Step) -> None:
     """Update `early_choice` with the choices made while a pause delayed the discard timer's start.
 
-    Such a choice may have arrived before `table.paused` or `turn.started`, when it could not yet be
-    recognized as early.
+    A gateway's choice can overtake the engine's events. So a choice made during the pause may have
+    arrived before `table.paused` or `turn.started`, when it could not yet be recognized as early.
     """
     turn = step.turn
     since = max(turn.date, step.seat.choices_from)
@@ -137,10 +140,12 @@ def apply_initial_choice(step: Step, start: payloads.DiscardTurn) -> None:
 
     turn = step.turn
     turn.choice = _find_latest(candidates)
-    # These choices arrived before `turn.started`. Those from other sources count as early whatever
-    # their date: a later date may only mean that the engine's clock is behind.
+    # A choice from the turn's engine is early if it is dated no later than the turn. A choice from
+    # any other source is early whatever its date, because it arrived before `turn.started`. Its
+    # later date may only mean that the engine's clock is behind.
     early = [item for item in candidates if item.source != turn.engine or item.date <= turn.date]
     turn.early_choice = _find_latest(early)
+    # That choice stands, unless the player made a later one while a pause delayed the timer.
     apply_paused_choices(step)
 
 
@@ -155,7 +160,10 @@ def _find_latest(choices: list[CardChoice]) -> CardChoice | None:
 
 
 def release_choices(step: Step, turn_id: str) -> None:
-    """Detach the choices from a cancelled discard, so they apply if it restarts (clause D6a)."""
+    """Remove a cancelled discard's turn id from the stored choices (clause D6a).
+
+    The choices then still apply if the engine restarts the discard with a new turn id.
+    """
     cancelled = digest64(turn_id)
     choices = list(step.seat.choices)
     for index, choice in enumerate(choices):
@@ -169,7 +177,11 @@ def _store_choice(step: Step, choice: CardChoice) -> None:
 
 
 def _valid_choices(step: Step) -> list[CardChoice]:
-    """Return the choices for the open discard and its player's cards, in order of arrival."""
+    """Return the choices that can apply to the open discard, in order of arrival.
+
+    Such a choice is for this hand, and names either this turn or no turn. Its card, if it has one,
+    is among the player's cards.
+    """
     turn = step.turn
     evicted = [item for item in (turn.early_choice, turn.choice) if item not in step.seat.choices]
     return [

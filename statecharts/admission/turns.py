@@ -1,5 +1,8 @@
 """Admit the events that start and close a turn.
 
+A turn's *start* is its `turn.started`, and its *closing* is the event that ends it, such as
+`turn.acted` or `turn.cancelled`. An event's *source* is the process that published it.
+
 A turn is opened at most once. The seat remembers the ids of its recent turns, including any turn
 whose closing arrived before its start. It also stores a hash of each `turn.started`, to distinguish
 a retry of that event from a new turn that reuses the id.
@@ -70,8 +73,10 @@ def _classify_start(step: Step, start: payloads.TurnStarted) -> Admission:
         detail = "a hand with this hand_id ended before the turn; use a new id for every hand"
         raise refusal(step, RefusalCode.HAND_ID_REUSED, detail)
 
-    # A delayed start looks the same as a new turn from an engine whose clock has stepped back.
-    # Opening it could cancel the real turn, and ignoring it could hang the table, so it is refused.
+    # Refuse a start that is dated before a start or a departure from the same source. It may be a
+    # delayed start, or a new turn from an engine whose clock has stepped back, and the two look the
+    # same. Opening a delayed start could cancel the real turn, and ignoring a new turn could hang
+    # the table.
     if _is_superseded(step):
         detail = "the turn is dated before this seat's latest turn; check the engine's clock"
         raise refusal(step, RefusalCode.OUT_OF_ORDER, detail)
@@ -84,6 +89,7 @@ def _classify_start(step: Step, start: payloads.TurnStarted) -> Admission:
 def start_hashes(event: Event) -> tuple[int, int]:
     """Return the checksum and the fingerprint of a `turn.started` event, as in `Turn`.
 
+    The checksum covers the payload. The fingerprint is shorter, and also covers the timestamp.
     Neither hash includes the event id: a retry may have a new id, and an engine whose counters were
     reset repeats old ids. The field `connected` is also left out, because it may change before a
     retry.
@@ -139,7 +145,10 @@ def _precedes_departure(step: Step, start: payloads.TurnStarted) -> bool:
 
 
 def resolve_action(event: Event, turn: Turn | None) -> Event:
-    """Return the event, with `by` filled in if it is a `turn.acted` that omits that field."""
+    """Return the event, with `by` filled in if it is a `turn.acted` that omits that field.
+
+    `by` records who chose the action: for example the player, or the service's decision.
+    """
     acted = event.data
     if not isinstance(acted, payloads.TurnActed) or acted.by:
         return event
@@ -149,7 +158,7 @@ def resolve_action(event: Event, turn: Turn | None) -> Event:
 
 
 def admit_action(step: Step) -> Admission:
-    """Admit `turn.acted`. The player's own action also shows that they are present."""
+    """Admit `turn.acted`. A player's own action also resets their counts of timeouts."""
     acted = step.payload(payloads.TurnActed)
     admission = _classify_close(step, acted.turn_id, if_current=Admission.ACTED)
     is_current = admission is Admission.ACTED
@@ -158,9 +167,10 @@ def admit_action(step: Step) -> Admission:
     if admission is Admission.CLOSED_BEFORE_START:
         _record_early_close(step, acted.turn_id)
     if affects_advice:
-        # Remember the event, so that its duplicate cannot reset the counts for advice. If a
-        # `turn.acted` omits `by`, `resolve_action` attributes it to the turn's decision. But once
-        # the turn is gone, it attributes a duplicate to the player, whose actions reset the counts.
+        # Remember the event, so that its duplicate cannot reset the counts of timeouts on which
+        # advice is based. If a `turn.acted` omits `by`, `resolve_action` attributes it to the
+        # turn's decision. But once the turn is gone, it attributes a duplicate to the player, whose
+        # actions reset the counts.
         step.seat.actions = add_if_newer(step.seat.actions, _as_player_event(step))
     if acted.by != "player":
         return admission

@@ -15,7 +15,7 @@ def format_time_of_day(timestamp: str) -> str:
 
 
 def process_name(source: str) -> str:
-    """Return a `source` without the random part that is new for each process.
+    """Return an event's `source` without the random part that is new for each process.
 
     >>> process_name("/gateways/eu-1@0123456789ab"), process_name("urn:ann@example")
     ('/gateways/eu-1', 'urn:ann@example')

@@ -98,7 +98,9 @@ def is_zero(amount: int | str) -> bool:
 
 
 def add_same_unit_constraint(schema: dict[str, Any]) -> None:
-    """Add the rule enforced by `to_integers` to an object's JSON Schema, in place.
+    """Add to an object's JSON Schema, in place, that integers and strings must not be mixed.
+
+    `to_integers` enforces the same rule for the amounts of a message.
 
     >>> schema = {"properties": {"pot": dict(SCHEMA), "seat": {"type": "integer"}}}
     >>> add_same_unit_constraint(schema)

@@ -95,10 +95,11 @@ def from_seconds(seconds: float) -> int:
 def date_event(timestamp: int, arrival: int, latest_date: int) -> Instant:
     """Return an event's *date*, which orders it: its timestamp, capped at its arrival time.
 
-    There is one exception. After the shard's time has been set back, `arrival` can be earlier than
-    `latest_date`, the latest date of any event so far. The cap is then just after `latest_date`, so
-    a date can be later than its arrival. Otherwise new events would seem outdated, and a duplicate
-    would get a different date from its original, and so seem new.
+    There is one exception. After the shard's time has been set back, as by a new owner whose clock
+    is behind, `arrival` can be earlier than `latest_date`, the latest date of any event so far. The
+    cap is then just after `latest_date`, so a date can be later than its arrival. If the cap stayed
+    at `arrival`, new events would seem outdated, and a duplicate would get a different date from
+    its original, and so seem new.
     """
     cap = arrival
     if latest_date > arrival:

@@ -1,4 +1,8 @@
-"""Write every reachable transition and decision, recovery paths included, as Markdown or SCXML."""
+"""Write every transition and decision that a policy can reach, as Markdown or SCXML.
+
+Unlike a default diagram, these exports include the *recovery paths*, which only a failure or a
+delayed event leads to. A `policy` of None means "any policy".
+"""
 
 from collections.abc import Iterable, Sequence
 from xml.etree import ElementTree as ET

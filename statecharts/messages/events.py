@@ -60,7 +60,8 @@ class Event(Struct, frozen=True, gc=False):
         data: The payload. Use `payload` to narrow its type.
         arrival: The `arrival` extension attribute. Only simulations use it; workers ignore it.
         trace: The `traceparent` and `tracestate` extension attributes.
-        role: The role of its publisher, which the caller has checked. Never read from the body.
+        role: Whether an engine or a gateway published the event. It is never read from the body: a
+            worker sets it from the exchange through which the event came.
     """
 
     id: str
@@ -88,7 +89,8 @@ class Event(Struct, frozen=True, gc=False):
     def type(self) -> EventType:
         """The declaration of this event's type.
 
-        The shard's own `gateway.expired` and `gateway.forgotten` use that of `gateway.heartbeat`.
+        The shard creates `gateway.expired` and `gateway.forgotten` itself. They have no declaration
+        of their own, and use that of `gateway.heartbeat`.
         """
         if self.name in (Trigger.GATEWAY_EXPIRED, Trigger.GATEWAY_FORGOTTEN):
             return EVENT_TYPES[Trigger.GATEWAY_HEARTBEAT]
@@ -96,7 +98,7 @@ class Event(Struct, frozen=True, gc=False):
 
     @property
     def gateway(self) -> str:
-        """The gateway whose sessions a presence event concerns."""
+        """The gateway whose sessions a connect, a disconnect or a gateway's event concerns."""
         if isinstance(self.data, GatewayReset):
             return self.data.gateway
         return self.source
@@ -170,7 +172,10 @@ def _pop_trace(raw: dict[str, Any]) -> TraceContext | None:
 
 
 def _decode_data(data: object, encoded: object) -> object:
-    """Return the payload from `data` or `data_base64`, before the string limit is applied."""
+    """Return the payload from `data` or `data_base64`.
+
+    This runs before `_check_limits`, which would refuse an encoded payload as an overlong string.
+    """
     if encoded in BLANK:
         if data in BLANK:
             return None
@@ -327,7 +332,7 @@ def _check_limits(value: dict[str, Any] | list[Any], depth: int) -> None:
     items: Iterable[object] = value
     if isinstance(value, dict):
         items = value.values()
-        # Measuring all keys together is faster, and usually shows that none is too long.
+        # Check the keys one by one only if they are too long together, which is rare.
         if len("".join(value)) > MAX_STRING_LENGTH:
             items = (*value, *items)
 

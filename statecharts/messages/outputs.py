@@ -53,7 +53,11 @@ def routing_token(value: str | int | None) -> str:
 
 
 def gateway_key(gateway: str) -> str:
-    """Return a gateway's extra routing key, for its tables' countdowns and its own refusals."""
+    """Return the additional routing key with which a message is copied to a gateway.
+
+    A gateway gets the `seat.changed` messages of its players' tables, and the refusals of its own
+    events.
+    """
     return f"gateway.{routing_token(gateway)}"
 
 
@@ -173,6 +177,7 @@ class TurnOutput(Output):
 
     def id(self) -> str:
         # Include the time: an engine may reuse a turn id, and `seq` restarts with a new journal.
+        # Two different messages could otherwise have the same id, and look like duplicates.
         return digest128(self.name, self.table_id, self.seat, self.turn_id, self.seq, self.at)
 
 
@@ -419,6 +424,7 @@ class EventRefused(Output):
     """The broker user that published the refused event. Omitted if it had no `user_id`."""
 
     def id(self) -> str:
-        # Include the time: an event that is sent twice is refused twice.
+        # Include the time: an event that is sent twice is refused twice, and each refusal needs its
+        # own id.
         event = (self.refused_source, self.refused_id, self.subject, self.hand_id, self.turn_id)
         return digest128(self.name, *event, self.player_id, self.code, self.body_digest, self.at)

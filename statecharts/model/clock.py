@@ -60,7 +60,10 @@ class TurnClock(Stored, frozen=True):
         return Reading(self._running_time(instant) - self._running_time(self.started))
 
     def instant(self, reading: Reading) -> Instant:
-        """Return the last instant with this reading, disregarding a pause that has not ended."""
+        """Return the instant of a reading, disregarding a pause that has not ended.
+
+        If the clock was stopped at that reading, the result is the end of the stop.
+        """
         instant = self._running_time(self.started) + reading
         for start, end in self.stops:
             if start > instant:
@@ -78,7 +81,11 @@ class TurnClock(Stored, frozen=True):
         return replace(self, stops=stops)
 
     def shift(self, offset: int) -> TurnClock:
-        """Return the same clock for a shard whose time has been moved by `offset`."""
+        """Return the clock with all its instants moved by `offset`.
+
+        This keeps the readings right when the shard's time is set back, as by a new owner whose own
+        clock is behind.
+        """
         stops = tuple((start + offset, end + offset) for start, end in self.stops)
         paused_at = self.paused_at
         if paused_at is not None:

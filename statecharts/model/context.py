@@ -1,4 +1,8 @@
-"""Immutable table and shard state that a step may read. Times are in microseconds."""
+"""Immutable table and shard state that a step may read. Times are in microseconds.
+
+A *step* applies one input to one seat (`machine.step`). A gateway is identified by the `source`
+attribute of its events.
+"""
 
 from __future__ import annotations
 
@@ -29,10 +33,11 @@ class ShardContext(Struct, frozen=True):
     """The time up to which deadlines have fired. If None, `shard_time` is simply the arrival
     time."""
     max_clock_lag: int = MAX_CLOCK_LAG
-    """How old an engine's event may be before it counts as late. A turn's clock starts at most this
-    long before `shard_time`."""
+    """How long an engine's event may take to arrive before it counts as late (`Step.is_late`). A
+    turn's clock also starts at most this long before the `shard_time` of its `turn.started`, so
+    that a longer delay does not use up the player's time."""
     latest_date: int = 0
-    """The latest date of any event so far."""
+    """The latest date of any event so far. See `base.time.date_event` for its use."""
     silent_gateways: frozenset[str] = frozenset()
     """The sources of the silent gateways, whose heartbeats have expired without a reset."""
     stopped_gateways: frozenset[str] = frozenset()

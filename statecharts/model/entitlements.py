@@ -2,26 +2,30 @@
 
 A player's time runs in this order: the turn timer, the time bank, the buffer, the grace period. The
 *end of the turn* (`Turn.end`) is the end of the time bank if that has started, and otherwise the
-end of the turn timer.
+end of the turn timer. The *extra time* after the buffer (`Turn.grace`) is the grace period, or the
+policy's minimum time to act after a reconnect.
 
-What the player is owed depends mainly on their presence at the end of the turn (`presence_at_end`),
-and not on their presence now (`Seat.presence`). Suppose that the turn ends at 20 s:
+A player's *presence* is connected, disconnected, or unknown because their gateway is silent. What
+the player is owed depends mainly on their presence at the end of the turn (`presence_at_end`), and
+not on their presence now (`Seat.presence`). Suppose that the turn ends at 20 s:
 
 - A player who disconnects at 19 s and returns at 21 s is connected now, but was not at the end.
-  They are owed a grace period if their stakes qualify, even if the disconnect is reported only
-  during the buffer.
+  They are owed a grace period if the bet and their money in the pot qualify, even if the disconnect
+  is reported only during the buffer.
 - A player who disconnects at 21 s is disconnected now, but had their whole turn. They are owed no
   grace period.
 
 The rules that skip a disconnected player's buffer or grace period, such as an immediate fold, use
-`is_disconnected`, which requires a disconnect at both moments. Whether the time bank starts
-(`has_bank`) depends on the presence at the end of the turn timer, and not on the presence now.
+`is_disconnected`, which requires the player to be disconnected at both moments. Whether the time
+bank starts (`has_bank`) depends on the presence at the end of the turn timer, and not on the
+presence now.
 
 The length of a grace period comes from the policy's *tier* for the size of the pot (`GraceTier`).
 The player's *limits* can shorten it: the grace budget, `grace_uses_per_hand` and
 `consecutive_grace_seconds`. Depending on `grace_starts_at`, the period counts from the end of the
 buffer or from the disconnect. In the second case it overlaps the turn, and may be over before the
-turn is. An impaired turn ignores presence and limits, and never counts from the disconnect.
+turn is. In an impaired turn, presence and limits are ignored, and the period never counts from the
+disconnect.
 
 These functions only read a step. Times are readings of the turn's clock (see `model.clock`), and
 clauses and assumptions are listed in `policies/adda52.md`.
@@ -38,7 +42,10 @@ from statecharts.model.turn import Turn
 
 
 def turn_end_date(turn: Turn) -> Instant:
-    """Return the end of the turn by the shard's clock or the engine's, whichever is later."""
+    """Return the end of the turn by the shard's clock or the engine's, whichever is later.
+
+    `Turn.skew` is how far the engine's clock is known to be ahead, and is never negative.
+    """
     return turn.clock.instant(turn.end) + turn.skew
 
 
@@ -70,13 +77,14 @@ def is_certainly_disconnected(step: Step) -> bool:
     """Return whether `is_disconnected` holds, and the connection cannot have outlasted the turn."""
     if not is_disconnected(step):
         return False
+    # If no buffer has started, the disconnect was already known when the turn's time ran out.
     is_reported_in_turn = not step.turn.buffer
     if is_reported_in_turn or disconnect_reason(step) == LEFT:
         return True
     # A disconnect is dated at the last pong, so allow a margin of `PING_INTERVAL`. A player who
     # watches the timer end at 10 s and then closes the app may be reported as disconnected at
     # 9.6 s. Without the margin, `needs_early_choice` would cost them the card that they had
-    # selected.
+    # selected during the timer.
     return step.seat.presence(turn_end_date(step.turn) - PING_INTERVAL) is Presence.DISCONNECTED
 
 
@@ -94,7 +102,8 @@ def disconnect_reason(step: Step) -> str | None:
     if session is None or session.end is None or any(item.is_live for item in earlier):
         # No gateway has reported this disconnect. Only the engine or a reconnect revealed it.
         return None
-    # Ignore a disconnect that is dated after `until`, whose reason could deny all-in protection.
+    # Ignore a disconnect that is dated after `until`. It did not cost the player their turn, but
+    # its reason could deny them all-in protection (the policy's `not_for_reasons`).
     if session.since <= until:
         return session.end.reason
     return None

@@ -1,9 +1,12 @@
 """The state of a seat, and its snapshot.
 
-Only a step modifies a seat, and it works on a copy. Times are microseconds since the Unix epoch.
-Ids that are never published are stored as digests. Seats contain no reference cycles, so the
-garbage collector does not track them (`gc=False`). Otherwise its cost would grow with the number of
-seats.
+Only a step (`machine.step`) modifies a seat, and the step works on a copy. Besides its turn and
+sessions, a seat keeps a bounded history, by which `admission` recognizes duplicate and reordered
+events. An event's *source* is the engine or gateway that published it.
+
+Times are microseconds since the Unix epoch. Ids that are never published are stored as digests.
+Seats contain no reference cycles, so the garbage collector does not track them (`gc=False`).
+Otherwise its cost would grow with the number of seats.
 """
 
 from __future__ import annotations
@@ -29,7 +32,11 @@ MAX_CHOICES = 16
 MAX_EXTENSIONS = 64
 
 FINGERPRINT_MASK = 0xFFFF
-"""The bits of an entry in `Seat.closed_turns` that hold the turn's `Turn.fingerprint`."""
+"""The bits of an entry in `Seat.closed_turns` that hold the turn's *fingerprint*.
+
+That is a short hash of the turn's `turn.started`. It distinguishes a duplicate of that event from a
+new turn that reuses the id.
+"""
 NEVER_STARTED = 0
 """The fingerprint of a turn that was closed before its start arrived."""
 
@@ -63,14 +70,15 @@ class Seat(Struct, array_like=True, gc=False):
     latest_starts: tuple[tuple[str, int], ...] = ()
     """Pairs of a source and the date of its latest `turn.started`."""
     choices: tuple[CardChoice, ...] = ()
-    """Recent card choices in arrival order, whether applied or not."""
+    """Recent card choices in arrival order, including any for a discard that has not started."""
     choices_from: int = 0
     """Card choices up to this date are ignored, because they belong to a player who has left."""
     departures: tuple[PlayerEvent, ...] = ()
     extensions: tuple[Extension, ...] = ()
-    """Recent turn extensions in arrival order, whether applied or not."""
+    """Recent turn extensions in arrival order, including any for a turn that has not started."""
     actions: tuple[PlayerEvent, ...] = ()
-    """The latest `turn.acted` events, so that a duplicate cannot reset the counts for advice."""
+    """The latest `turn.acted` events. A player's own action resets their count of timeouts, on
+    which advice is based. These entries keep a duplicate from resetting that count."""
 
     @property
     def deadline(self) -> Instant | None:

@@ -1,7 +1,17 @@
-"""The immutable state that the seats of a poker table share.
+"""The immutable state that the seats of a poker table share, and the events that change it.
 
-An event's *date* is its timestamp, capped at its arrival time. Dates are compared only within one
-source. Hand and player ids are digests, and times are Unix microseconds.
+That state includes the table's pauses and its players' accounts (`model.accounts`). An event may
+arrive twice or out of order, and must still count only once. So the table also keeps a bounded
+history, by which it recognizes a duplicate or outdated event. The history has the ids of recent
+hands, and the dates of the latest events from each *source*, the process that published them.
+Clocks may disagree, so only a later event from the same source makes an event outdated.
+
+An event's *date* is normally its timestamp, capped at its arrival time. The exception is after the
+shard's time has been set back, as by a new owner whose clock is behind. `date_event` then raises
+the cap to just after the latest date so far, so that new events do not seem outdated. Only then can
+a date be later than the arrival.
+
+Hand and player ids are digests, and times are Unix microseconds.
 """
 
 from msgspec.structs import replace
@@ -34,19 +44,21 @@ class PauseEvent(Stored, frozen=True):
 
 
 class HandWatermarks(Stored, frozen=True):
-    """Dates that identify a source's possible duplicates of `hand.ended`, once the ids are evicted.
+    """The dates by which an old duplicate of one source's `hand.ended` is recognized.
 
-    `Table.ended_hands` drops its older half when it is full. A duplicate for a dropped hand would
-    look new, and count towards a budget refill twice. These dates record how far the dropped hands
-    reach.
+    A policy can refill a player's grace budget after a number of hands (`accounts.count_hand`), so
+    no hand may count twice. A duplicate is normally recognized by its hand id in
+    `Table.ended_hands`. But that list evicts its older half when it is full, and a duplicate for an
+    evicted hand would look new. So a hand does not count if its date is no later than `evicted`.
     """
 
     source: str
     latest: int
     """The latest date of any `hand.ended` from the source."""
     halfway: int | None = None
-    """The value of `latest` when `ended_hands` was last half full. It becomes `evicted` when the
-    hands that the list held then are dropped."""
+    """The value of `latest` when `ended_hands` was last exactly half full, as it is after each
+    eviction. The hands that the list held then are the next to be evicted. When they are, this date
+    is copied to `evicted`."""
     evicted: int | None = None
     """Hands that ended up to this date may be duplicates, so they earn no budget refill."""
 
@@ -93,7 +105,8 @@ class Table(Stored, frozen=True):
     paused_at: int | None = None
     """When the table was paused, or None if it is running."""
     future_events: tuple[tuple[int, int], ...] = ()
-    """The timestamps and checksums of recent events that were dated after their arrival."""
+    """The timestamps and checksums of recent events whose timestamp was later than their arrival.
+    See `remember`."""
     closed_at: int | None = None
     """The date of the table's closing, or None if it is open or a turn has started since."""
 
@@ -138,10 +151,12 @@ def apply_table_event(table: Table, event: Event, arrival: int, latest_date: int
         table: The state before the event.
         event: The event.
         arrival: Its arrival time.
-        latest_date: The latest date of any earlier event, if arrival times can decrease.
+        latest_date: The latest date of any earlier event in the shard. `date_event` needs it only
+            after the shard's time has been set back, as the module's docstring explains. A caller
+            whose arrival times never decrease can omit it.
 
     Returns:
-        The new state, or `table` itself if the event is a duplicate, outdated or of another type.
+        The new state, or `table` itself if the event changes nothing, as with most duplicates.
     """
     date = date_event(event.timestamp, arrival, latest_date)
     match event.name:
@@ -196,7 +211,7 @@ def _end_hand(table: Table, event: Event, date: int) -> Table:
 
     table = _add_ended_hand(table, hand)
     if current.evicted is not None and date <= current.evicted:
-        return table  # It may repeat a hand whose id has been evicted, so it earns no refill.
+        return table  # It may repeat a hand whose id has been evicted, so it must not count.
 
     dealt_in = None
     if payload.players is not None:
@@ -223,7 +238,7 @@ def _pause_or_resume(table: Table, event: Event, arrival: int, date: int) -> Tab
     source = event.source
     resumed = event.name is Trigger.TABLE_RESUMED
     is_future = event.timestamp > date
-    start = min(date, arrival)
+    start = min(date, arrival)  # The date can be later if the shard's time has been set back.
 
     known = {item.source: item for item in table.pause_events}
     last = known.pop(source, PauseEvent(source, -1, resumed=True))

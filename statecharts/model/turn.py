@@ -51,9 +51,10 @@ class Grace(Stored, frozen=True):
 
     The extra time runs until `end`. The policy may give a player who reconnects more or less time
     than that (`actions.grant_time_to_act`). Normally the first reconnect moves `end` for good, and
-    sets `is_settled`. But a reconnect that is dated before the end of the turn may belong to a
-    session that is already dead. So such a reconnect never shortens `end`. If it would, it sets the
-    provisional `return_end` instead.
+    sets `is_settled`. But a reconnect that is dated before the end of the turn, and reported late,
+    may belong to a session that is already dead. If that reconnect shortened `end`, the player's
+    real return could come too late. So where it would shorten `end`, and always in an impaired
+    turn, it sets the provisional `return_end` and settles nothing.
 
     All times are readings.
     """
@@ -71,7 +72,7 @@ class Grace(Stored, frozen=True):
     extension: int = 0
     """The time that the engine has added since the extra time started."""
     extended_until: Reading = START
-    """When the added time runs out. The player uses it first, before any more grace time."""
+    """When the added time runs out. The player uses the added time before any more grace time."""
 
 
 class Turn(Struct, array_like=True, gc=False):
@@ -87,11 +88,12 @@ class Turn(Struct, array_like=True, gc=False):
     kind: str
     policy: Policy
     engine: str
-    """The source of `turn.started`, which receives the messages about this turn."""
+    """The `source` of `turn.started`, which names the engine that gets this turn's messages."""
     date: Instant
     """The timestamp of `turn.started`, capped at its arrival time."""
     skew: int
-    """How far the engine's clock is known to be ahead of the shard's."""
+    """How far the engine's clock is known to be ahead of the shard's. It is 0 unless the timestamp
+    of `turn.started` was later than its arrival, or the shard's time has since been set back."""
     checksum: int
     """A hash of the payload of `turn.started`."""
     fingerprint: int
@@ -116,7 +118,8 @@ class Turn(Struct, array_like=True, gc=False):
     buffer: int = 0
     """The length of this turn's buffer, once it has started."""
     minimum_end: Reading = START
-    """The end of the minimum time to act after a reconnect within the turn time."""
+    """When the policy's `min_seconds_after_return` runs out, if the player reconnected while the
+    turn timer or the time bank was running."""
     grace: Grace | None = None
 
     # Presence
@@ -146,7 +149,7 @@ class Turn(Struct, array_like=True, gc=False):
     # Results
     bank_used: int = 0
     decision: DecisionMade | None = None
-    """The decision, kept for queries until the engine closes the turn."""
+    """The decision, kept for replies to `table.query` until the engine closes the turn."""
     refund: Account | None = None
     """The player's account before this turn's first charge, which `actions._refund` restores."""
     is_shadow: bool = False
@@ -158,14 +161,14 @@ class Turn(Struct, array_like=True, gc=False):
     bank_before_extension: int = 0
     """How much of the time bank had run when the engine last extended the turn."""
     is_outdated: bool = False
-    """Whether a delayed pause or extension would have postponed the decision. If so, the turn is
-    free."""
+    """Whether a pause or an extension happened before the decision, but arrived too late to
+    postpone it. If so, the turn is free."""
     early_choice: CardChoice | None = None
     """What `choice` would be without the choices made since the discard timer started."""
 
     @property
     def is_cut_off(self) -> bool:
-        """Whether the operator has cut the player off (see `model.impairment`)."""
+        """Whether a gateway's failure or restart has cut the player off (`model.impairment`)."""
         return self.cut_off_at is not None
 
     @property

@@ -36,7 +36,11 @@ HOUR: Final = 3600
 DAY: Final = 86_400
 
 JOURNAL_CONTEXT: Final = {"from_journal": True}
-"""Validation context for a journaled or archived policy, which was checked when first loaded."""
+"""The validation context for a journaled or archived policy.
+
+Such a policy was checked when it was first loaded. The custom checks are skipped in this context,
+because they may have become stricter since.
+"""
 
 _POT_LIMITS = "pot_below_big_blinds or pot_at_most_big_blinds"
 
@@ -56,7 +60,8 @@ class NestedProblem(NamedTuple):
     path: tuple[str | int, ...]
     reason: str
     other: str = ""
-    """If two keys conflict, the key that `path` conflicts with. Empty if that key is `grace`."""
+    """If two keys conflict, the key that `path` conflicts with, unless that key is `grace`.
+    `actors.policy.validation` does not report the conflict if this other key is itself invalid."""
 
     def __str__(self) -> str:
         location = ".".join(str(part) for part in self.path)
