@@ -12,12 +12,14 @@ from statecharts.policies.policy import Policies
 def describe_allowances(policies: Policies) -> tuple[Allowance, ...]:
     """Return a linear upper bound of each policy's allowance.
 
-    An engine computes the bound as `seconds + turn_time_factor * turn time`. The allowance is a
-    convex function of the turn time, so it stays below the line between its values for the shortest
-    and the longest turn.
+    A grace period can be a multiple of the turn time, so an engine computes the bound for each
+    turn, as `seconds + turn_time_factor * turn time`. The allowance is a maximum of linear
+    functions of the turn time. It therefore never exceeds the straight line between its values for
+    a turn time of 0 and for the longest turn.
 
     The bound includes the cut-off stop. The failure that cuts a player off can also keep the
-    postponed deadline from reaching the engine, whose fallback would otherwise come too early.
+    postponed deadline from reaching the engine. If the bound left out the stop, the engine's
+    fallback would then come too early.
     """
     longest_turn = MAX_TURN_SECONDS * SECOND
     allowances = []

@@ -5,7 +5,8 @@ out before the next heartbeat, the gateway *expires*. A gateway can also send a 
 (`gateway.reset`), which ends all the sessions that it opened before then. It does so when it shuts
 down, and before it reports its sessions afresh, as after a restart.
 
-From its first heartbeat, a gateway has one of five statuses:
+A gateway is identified by the `source` of its events. From its first heartbeat, it has one of five
+statuses:
 
 | Status    | Meaning                                                                     |
 | --------- | --------------------------------------------------------------------------- |
@@ -67,7 +68,8 @@ MAX_RESETS = 4
 FORGET_AFTER = 300 * SECOND
 """How long after its expiry a gateway is forgotten, which ends its suspended sessions."""
 HEARTBEAT_DUE = 30 * SECOND
-"""How long a session may lack its gateway's heartbeats before the worker logs an error."""
+"""How long after reporting a session a gateway must have sent a heartbeat. The worker then logs an
+error if none has arrived (`find_without_heartbeats`)."""
 CLOCK_STEP_EVIDENCE = 5 * SECOND
 """How long outdated heartbeats must keep arriving with a constant delay to be accepted.
 
@@ -94,21 +96,25 @@ class Gateway(Stored, frozen=True):
     source: str
     event_id: str
     timestamp: int
-    """The date up to which heartbeats are outdated: the last one's, or just before a reset."""
+    """The date of the last heartbeat or, after a reset, a date just before that reset. A heartbeat
+    that is dated no later than this is *outdated*, and is normally ignored."""
     seen_at: int
     """When the gateway was last known to be running. An expiry suspends its sessions from then.
 
-    This is the last heartbeat's date, but at most one TTL before that heartbeat's TTL started,
-    because the gateway's clock may be far behind.
+    This is the last heartbeat's date, but no earlier than one TTL before that heartbeat's TTL
+    started. Otherwise a gateway whose clock is far behind would seem to have failed long before it
+    did.
     """
     ttl: int
     expires_at: int
     """When the gateway expires or, if it has already expired, when it is forgotten."""
     previous_seen_at: int | None = None
-    """`seen_at` of the preceding heartbeat, for a reset that the last heartbeat has overtaken."""
+    """`seen_at` as it was before the last heartbeat. A restarted gateway's first heartbeat can
+    arrive before its reset, and `_restart` then dates the loss of the sessions from this value."""
     status: GatewayStatus = GatewayStatus.LIVE
     outdated: tuple[int, int] | None = None
-    """The date and delay of the first in a series of equally delayed, outdated heartbeats."""
+    """The date and delay of the first in a series of equally delayed, outdated heartbeats. See
+    `CLOCK_STEP_EVIDENCE`."""
     published: int | None = None
     """The last heartbeat's timestamp. Unlike the field `timestamp`, it may be in the future."""
 
@@ -147,8 +153,8 @@ def _start_of_ttl(event: Event, sent_at: int, ttl: int, last_tick: int) -> int:
 
     The last tick can be too late a bound, though. A heartbeat that the broker stored at 10 s may be
     read after the tick for 14 s. Starting its TTL at 14 s would keep a dead gateway's players
-    connected, and deny them grace. So the bound is lowered to `PublishedEvent.stored_after`, by at
-    most one TTL.
+    connected, and deny them grace. So the bound is lowered, by at most one TTL, to a time at which
+    the broker had not yet stored the heartbeat (`PublishedEvent.stored_after`).
     """
     earliest = last_tick
     if isinstance(event, PublishedEvent) and event.stored_after:
@@ -166,13 +172,14 @@ class GatewayMonitor:
         """Create a monitor, optionally from a snapshot."""
         self._gateways = {gateway.source: gateway for gateway in gateways}
         self.resets = dict(resets or {})
-        """The recent resets by gateway, which also end sessions that are reported later."""
+        """The recent resets by gateway. They are kept to end any session that was opened before a
+        reset, but is reported after it."""
         self.silent = find_sources(self.snapshot(), GatewayStatus.SILENT)
         """The sources of the silent gateways."""
         self.stopped = find_sources(self.snapshot(), GatewayStatus.STOPPED)
         """The sources of the stopped gateways."""
         self._no_expiry_before: float = 0
-        """No gateway expires before this time. It lets `next_expiry` search about once per TTL."""
+        """No gateway expires before this time, so until then `next_expiry` need not search."""
 
     def snapshot(self) -> tuple[Gateway, ...]:
         """Return all known gateways."""
@@ -318,7 +325,10 @@ class GatewayMonitor:
             self._store(replace(self._gateways[source], expires_at=now + FORGET_AFTER))
 
     def change_clock(self, old: TurnClock, new: TurnClock) -> None:
-        """Move every expiry after an outage, so that each gateway keeps its remaining time."""
+        """Move every gateway's expiry, so that an outage uses none of its remaining time.
+
+        `old` and `new` are the clock on which TTLs run, without and with that outage.
+        """
         for gateway in self.snapshot():
             expires_at = new.instant(old.reading(Instant(gateway.expires_at)))
             self._store(replace(gateway, expires_at=expires_at))
@@ -394,8 +404,9 @@ def find_without_heartbeats(
 ) -> Counter[str]:
     """Count, by gateway, the sessions that were reported without heartbeats.
 
-    A gateway that has merely crashed or stopped is not included, because it reported its sessions
-    before its last heartbeat expired.
+    This finds a gateway that reports sessions, but whose heartbeats do not arrive. The crash of
+    such a gateway could not be detected. A gateway that has merely crashed or stopped is not
+    included, because it reported its sessions before its last heartbeat expired.
 
     Args:
         sessions: A shard's sessions.
@@ -415,7 +426,8 @@ def find_without_heartbeats(
 
     def may_have_missed_heartbeats(session: Session) -> bool:
         # On a busy worker, a reset can overtake its gateway's last heartbeats, which are then
-        # discarded as outdated.
+        # discarded as outdated. So a session from before a reset does not show that the gateway
+        # sent no heartbeats.
         has_stopped = any(session.latest <= reset.date for reset in resets.get(session.source, ()))
         return has_stopped or any(start <= session.latest <= end for start, end in outages)
 
@@ -432,7 +444,12 @@ def find_without_heartbeats(
 
 
 def _has_just_ended(session: Session, now: int) -> bool:
-    """Return whether a session ended too recently for its gateway to have been forgotten since."""
+    """Return whether a session ended too recently for its gateway to have been forgotten since.
+
+    A forgotten gateway leaves no record of its heartbeats, so its old sessions would wrongly seem
+    to have had none. The result is also False if the gateway's failure ended the session, or if the
+    player has left the seat.
+    """
     is_reset = session.end is not None and session.end.reason == GATEWAY_FAILED
     is_recent = now - session.latest < FORGET_AFTER - HEARTBEAT_DUE
     return is_recent and not is_reset and session.status is not SessionStatus.GONE

@@ -13,8 +13,9 @@ class PublishedEvent(Event, frozen=True, gc=False):
 
     Attributes:
         user: The broker user that published it, or None if the message had no `user_id`.
-        stored_after: For a heartbeat, which bypasses the shard's queue, a time at which the broker
-            had not yet stored it. It is in microseconds on the worker's clock.
+        stored_after: For a heartbeat, which bypasses the shard's queue, a lower bound for the time
+            at which the broker stored it, in microseconds on the worker's clock.
+            `gateways._start_of_ttl` uses the bound to date the heartbeat's expiry.
     """
 
     user: str | None = None

@@ -1,7 +1,8 @@
 """The one value that a shard returns for each input. Times are Unix microseconds.
 
-The result tells the worker what to do next. The worker publishes the result's outputs, journals the
-seats and tables that the result names, and derives timelines and metrics from the result's steps.
+The result determines what the worker does next. The worker publishes the result's outputs, journals
+the seats and tables that the result names, and derives timelines and metrics from the result's
+steps.
 """
 
 from enum import StrEnum
@@ -58,7 +59,11 @@ class Refusal(Struct, frozen=True):
 
 
 class Abandonment(Struct, frozen=True):
-    """An undecided turn was left to its engine, because it failed or was paused for too long."""
+    """The shard gave up an undecided turn, and notified the engine that it must end the turn.
+
+    That happens after an internal error at the seat, or if the table stays paused and idle for so
+    long that the seat is evicted.
+    """
 
     before: Seat
     notice: TurnUncovered

@@ -35,7 +35,8 @@ class SeatActor(Struct, gc=False):
 
     seat: Seat
     last_arrival: int
-    """When the last event for this seat arrived."""
+    """When the last event for this seat arrived, from which its idle time counts. An event with a
+    future timestamp sets it later (`SeatStore.register_arrival`)."""
 
     @property
     def key(self) -> SeatKey:
@@ -52,11 +53,12 @@ class SeatActor(Struct, gc=False):
         """Return whether the seat has no turn or session that outlasts its table's closing.
 
         A gateway may report that a player has left just after the table closes. So a session that
-        began before the closing, and has ended, does not count, whenever it ended.
+        began before the closing, and has ended, is treated as over, whenever it ended.
 
-        A session that began after the closing does count, because it may be for the table's next
-        hand. If it were evicted, a disconnected player could count as connected in that hand, and
-        get no grace period.
+        A session that began after the closing keeps the seat unfinished even if it has ended,
+        because it may be for the table's next hand. A finished seat is soon evicted, with its
+        sessions. The engine's `connected` in `turn.started` would then decide, so a disconnected
+        player could count as connected in that hand, and get no grace period.
         """
         sessions = (item for item in self.seat.sessions if item.status is not SessionStatus.GONE)
         has_session = any(item.is_open or item.began > closed_at for item in sessions)
@@ -72,7 +74,8 @@ class SeatActor(Struct, gc=False):
             at: An event's arrival time, the deadline that expired, or when an outage was detected.
             policy: The policy for a turn that this input starts.
             context: The state of the table and the shard.
-            with_routine: Whether to also announce the changes that `Outcome.is_routine` selects.
+            with_routine: Whether to also return messages for the changes of state that the engine
+                can work out by itself (`Outcome.is_routine`).
 
         Raises:
             EventRefusedError: If the event cannot be applied.
@@ -85,7 +88,7 @@ class SeatActor(Struct, gc=False):
         return Response(outcome, outputs)
 
     def abandon(self, at: int, reason: Literal["failed", "expired"]) -> Abandonment | None:
-        """Leave the seat's turn to its engine. Return None if there is no undecided turn."""
+        """Give up an undecided turn, which its engine must end. Return None if there is none."""
         before = self.seat
         if before.state not in OPEN_STATES:
             return None

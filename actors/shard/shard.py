@@ -67,9 +67,11 @@ class Shard:
             policies: The policies that turns may use.
             max_clock_lag: How long before its arrival a turn may start, in microseconds. This
                 protects players from an engine whose clock is behind.
-            all_changes: Whether the outputs include routine `seat.changed` messages.
+            all_changes: Whether the outputs include the routine `seat.changed` messages, whose
+                content the engine can work out by itself (`Outcome.is_routine`).
             contain_errors: Whether to catch an internal error at a seat. The error is then added to
-                `Result.steps`, and only that seat's turn is abandoned. Otherwise it is raised.
+                `Result.steps`, and only that seat's turn is *abandoned*: the shard gives it up, and
+                its engine must end it. Otherwise the error is raised.
         """
         self.policies = policies
         """The policies for new turns. May be replaced between calls; open turns keep theirs."""
@@ -106,7 +108,10 @@ class Shard:
         return find_without_heartbeats(sessions, gateways, resets, self.outages, now)
 
     def gateways_at(self, table_id: str) -> tuple[str, ...]:
-        """Return the gateways of a table's open sessions, and of each seat's latest session."""
+        """Return the gateways of a table's open sessions, and of each seat's latest session.
+
+        The worker sends these gateways a copy of the table's `seat.changed` messages.
+        """
         sources: set[str] = set()
         for actor in self._store.tables[table_id].seats.values():
             sessions = actor.seat.sessions
@@ -205,7 +210,10 @@ class Shard:
         return bool(self.deadlines.next(before) or self.gateways.next_expiry(before))
 
     def apply_outage(self, outage: Outage, at: int) -> Result:
-        """Stop the clocks of all turns and TTLs, including those that start during the outage.
+        """Stop the clocks of all turns during an outage, and postpone the gateways' expiries.
+
+        The outage is also stored, so that it applies to a turn or a heartbeat that is dated within
+        it and arrives later.
 
         Args:
             outage: A period in which the service could not run the shard. If it ends before it
@@ -287,7 +295,8 @@ class Shard:
     def _dispatch(self, event: Event, arrival: int, result: Result) -> Admission | None:
         """Apply an event to the state that seats share, and then to the actors that it affects."""
         actors = self._store.register_arrival(event, arrival)
-        # Even a refused or ignored event has changed the time of the last arrival.
+        # Mark the table and the seat as changed now. Even a refused or ignored event has changed
+        # their `last_arrival`, which the journal stores.
         if event.table_id:
             result.changed.append(event.table_id)
         if event.seat is not None:
@@ -355,14 +364,15 @@ class Shard:
         if policy := self.policies.get(start.policy):
             return policy
         if any(actor.seat.has_seen(start.turn_id) for actor in self._store.affected_actors(event)):
-            # The policy was removed after the turn began. A duplicate is ignored under any policy.
+            # The seat knows this turn id, so the policy may have been removed since the turn began.
+            # Do not refuse the event here: admission ignores a duplicate under any policy.
             return self.policies.default
         available = ", ".join(sorted(self.policies.by_name))
         detail = f"data.policy: there is no policy {start.policy!r}; available: {available}"
         raise EventRefusedError(RefusalCode.INVALID, detail, event.identity)
 
     def _sweep(self, now: int, result: Result) -> None:
-        """Evict idle seats and tables. A turn that is still paused is handed back to its engine."""
+        """Evict idle seats and tables. If such a seat has a paused turn, abandon the turn first."""
         idle = sorted(self._store.find_idle(now), key=lambda actor: actor.key)
         for actor in idle:
             self._abandon(actor, now, "expired", result)
@@ -476,7 +486,11 @@ def internal_failure(identity: EventIdentity | None = None) -> EventRefusedError
 
 
 def decided_at(seat: Seat) -> int | None:
-    """Return when a seat's decision was made, or None if no decision awaits the engine."""
+    """Return when a seat's decision was made, or None if no decision awaits the engine.
+
+    The result is always None for a shadow turn, whose engine has announced that it will not apply
+    the decision.
+    """
     turn = seat.turn
     if turn is None or turn.is_shadow or turn.decision is None:
         return None

@@ -1,7 +1,7 @@
 """Full and partial snapshots of a shard, and their JSON encoding.
 
-Seats and tables are immutable, so a snapshot shares them with the shard instead of copying them.
-Times are microseconds since the Unix epoch.
+A step replaces a seat or table, and never modifies it, so a snapshot shares them with the shard
+instead of copying them. Times are microseconds since the Unix epoch.
 """
 
 from collections.abc import Mapping, Sequence
@@ -93,7 +93,8 @@ def dump_metadata(snapshot: ShardSnapshot, previous: ShardSnapshot | None) -> di
     """Return the fields, other than seats and tables, that differ from those of `previous`.
 
     In a field that is a tuple, an item that `previous` also has is replaced by an integer: its old
-    index minus its new index. This preserves order and removals, and compresses to almost nothing.
+    index minus its new index. `merge_metadata` can rebuild the tuple from that, with its order and
+    without any removed items. Most of the integers are equal, so they compress to almost nothing.
     """
     changes = {}
     for name in _METADATA:

@@ -1,9 +1,19 @@
 """A shard's in-memory state: its tables and seat actors, and the deadline queue.
 
-The shard calls `SeatStore.find_idle` and `SeatStore.evict` about once per `SWEEP_INTERVAL`. A seat
-or table is evicted once it has had no events for one of three periods, depending on what it still
-holds: `EVICT_AFTER`, `EVICT_EMPTY_AFTER` or `EVICT_CLOSED_AFTER`. A table is evicted only after all
-its seats.
+The shard calls `SeatStore.find_idle` and `SeatStore.evict` about once per `SWEEP_INTERVAL`, to
+remove the seats and tables that have had no events for a while. How long a seat is kept depends on
+what it still holds:
+
+- A *finished* seat is at a closed table. It has no turn, no open session, and no session that began
+  after the table closed (`SeatActor.is_finished`). It is evicted once its table has been idle for
+  `EVICT_CLOSED_AFTER`.
+- A *vacant* seat has no turn, and sessions only of players who have left. It is evicted once the
+  seat itself has been idle for `EVICT_EMPTY_AFTER`.
+- Any other seat is evicted once its table has been idle for `EVICT_AFTER`, unless the seat's timer
+  is running.
+
+A table is evicted only after all its seats, and after one of the same three periods
+(`StoredTable.has_expired`).
 """
 
 import heapq
@@ -24,26 +34,31 @@ from statecharts.model.table import Table
 
 SWEEP_INTERVAL = 60 * SECOND
 EVICT_AFTER = 25 * 3600 * SECOND
-"""Seats and tables are evicted after this long without events, unless a timer is running."""
+"""The longest idle time, for seats and tables whose state could still affect a decision.
+
+It counts from the last event of the whole table, even for a seat.
+"""
 EVICT_EMPTY_AFTER = 3600 * SECOND
 """The idle time for seats and tables that are kept only to detect duplicates.
 
-It must be at least `STALE_AFTER`, the age at which a repeated `turn.started` is refused anyway.
+It must be at least `errors.STALE_AFTER`, the age at which a repeated `turn.started` is refused
+anyway.
 """
 EVICT_CLOSED_AFTER = 900 * SECOND
 """The idle time for a closed table and its seats. Fast-fold games close a table after every hand.
 
 It must be at least `STALE_AFTER`, or a repeated `turn.started` would be decided again. It must also
-be at least `late_reports.RETENTION`, or a disconnect that was reported late would get no audit
-record.
+be at least `late_reports.RETENTION`, the time for which a turn's timeout is remembered. Otherwise a
+disconnect that is reported within that time might find its seat evicted, and get no audit record.
 """
 SETTLED_AFTER = 60 * SECOND
-"""A gateway's event skips the finished seats of a closed table whose last event is this much older
-than the gateway's event."""
+"""The idle time after which a closed table's finished seats no longer receive the events of a whole
+gateway, such as a reset. `SeatStore._actors_of_gateway` gives the reason."""
 
 
 _SLACK = 64
-"""How many extra superseded deadlines the heap may hold, so that a small one is rarely rebuilt."""
+"""How many extra superseded entries `DeadlineQueue` allows, so that it rarely rebuilds a small
+heap."""
 _NEW_TABLE = Table()
 
 Seats = dict[SeatKey, SnapshotEntry[Seat] | None]
@@ -70,18 +85,16 @@ class StoredTable(Struct, gc=False):
     def has_finished(self, actor: SeatActor, before: int) -> bool:
         """Return whether a seat at a closed table is finished, with no event since `before`."""
         closed_at = self.state.closed_at
-        # Test the table's last event too. The seat's own last event can be minutes older than its
-        # last timeout, whereas the table was closed after that timeout.
+        # Test the table's last event too. A seat must be kept for `late_reports.RETENTION` after a
+        # turn times out, or a late report of a disconnect in that turn would get no audit record.
+        # The seat's own last event may be that turn's start, minutes before the timeout, whereas
+        # `table.closed` came after the timeout.
         if closed_at is None or max(self.last_arrival, actor.last_arrival) >= before:
             return False
         return actor.is_finished(closed_at)
 
     def is_idle(self, actor: SeatActor, now: int) -> bool:
-        """Return whether to evict a seat.
-
-        A seat whose timer is running is kept. Unless its table is closed, a seat that still has a
-        turn or a session is kept until the whole table has had no events for `EVICT_AFTER`.
-        """
+        """Return whether to evict a seat, by the rules in the module's docstring."""
         if self.has_finished(actor, before=now - EVICT_CLOSED_AFTER):
             return True
         if actor.last_arrival >= now - EVICT_EMPTY_AFTER or actor.seat.deadline is not None:
@@ -98,7 +111,8 @@ class SeatStore:
         self.state_counts = dict.fromkeys(State, 0)
         """The number of seats in each state."""
         self.seq_floor = 0
-        """The initial `seq` of new seats. It keeps a seat's `seq` increasing across an eviction."""
+        """The number from which a new seat counts its messages (`Seat.seq`). It is the highest
+        `seq` of any evicted seat, so the numbers keep increasing if that seat is used again."""
         self.last_sweep = 0
         self._by_gateway = defaultdict[str, set[SeatKey]](set)
         """The seats that have a session of each gateway."""
@@ -137,9 +151,9 @@ class SeatStore:
         return [actor] if actor else []
 
     def _actors_of_gateway(self, event: Event) -> list[SeatActor]:
-        # Skip the finished seats of tables that closed a while ago. A fast-fold pool has 60 such
-        # seats for each player. Stepping them all would hold up the worker for seconds, just when
-        # the gateway's players have been cut off.
+        # Skip the finished seats of tables that closed a while ago. In fast-fold, every hand has a
+        # new table, so 1,000 players leave about 60,000 such seats in memory. Stepping them all
+        # would hold up the worker for seconds, just when the gateway's players have been cut off.
         date = min(event.timestamp, self.last_sweep)  # The timestamp may be in the future.
         actors = []
         for table_id, number in self._by_gateway.get(event.gateway, ()):
@@ -150,7 +164,7 @@ class SeatStore:
         return sorted(actors, key=lambda actor: actor.key)
 
     def sessions(self, except_gateways: Container[str]) -> Iterator[Session]:
-        """Yield the sessions of all but some gateways, without reading the other seats."""
+        """Yield the sessions of every gateway that is not in `except_gateways`."""
         for source, keys in self._by_gateway.items():
             if source in except_gateways:
                 continue
@@ -181,9 +195,9 @@ class SeatStore:
             actor = SeatActor(seat, arrival)
             table.seats[event.seat] = actor
             self.state_counts[seat.state] += 1
-        # Count the seat's idle time from the event's timestamp, if that is in the future. The
-        # duplicate of such a `turn.started` is not refused as stale until after that time. If the
-        # seat were evicted earlier, the duplicate would open the turn again.
+        # Count the seat's idle time from the event's timestamp, if that is in the future. A
+        # duplicate `turn.started` is refused as stale only once its timestamp is `STALE_AFTER` in
+        # the past. If the seat were evicted earlier, the duplicate would open the turn again.
         dated = min(event.timestamp, arrival + EVICT_AFTER)
         actor.last_arrival = max(actor.last_arrival, arrival, dated)
         return [actor]
