@@ -36,7 +36,7 @@ class SeatActor(Struct, gc=False):
     seat: Seat
     last_arrival: int
     """When the last event for this seat arrived, from which its idle time counts. An event with a
-    future timestamp sets it later (`SeatStore.register_arrival`)."""
+    future timestamp sets it to a later value (`SeatStore.register_arrival`)."""
 
     @property
     def key(self) -> SeatKey:

@@ -213,7 +213,7 @@ def _classify_close(step: Step, turn_id: str, *, if_current: Admission) -> Admis
 
 
 def _affects_advice(step: Step, *, is_current: bool) -> bool:
-    """Return whether an action is new, and the player's timeouts are counted for seat advice."""
+    """Return whether an action is new and also matters for the counts that lead to advice."""
     if step.account.has_advice_counts or (is_current and step.turn.policy.advice):
         return is_newer(step.seat.actions, _as_player_event(step))
     return False

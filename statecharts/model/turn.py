@@ -60,7 +60,10 @@ class Grace(Stored, frozen=True):
     """
 
     start: Reading
-    """When the state `grace` was entered. An action that is dated earlier uses no grace time."""
+    """When the seat entered `grace`, the parent state of `disconnection_grace`.
+
+    An action that is dated earlier uses no grace time.
+    """
     end: Reading
     charged: tuple[Reading, Reading] | None = None
     """The start and end of the period that can be charged, or None if none of the time is
@@ -137,12 +140,18 @@ class Turn(Struct, array_like=True, gc=False):
 
     # The operator's failures, which `model.impairment` records
     clock_fault: Impairment | None = None
-    """The turn's first clock fault, such as an outage or a late event, if there has been one."""
+    """The first failure that has disturbed the timing of this turn, if any.
+
+    Such a *clock fault* is an outage, a handover, a jump of the worker's clock, or a start, pause,
+    resume or extension that arrived late. It also becomes the turn's `impairment`, unless the
+    player is connected throughout the turn, or another failure has impaired the turn first.
+    """
     impairment: Impairment | None = None
     """The failure that impaired the turn, if any. It is set once and never cleared."""
 
     cards: tuple[str, ...] = ()
     choice: CardChoice | None = None
+    """In a discard turn, the player's latest choice of a card."""
     trace: TraceContext | None = None
     """The trace context of `turn.started`, which the turn's outputs carry."""
 
@@ -164,7 +173,11 @@ class Turn(Struct, array_like=True, gc=False):
     """Whether a pause or an extension happened before the decision, but arrived too late to
     postpone it. If so, the turn is free."""
     early_choice: CardChoice | None = None
-    """What `choice` would be without the choices made since the discard timer started."""
+    """In a discard turn, the player's latest choice from before the turn timer started.
+
+    A policy can make this choice count instead of `choice` for a disconnected player
+    (`entitlements.needs_early_choice`).
+    """
 
     @property
     def is_cut_off(self) -> bool:

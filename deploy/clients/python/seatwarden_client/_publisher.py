@@ -45,8 +45,8 @@ CLOCK_TOLERANCE = timedelta(seconds=1)
 SLOTS = 256
 GROUP_SIZE = 32
 MAX_EVENT_BYTES = 64 * 1024
-# A batch may be no larger than one event, because a worker's prefetch limit counts messages, not
-# bytes.
+# A batch has the same size limit as a single event, because a worker's prefetch limit counts
+# messages, not bytes.
 MAX_BATCH_BYTES = MAX_EVENT_BYTES
 MAX_BATCH_EVENTS = 256
 DROPS_PER_LOG_LINE = 1000
@@ -355,8 +355,8 @@ class Publisher:
             async with broker_timeout(self._confirm_seconds):
                 # `wait=False` skips waiting for the socket to drain, which would lock the channel
                 # for two passes of the event loop. A busy backend's slot groups would then publish
-                # one after another. Its heartbeats wait for all the groups, and would be seconds
-                # apart.
+                # one after another. A gateway calls `flush` before each heartbeat, which waits for
+                # all the groups, so its heartbeats would then be seconds apart.
                 await link.channel.basic_publish(
                     message.body,
                     exchange=self._exchange,
