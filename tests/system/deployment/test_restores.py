@@ -32,9 +32,10 @@ COMMANDS = [block or span for block, span in CODE.findall(GUIDE)]
 POSTGRESQL_RESTORES = {
     "compose": "stop archiver console",
     "kubernetes": "--replicas=0",
-    "systemd": "systemctl stop seatwarden-archiver",
+    "systemd": r"(?s)systemctl stop seatwarden-archiver.*pg_restore",
 }
 SQLITE_RESTORE = r"(?=.*FILE).*restore.*archive\.backup"
+SQLITE_RESTORE_WITH_SYSTEMD = "sudo deploy/sqlite/restore.sh"
 SETTINGS_RESTORE = "tar -xzPf"
 STAND_INS = {
     "docker": 'case "$*" in *" exec -T database "*) shift 6; exec "$@";; esac',
@@ -51,6 +52,7 @@ DAMAGE: dict[str, Callable[[Path], object]] = {
 }
 ADD_PLAYER = "INSERT INTO players VALUES ('{0}', '{0}', '')"
 LIST_PLAYERS = "SELECT player_id FROM players ORDER BY 1"
+MIGRATE_TO_NEWER_VERSION = "UPDATE alembic_version SET version_num = '9999'"
 
 
 @dataclass
@@ -68,6 +70,8 @@ class Checkout:
         """Run the only command or block that matches a pattern, and return its status."""
         (command,) = {each for each in COMMANDS if re.search(pattern, each)}
         command = re.sub(r"\bFILE\b", "data/archive.db", command.replace("HOST", LOCALHOST))
+        command = command.replace("/var/lib/seatwarden", "data")
+        command = command.replace("/opt/seatwarden", sys.prefix)
         return self.run(command.replace("--username postgres", f"--username {ADMINISTRATOR}"))
 
     def install(self, program: str, script: str) -> None:
@@ -87,6 +91,26 @@ def checkout(tmp_path: Path) -> Checkout:
         checkout.install(program, script)
     assert checkout.paste("install -d -m 700") == 0
     return checkout
+
+
+@pytest.fixture
+def systemctl_log(checkout: Checkout) -> Path:
+    """Make the checkout an archiver's machine, and provide the file that lists its unit commands.
+
+    The machine has no worker, so it lacks the script `sudo seatwarden`.
+    """
+    log = checkout.folder / "systemctl.log"
+    checkout.install("sudo", 'exec env "$@"')
+    checkout.install("seatwarden", "exit 127")
+    checkout.install("systemctl", f'echo "$1 $2" >> {log}')
+    return log
+
+
+def migrate_as_in_upgrade(checkout: Checkout) -> int:
+    """Run the `archive migrate` line of the upgrade with systemd, and return its status."""
+    (block,) = (each for each in COMMANDS if "pip wheel" in each)
+    (line,) = (each for each in block.splitlines() if "archive migrate" in each)
+    return checkout.run(line.replace("/opt/seatwarden", sys.prefix))
 
 
 # -- PostgreSQL
@@ -160,6 +184,19 @@ def test_postgresql_is_replaced_only_by_a_whole_dump_of_an_archive(
     assert checkout.paste(POSTGRESQL_RESTORES[platform]) == 0
     database.add_player("later")
     assert database.list_players() == ["later", "old"]
+
+
+def test_postgresql_is_rolled_back_on_a_machine_without_a_worker(
+    checkout: Checkout, database: Database, systemctl_log: Path
+) -> None:
+    with psycopg.connect(database.url("archive_owner")) as db:
+        db.execute(MIGRATE_TO_NEWER_VERSION)
+    assert migrate_as_in_upgrade(checkout) != 0
+
+    assert checkout.paste(POSTGRESQL_RESTORES["systemd"]) == 0
+    assert systemctl_log.read_text().splitlines()[-1] == "start seatwarden-archiver"
+    assert migrate_as_in_upgrade(checkout) == 0
+    assert database.list_players() == ["old"]
 
 
 def test_every_partial_dump_is_refused(checkout: Checkout, database: Database) -> None:
@@ -285,6 +322,25 @@ def test_sqlite_is_restored_for_its_owner_despite_an_old_log(
     assert checkout.paste(SQLITE_RESTORE) == 0
     assert {path.stat().st_uid for path in file.parent.iterdir()} == {owner}
     assert file.stat().st_mode & 0o777 == 0o600
+    assert query(file, LIST_PLAYERS) == ["old"]
+
+
+def test_sqlite_is_rolled_back_with_systemd(
+    checkout: Checkout, file: Path, systemctl_log: Path
+) -> None:
+    secrets = checkout.folder / "deploy/secrets"
+    generate_passwords(secrets)
+    instructions = GUIDE.partition("### SQLite with systemd")[2].partition("\n## ")[0]
+    for role in re.findall(r"`(archive_\w+)`", instructions):
+        (secrets / role).unlink()
+        (secrets / role).write_text(f"{file}\n")
+    assert migrate_as_in_upgrade(checkout) == 0
+    query(file, MIGRATE_TO_NEWER_VERSION)
+    assert migrate_as_in_upgrade(checkout) != 0
+
+    assert checkout.paste(SQLITE_RESTORE_WITH_SYSTEMD) == 0
+    assert systemctl_log.read_text() == "stop seatwarden-archiver\nstart seatwarden-archiver\n"
+    assert migrate_as_in_upgrade(checkout) == 0
     assert query(file, LIST_PLAYERS) == ["old"]
 
 
