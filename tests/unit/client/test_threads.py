@@ -41,14 +41,17 @@ class Backend:
 Call = Callable[[Backend], object]
 Caller = Callable[[Call, Backend], object]
 
-HARMLESS_AFTER_CLOSING: dict[str, Call] = {
+HARMLESS_AFTER_ENDING: dict[str, Call] = {
     "Turn.act": lambda backend: backend.turn.act("call"),
     "Turn.cancel": lambda backend: backend.turn.cancel(),
-    "Session.join": lambda backend: backend.session.join("t1", 2),
     "Session.leave": lambda backend: backend.session.leave("t1"),
     "Session.pong": lambda backend: backend.session.pong(),
     "Session.close": lambda backend: backend.session.close(),
     "Session.__exit__": lambda backend: backend.session.__exit__(),
+}
+"""The calls that publish nothing once their turn has ended or their session has closed."""
+HARMLESS_AFTER_CLOSING: dict[str, Call] = HARMLESS_AFTER_ENDING | {
+    "Session.join": lambda backend: backend.session.join("t1", 2),
 }
 PLAIN_CALLS: dict[str, Call] = HARMLESS_AFTER_CLOSING | {
     "Engine.start_turn": lambda backend: backend.engine.start_turn(betting_turn(turn_id="u2")),
@@ -123,6 +126,8 @@ def assert_refused(caller: Caller, call: Call, backend: Backend) -> None:
         pool.submit(caller, call, backend).result()
     assert "seatwarden_client.sync" in str(caught.value)
     assert "loop.call_soon_threadsafe" in str(caught.value)
+    assert "async def" in str(caught.value)
+    assert "not running" in str(caught.value)
 
 
 def test_every_public_method_is_classified() -> None:
@@ -150,6 +155,52 @@ async def test_call_from_another_thread_changes_nothing(
     assert_refused(caller, call, backend)
     assert backend.snapshot() == before
     assert backend.turn.act("call")
+
+
+@pytest.mark.parametrize("caller", [without_a_loop, in_another_loop])
+@pytest.mark.parametrize("name", PLAIN_CALLS)
+async def test_after_ending_only_calls_that_would_publish_are_refused(
+    backend: Backend, name: str, caller: Caller
+) -> None:
+    backend.turn.act("raise")
+    backend.session.close()
+    before = (backend.engine.pending, backend.gateway.pending)
+    if name in HARMLESS_AFTER_ENDING:
+        with ThreadPoolExecutor() as pool:
+            assert not pool.submit(caller, PLAIN_CALLS[name], backend).result()
+    else:
+        assert_refused(caller, PLAIN_CALLS[name], backend)
+    assert (backend.engine.pending, backend.gateway.pending) == before
+    assert (await backend.turn).action == "raise"
+    assert not backend.session.is_alive
+
+
+def test_tidying_up_while_the_loop_is_stopped() -> None:
+    """The loop is stopped after Ctrl-C, and during the clean-ups of `IsolatedAsyncioTestCase`."""
+    engine = Engine(UNREACHABLE, drain_seconds=0)
+    gateway = Gateway(UNREACHABLE, drain_seconds=0)
+
+    async def play() -> tuple[Backend, Turn]:
+        await engine.start()
+        await gateway.start()
+        ended = engine.start_turn(betting_turn())
+        ended.act("call")
+        session = gateway.watch("p1", lambda: None)
+        session.join("t1", 1)
+        session.close()
+        still_open = engine.start_turn(betting_turn(turn_id="u2"))
+        return Backend(engine, gateway, ended, session), still_open
+
+    with asyncio.Runner() as runner:
+        backend, still_open = runner.run(play())
+        try:
+            for call in HARMLESS_AFTER_ENDING.values():
+                assert not call(backend)
+            with pytest.raises(ClientError):
+                still_open.cancel()
+        finally:
+            runner.run(engine.close())
+            runner.run(gateway.close())
 
 
 @pytest.mark.parametrize("name", STARTING_CALLS)
