@@ -287,6 +287,22 @@ def test_reply_gives_no_length_for_pauses_if_the_decision_missed_one() -> None:
     assert "9 s" not in reply
 
 
+def test_reply_states_a_cancellation_after_the_decision() -> None:
+    """The engine crashes, and its successor cancels the turn when it recovers the table."""
+    cancelled = TimedEvent("turn.cancelled", 70, DECISION_APPLIED, source="/engines/successor")
+    page = explain(start(), close(5), join(60, NEW_SESSION), cancelled)
+    assert "the engine cancelled the turn" in page["text"]
+    assert page["reply"].endswith(
+        "we have no record that the game applied it. The game cancelled this turn at 20:16:10."
+    )
+
+
+def test_reply_claims_no_cancellation_unless_the_engine_reported_one() -> None:
+    ended = TimedEvent("hand.ended", 70, {"hand_id": TURN["hand_id"]}, subject="t1")
+    assert "cancelled" not in explain(start(), close(5), ended)["reply"]
+    assert "cancelled" not in explain(start(), close(5))["reply"]
+
+
 # -- Actions
 
 
