@@ -66,13 +66,25 @@ def recreate(
     ] = None,
     *,
     force: Annotated[
-        bool, flag("--force", help="Proceed even if turns are open or workers run.")
+        bool,
+        flag(
+            "--force",
+            help="Empty every shard even if a journal is unreadable, a turn is open or a worker is"
+            " running.",
+        ),
     ] = False,
 ) -> None:
-    """Replace the shard queues and journals with empty ones, keeping the audit stream.
+    """Replace every shard's queue and journal with empty ones, keeping the audit stream.
 
-    Queued events, sessions, pauses and the players' grace budgets are lost. Stop the engines,
-    gateways and workers first.
+    Queued events, open turns, sessions, pauses and the players' grace budgets
+    are lost. Connected players count as disconnected until you restart the
+    gateways. So run this command only as a step of one of these procedures:
+
+    - a repair (deploy/runbooks.md, "Recreating a journal");
+    - a new shard count (deploy/sizing.md, "Changing the number of shards").
+
+    Without --force, stop the workers first. With --force, you can leave them
+    running, because they move to the new journals by themselves.
     """
     settings = load_settings(amqp_url)
     if not force:
@@ -80,7 +92,9 @@ def recreate(
         if obstacles:
             exit_with_error(
                 f"nothing was changed: {'; '.join(obstacles)}. Let the turns end and stop the"
-                " workers, or pass --force to leave open turns to the engines' fallbacks",
+                " workers, or pass --force. Either way, this command empties every shard, so all"
+                " open turns, sessions and pauses are lost. Follow the runbook"
+                ' (deploy/runbooks.md, "Recreating a journal")',
                 EXIT_FAILURE,
             )
     old = run_on_broker(settings, layout.find) or Layout(settings.shards)
@@ -88,7 +102,7 @@ def recreate(
     run_on_broker(settings, topology.recreate, new, settings.options.audit)
     typer.echo(
         f"created {pluralize(new.shards, 'shard')}; set SEATWARDEN_SHARDS={new.shards},"
-        " start the workers and restart the gateways"
+        " start any worker that is not running, and restart the gateways"
     )
 
 

@@ -40,9 +40,12 @@ FIRST_WINDOW = 8
 """How many messages at the end of a journal are searched first for its last record."""
 YIELD_EVERY = 200
 """The number of seats to restore before yielding to the event loop."""
-RECOVERY_HINT = (
-    "; use the version that wrote it, or discard it with `seatwarden topology recreate --force`"
+RECREATE_HINT = (
+    'follow the runbook (deploy/runbooks.md, "Recreating a journal"). Do not run'
+    " `seatwarden topology recreate --force` without its other steps: the command empties every"
+    " shard, so all open turns, sessions and pauses are lost"
 )
+RECOVERY_HINT = f"; use the version that wrote it, or {RECREATE_HINT}"
 
 
 class JournalError(Exception):
@@ -229,8 +232,8 @@ async def _restore(
         if oldest != since:
             raise JournalError(
                 f"the journal {stream} needs records from offset {since}, but starts at {oldest}:"
-                " its retention is too small. Its open turns cannot be recovered; discard them"
-                " with `seatwarden topology recreate --force`"
+                " its retention is too small. Its open turns cannot be recovered;"
+                f" {RECREATE_HINT}"
             )
     builder.merge(last.first, newest)
     policies = records.load_policies(builder.policies, loaded)

@@ -101,6 +101,8 @@ async def test_unreadable_journal_can_be_recreated(
     [problem] = await check(connection)
     assert name in problem
     assert "version 99" in problem
+    assert "empties every shard" in problem
+    assert "deploy/runbooks.md" in problem
     [obstacle] = await topology.find_obstacles(connection, POLICIES)
     assert name in obstacle
     await journal.close()
