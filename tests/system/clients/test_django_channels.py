@@ -1,0 +1,182 @@
+"""The Python client's recipe for Django Channels, as printed, on Daphne."""
+
+import asyncio
+import os
+import shlex
+import signal
+import sys
+from asyncio.subprocess import PIPE
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack, suppress
+from pathlib import Path
+
+import aio_pika
+import pytest
+from websockets.asyncio.client import connect
+from websockets.exceptions import WebSocketException
+
+from actors.broker.topology import EVENT_EXCHANGES
+from seatwarden_client.testing import Seatwarden
+from tests.support.clients import CLIENTS, guide_section, until
+from tests.system.clients.test_servers import Site
+
+SETTINGS = """
+import os
+
+AMQP_URL = os.environ["AMQP_URL"]
+"""
+MODELS = """
+import sys
+from pathlib import Path
+
+
+def find_seats(player_id):
+    if player_id == "slow":  # Occupy the shared thread until the test sends a line.
+        Path("query-started").touch()
+        sys.stdin.readline()
+        return []
+    table_id, seat = player_id.split("-")
+    return [(table_id, int(seat))]
+"""
+APPLICATION = """
+from types import SimpleNamespace
+
+from poker.consumers import PlayerConsumer, turns
+
+
+async def application(scope, receive, send):
+    player_id = scope["path"].strip("/").replace("/", "-")
+    user = SimpleNamespace(pk=player_id, is_authenticated=True)
+    await PlayerConsumer.as_asgi()(scope | {"user": user}, receive, send)
+"""
+GAME = """
+from tests.support.clients import betting_turn
+
+
+async def start_turn():
+    event = betting_turn(seat=0, player_id="t1-0", turn_seconds=600, connected=None)
+    turns[event.turn_id] = engine.start_turn(event)
+
+
+twisted_loop.run_until_complete(start_turn())
+"""
+REMOVE_OVERRIDE = "del PlayerConsumer.dispatch"
+
+
+@pytest.fixture
+def change() -> str:
+    """Provide code that alters the documented consumer. A test can override it."""
+    return ""
+
+
+@pytest.fixture
+def _handle_sigint() -> Iterator[None]:
+    """Keep Daphne from inheriting an ignored SIGINT, as in a shell's background job."""
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield
+    signal.signal(signal.SIGINT, previous)
+
+
+@pytest.fixture
+def command(change: str, tmp_path: Path) -> list[str]:
+    """Write a Django project with the page's code, and provide the page's command."""
+    consumers, lifetime, command = guide_section("python/README.md", "With Django Channels")
+    files = {
+        "poker/consumers.py": consumers + change,
+        "poker/models.py": MODELS,
+        "mysite/settings.py": SETTINGS,
+        "mysite/asgi.py": APPLICATION + lifetime + GAME,
+    }
+    for name, code in files.items():
+        path = tmp_path / name
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(code)
+    return [sys.executable, "-m", *shlex.split(command)]
+
+
+@pytest.fixture
+async def site(
+    command: list[str], seatwarden: Seatwarden, tmp_path: Path, _handle_sigint: None
+) -> AsyncIterator[Site]:
+    environment = {
+        **os.environ,
+        "AMQP_URL": seatwarden.amqp_url,
+        "DJANGO_SETTINGS_MODULE": "mysite.settings",
+        "PYTHONPATH": str(CLIENTS.parents[1]),
+    }
+    async with await aio_pika.connect(seatwarden.amqp_url) as connection, AsyncExitStack() as stack:
+        site = Site("daphne", stack)
+        channel = await connection.channel()
+        queue = await channel.declare_queue(exclusive=True)
+        for exchange in EVENT_EXCHANGES:
+            await queue.bind(exchange, "#")
+        await queue.consume(site.collect, no_ack=True)
+
+        site.process = await asyncio.create_subprocess_exec(
+            *command, "--port", str(site.port), cwd=tmp_path, env=environment, stdin=PIPE
+        )
+        yield site
+        if site.process.returncode is None:
+            site.process.kill()
+        await site.process.communicate()
+
+
+async def start_slow_query(site: Site, folder: Path) -> None:
+    """Let another player's consumer start a query, which lasts until `end_slow_query`."""
+
+    async def open_socket() -> None:
+        with suppress(ConnectionError, WebSocketException):  # The test may kill the server first.
+            async with connect(f"ws://127.0.0.1:{site.port}/slow", open_timeout=None):
+                pass
+
+    opening = asyncio.create_task(open_socket())
+    site.stack.push_async_callback(asyncio.wait, [opening])
+    await until((folder / "query-started").exists)
+
+
+def end_slow_query(site: Site) -> None:
+    assert site.process.stdin
+    site.process.stdin.write(b"\n")
+
+
+async def test_slow_query_delays_no_pong_or_action(site: Site, tmp_path: Path) -> None:
+    player = await site.sit(0)
+    await start_slow_query(site, tmp_path)
+
+    # Only a pong that reaches the client during the query can reconnect the player.
+    player.pong = "silence"
+    await until(lambda: not site.is_connected(0))
+    player.pong = "pong"
+    await until(lambda: site.is_connected(0))
+
+    await site.call(player)
+    assert site.named("turn.acted")[0]["data"]["action"] == "call"
+
+
+@pytest.mark.parametrize("change", [REMOVE_OVERRIDE], ids=["no-override"])
+async def test_slow_query_delays_both_without_the_override(site: Site, tmp_path: Path) -> None:
+    """If this fails, Channels may no longer need the override."""
+    player = await site.sit(0)
+    await start_slow_query(site, tmp_path)
+
+    site.click(player, "u1", "call")
+    pings = player.pings
+    await until(lambda: player.pings > pings + 2 and not site.is_connected(0))
+    assert not site.named("turn.acted")
+
+    end_slow_query(site)
+    await until(lambda: site.named("turn.acted"))
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT], ids=["SIGTERM", "SIGINT"])
+async def test_shutdown_is_the_operators_failure(site: Site, number: int) -> None:
+    await site.sit(0)
+    resets = len(site.named("gateway.reset"))
+
+    site.process.send_signal(number)
+    async with asyncio.timeout(60):
+        assert await site.process.wait() == 0
+    await until(lambda: len(site.named("gateway.reset")) > resets)
+    await until(lambda: site.named("turn.cancelled"))
+    reasons = {event["data"].get("reason") for event in site.named("player.disconnected", 0)}
+    assert reasons <= {"ping-timeout"}  # A busy machine may have delayed a pong.
