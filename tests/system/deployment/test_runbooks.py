@@ -10,17 +10,17 @@ import shlex
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import slot_of
 from actors.broker.transport import Message
-from seatwarden_client import Engine, Gateway
+from seatwarden_client import Engine, Gateway, sync
 from tests.support.cli import invoke
-from tests.support.clients import betting_turn, watch
+from tests.support.clients import betting_turn, guide_section, watch
 from tests.support.tools import require_linux
+from tests.system.clients.switches import load_class
 from tests.system.deployment.broker import DeployedBroker
 from tests.system.deployment.test_users import SESSION, publish, running_worker
 
@@ -81,6 +81,20 @@ def test_list_queue_sizes(deployed: DeployedBroker) -> None:
     assert "seatwarden.audit\tstream" in deployed.node.ctl(*listing[1:])
 
 
+def test_read_and_raise_the_memory_limit(deployed: DeployedBroker) -> None:
+    def read_limit() -> str:
+        [line] = [line for line in deployed.node.ctl("status").splitlines() if pattern in line]
+        return line
+
+    [pattern] = re.findall(r"^rabbitmq-diagnostics status \| grep '(.+)'$", RUNBOOKS, re.MULTILINE)
+    [(_, *arguments, size)] = [words for words in commands("BrokerBlocked") if "absolute" in words]
+    assert size == "SIZE"
+    assert "2.4 gb" in read_limit()
+    deployed.node.ctl(*arguments, "3GB")
+    assert "3.0 gb" in read_limit()
+    deployed.node.ctl(*arguments, "2400MB")
+
+
 @pytest.mark.parametrize("table", ["t1", "table-7"])
 def test_slot_command(table: str) -> None:
     [program] = re.findall(r"`python3 -c '([^']+)' TABLE`", RUNBOOKS)
@@ -100,29 +114,18 @@ def test_list_a_shards_tables(tmp_path: Path) -> None:
     assert paste(command, tmp_path).stdout == output
 
 
-def pause_switch() -> dict[str, Any]:
-    """Return the functions that pause and resume tables."""
-    functions: dict[str, Any] = {}
-    exec(code("Pausing the tables", "python"), functions)  # noqa: S102 - the runbook's own code
-    return functions
-
-
-async def test_pause_and_resume(deployed: DeployedBroker) -> None:
-    switch = pause_switch()
-    async with running_worker(deployed, {}), Engine(deployed.url("engine")) as engine:
-        switch["pause_tables"](engine, ["t1"])
-        assert (await engine.query("t1")).paused
-        switch["resume_tables"](engine, ["t1"])
-        assert not (await engine.query("t1")).paused
-
-
-async def test_pause_stops_the_clock_without_a_broker() -> None:
-    switch = pause_switch()
-    async with Engine("amqp://127.0.0.1:1/", drain_seconds=0) as engine:
+def test_pause_switch_stops_the_clock_without_a_broker() -> None:
+    paused: set[str] = set()
+    switch_class = load_class(guide_section("README.md", "6. Go live"))
+    with sync.Engine("amqp://127.0.0.1:1/", drain_seconds=0) as engine:
+        switch = switch_class(engine, paused.intersection)
+        switch.publish_table("t1")
         turn = engine.start_turn(betting_turn(table_id="t1", turn_seconds=60))
-        switch["pause_tables"](engine, ["t1"])
+        paused.add("t1")
+        switch.publish_all()
         paused_deadline = turn.deadline
-        switch["resume_tables"](engine, ["t1"])
+        paused.clear()
+        switch.publish_all()
         assert paused_deadline is None
         assert turn.deadline is not None
         turn.cancel()
