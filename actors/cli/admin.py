@@ -94,7 +94,8 @@ def recreate(
                 f"nothing was changed: {'; '.join(obstacles)}. Let the turns end and stop the"
                 " workers, or pass --force. Either way, this command empties every shard, so all"
                 " open turns, sessions and pauses are lost. Follow the runbook"
-                ' (deploy/runbooks.md, "Recreating a journal")',
+                ' (deploy/runbooks.md, "Recreating a journal") or, for a new shard count, the guide'
+                ' (deploy/sizing.md, "Changing the number of shards")',
                 EXIT_FAILURE,
             )
     old = run_on_broker(settings, layout.find) or Layout(settings.shards)

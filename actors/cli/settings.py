@@ -138,7 +138,11 @@ class Settings(BaseSettings):
     The worker waits longer while RabbitMQ is slow to confirm a message, or blocks publishers.
     """
     shards: int = Field(8, ge=1, le=SLOTS)
-    """Number of shards on a new broker. `seatwarden topology recreate` changes it later."""
+    """Number of shards on a new broker.
+
+    To change it later, use `seatwarden topology recreate`. That command empties every shard, so
+    follow the guide (deploy/sizing.md, "Changing the number of shards").
+    """
     audit_days: int = Field(DEFAULT_RETENTION.days, ge=1, le=36_500)
     """Maximum age of records in the audit stream. Does not change an existing stream."""
     audit_gib: int = Field(DEFAULT_RETENTION.gib, ge=1, le=1_000_000)

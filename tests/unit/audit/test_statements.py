@@ -297,6 +297,17 @@ def test_reply_states_a_cancellation_after_the_decision() -> None:
     )
 
 
+def test_reply_states_that_a_new_turn_closed_the_decided_one() -> None:
+    """During an outage, `recover` gets no reply, so the new turn overtakes the cancellation."""
+    again = TimedEvent("turn.started", 70, {**TURN, "turn_id": "again"}, source="/engines/next")
+    driver = ShardDriver().send(join(-30)).send(start()).send(close(5)).send(again)
+    driver.finish()
+    records = [each for each in driver.records if each["data"]["turn_id"] == TURN["turn_id"]]
+    assert describe_record(combine(records)["data"])["reply"].endswith(
+        "The game closed this turn at 20:16:10, when it started another turn at your seat."
+    )
+
+
 def test_reply_claims_no_cancellation_unless_the_engine_reported_one() -> None:
     ended = TimedEvent("hand.ended", 70, {"hand_id": TURN["hand_id"]}, subject="t1")
     assert "cancelled" not in explain(start(), close(5), ended)["reply"]
