@@ -4,6 +4,7 @@ The commands run as printed, with the real programs. A wrapper can stop a progra
 its output, or make it fail there.
 """
 
+import gzip
 import os
 import re
 import shutil
@@ -35,7 +36,10 @@ PATTERNS = {
     "compose-settings": "tar .*deploy/compose.yaml",
     "kubernetes-settings": "tar .*deploy/kubernetes",
     "systemd-settings": "tar .*/etc/seatwarden",
+    "broker-settings": "tar .*/etc/rabbitmq",
 }
+UNIT = "etc/systemd/system/seatwarden-archiver.service"
+"""The machine's only unit. A backup must not fail because the other two are missing."""
 WAIT_SECONDS = 60
 WRAPPER = """#!{python}
 import os, pathlib, subprocess, sys
@@ -130,6 +134,8 @@ def checkout(
     command = command.replace("/etc/", f"{tmp_path}/etc/")
     for name in re.findall(r"(?:deploy|etc)/[\w.]+", SECTION):
         (tmp_path / name).mkdir(parents=True, exist_ok=True)
+    (tmp_path / UNIT).parent.mkdir()
+    (tmp_path / UNIT).touch()
     shutil.copy(DEPLOY / "postgresql/check-dump.sh", tmp_path / "deploy/postgresql")
     with closing(sqlite3.connect(tmp_path / "archive.db")) as db:
         db.execute("CREATE TABLE records (body)")
@@ -199,6 +205,15 @@ def test_dump_that_docker_cuts_short_changes_nothing(checkout: Checkout) -> None
     """The output passes through Docker, so the status alone does not show that it is complete."""
     good = checkout.files()
     assert checkout.run("0") != 0
+    assert checkout.files() == good
+
+
+@pytest.mark.parametrize("checkout", ["systemd-settings"], indirect=True)
+def test_settings_are_not_backed_up_without_a_unit(checkout: Checkout) -> None:
+    good = checkout.files()
+    assert UNIT.encode() in gzip.decompress(good["settings.tar.gz"])
+    (checkout.folder / UNIT).unlink()
+    assert checkout.run() != 0
     assert checkout.files() == good
 
 

@@ -36,7 +36,7 @@ POSTGRESQL_RESTORES = {
 }
 SQLITE_RESTORE = r"(?=.*FILE).*restore.*archive\.backup"
 SQLITE_RESTORE_WITH_SYSTEMD = "sudo deploy/sqlite/restore.sh"
-SETTINGS_RESTORE = "tar -xzPf"
+SETTINGS_RESTORE = "tar -xzPf backup/settings"
 STAND_INS = {
     "docker": 'case "$*" in *" exec -T database "*) shift 6; exec "$@";; esac',
     "kubectl": "",
@@ -152,7 +152,7 @@ def database(checkout: Checkout, postgres: Postgres) -> Iterator[Database]:
         }
         database = Database(server, folder / "deploy/secrets", folder / "backup/archive.dump")
         generate_passwords(database.secrets, "--database", f"{LOCALHOST}:{server.port}")
-        assert checkout.paste("psql --host") == 0
+        assert checkout.paste("psql --host .* --file") == 0
         with Archive(database.url("archive_owner"), writable=True) as archive:
             archive.migrate()
         database.add_player("old")
@@ -184,6 +184,21 @@ def test_postgresql_is_replaced_only_by_a_whole_dump_of_an_archive(
     assert checkout.paste(POSTGRESQL_RESTORES[platform]) == 0
     database.add_player("later")
     assert database.list_players() == ["later", "old"]
+
+
+@pytest.mark.parametrize("platform", POSTGRESQL_RESTORES)
+def test_postgresql_is_restored_despite_another_session(
+    platform: str, checkout: Checkout, database: Database
+) -> None:
+    with closing(psycopg.connect(database.url("archive_reader"))):
+        # The administrator may not yet disconnect another role's session.
+        assert checkout.paste(POSTGRESQL_RESTORES[platform]) != 0
+        assert database.list_players() == ["new", "old"]
+
+        with psycopg.connect(database.server.url()) as db:
+            db.execute(f"GRANT pg_signal_backend TO {ADMINISTRATOR}")
+        assert checkout.paste(POSTGRESQL_RESTORES[platform]) == 0
+    assert database.list_players() == ["old"]
 
 
 def test_postgresql_is_rolled_back_on_a_machine_without_a_worker(
