@@ -122,10 +122,12 @@ class Settings(BaseSettings):
     arrived. A late pause, resume or extension can make the turn impaired.
     """
     outage_threshold_seconds: float = Field(3.0, ge=0.5, le=60)
-    """An interruption of a shard's processing counts as an outage if it is longer than this.
+    """A gap between the broker's confirms of a shard's ticks is an outage if it exceeds this.
 
-    After such an outage, the turns' clocks stay stopped for this much longer, so that the backend
-    can reconnect to the broker. A shorter handover stops the clocks too, but adds no such time.
+    A tick is a message that a worker sends itself at least once a second, so an interruption that
+    is up to a second shorter can count too. After such an outage, the turns' clocks stay stopped
+    for this much longer, so that the backend can reconnect to the broker. A shorter handover stops
+    the clocks too, but adds no such time.
     """
     heartbeat_seconds: int = Field(2, ge=1, le=60)
     """A worker's AMQP heartbeat timeout.

@@ -10,9 +10,9 @@ holds two of them:
 Which of the two counts is known only when the time runs out: see `entitlements.find_choice`.
 
 A choice's *source* is the engine or gateway that published it. Among the choices from one source,
-the latest is the one with the latest date. Between sources, it is the last to arrive (assumption 7
-in `policies/adda52.md`). A choice of no card withdraws the previous choice. A choice of a card that
-the player does not hold never applies.
+the latest is the one with the latest date. Between sources, it is the last to arrive. A choice of
+no card withdraws the previous choice (assumption 7 in `policies/adda52.md`). A choice of a card
+that the player does not hold never applies.
 """
 
 from msgspec.structs import replace

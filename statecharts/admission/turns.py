@@ -34,7 +34,11 @@ from statecharts.model.turn import Turn
 
 
 def admit_start(step: Step) -> Admission:
-    """Admit `turn.started`. The chart opens the turn, and cancels any previous one."""
+    """Admit `turn.started`, for which the chart opens the turn.
+
+    If the seat still has a turn, `machine` closes that turn first. This is not a cancellation, so
+    the closed turn does not get a cancelled turn's refund.
+    """
     start = step.payload(payloads.TurnStarted)
     _validate_start(step, start)
     admission = _classify_start(step, start)

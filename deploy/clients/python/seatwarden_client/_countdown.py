@@ -80,7 +80,11 @@ class Countdown:
         self.extend_to(self.end + seconds)
 
     def extend_to(self, time: float) -> None:
-        """Move the countdown's end to `time`, unless the end is already later."""
+        """Move the countdown's end to `time`, unless the end is already later.
+
+        If the end is then in the future, this also clears `is_overdue`, so that a hidden countdown
+        is shown again.
+        """
         self.end = max(self.end, time)
         if self.end > monotonic():
             self.is_overdue = False
