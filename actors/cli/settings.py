@@ -125,9 +125,9 @@ class Settings(BaseSettings):
     """A gap between the broker's confirms of a shard's ticks is an outage if it exceeds this.
 
     A tick is a message that a worker sends itself at least once a second. So with the default, an
-    interruption of a little over 2 seconds can count. After such an outage, the turns' clocks stay
-    stopped for this much longer, so that the backend can reconnect to the broker. A shorter
-    handover stops the clocks too, but adds no such time.
+    interruption of a little over 2 seconds can count. After an outage, the turns' clocks stay
+    stopped for this setting's number of seconds, so that the backend can reconnect to the broker. A
+    shorter handover stops the clocks too, but adds no such time.
     """
     heartbeat_seconds: int = Field(2, ge=1, le=60)
     """A worker's AMQP heartbeat timeout.
