@@ -76,7 +76,7 @@ test-oldest: .venv/oldest/ready ## Test the Python client with the oldest depend
 	@tests/setup.sh rabbitmq
 	PYTHONPATH="$(CURDIR)/deploy/clients/python" .venv/oldest/bin/pytest $(PARALLEL) -m "not slow" \
 		-o seatwarden_command=.venv/bin/seatwarden tests/integration/clients tests/unit/client \
-		$(patsubst %,--ignore-glob='*/test_%.py',arguments contract fixture package) \
+		$(patsubst %,--ignore-glob='*/test_%.py',arguments contract contributions fixture package tutorial) \
 		-k "not fastapi_recipe" $(ARGS)
 
 clients: .venv/ready ## Test the Node.js client, the contract, the examples and the reference backend
