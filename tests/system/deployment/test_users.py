@@ -2,24 +2,39 @@
 
 import asyncio
 import json
+import os
 import re
 import shlex
+import shutil
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
 import aio_pika
 import pytest
+from aio_pika.exceptions import AMQPConnectionError
 
+from actors.broker.node import LOCALHOST, Installation, free_ports, home
 from actors.broker.slots import routing_key
 from actors.broker.topology import ENGINE_EVENTS, GATEWAY_EVENTS
 from seatwarden_client import AccessDeniedError, BettingTurn, Engine, Gateway
 from statecharts.messages.batches import load_all
 from tests.support.cli import invoke
 from tests.support.clients import watch
+from tests.support.rabbitmq.nodes import Node
 from tests.support.service import Service
-from tests.system.deployment.broker import DEFINITIONS, RABBITMQ, VHOST, DeployedBroker
+from tests.support.tools import run_tool
+from tests.system.deployment.broker import (
+    DEFINITIONS,
+    RABBITMQ,
+    VHOST,
+    DeployedBroker,
+    generate_passwords,
+    install_files,
+)
+from tests.system.deployment.files import DEPLOY
 
 PERMISSIONS = json.loads((RABBITMQ / DEFINITIONS).read_text())["permissions"]
 OTHER_USERS = [each["user"] for each in PERMISSIONS if each["user"] != "seatwarden"]
@@ -81,6 +96,12 @@ async def receive(deployed: DeployedBroker, name: str, **fields: str) -> dict[st
             data: dict[str, Any] = event["data"]
             if event["type"] == f"seatwarden.{name}.v1" and fields.items() <= data.items():
                 return data
+
+
+async def log_in(url: str) -> None:
+    """Open a connection and close it again."""
+    connection = await aio_pika.connect(url)
+    await connection.close()
 
 
 async def run_as_operator(deployed: DeployedBroker, *command: str, **settings: str) -> str:
@@ -188,3 +209,41 @@ def test_topology_check_does_not_take_a_refusal_for_a_difference(
     result = invoke("topology", "check", "--amqp", deployed.url(user))
     assert (result.exit_code, result.stdout) == (1, "")
     assert "ACCESS_REFUSED" in result.stderr
+
+
+def change_password_as_documented(clone: Path, node: Node) -> None:
+    """Run the guide's commands for the user `engine`, with the node's folder as /etc/rabbitmq."""
+    guide = (DEPLOY / "README.md").read_text()
+    section = guide.partition("### Changing a broker password")[2].partition("\n#")[0]
+    commands = re.findall(r"(?:^ +|`)((?:rm|install) [^`\n]+)", section, re.MULTILINE)
+    script = "\n".join(commands)
+    script = script.replace("/etc/rabbitmq", str(node.directory))
+    script = script.replace("-g rabbitmq", f"-g {os.getgid()}")
+    run_tool("sh", "-ec", script, cwd=clone)
+
+
+async def test_node_that_starts_empty_refuses_a_revoked_password(
+    installation: Installation, tmp_path: Path
+) -> None:
+    """A restored broker has no users, so it takes them all from its own copy of the definitions."""
+    for name in ("rabbitmq", "postgresql"):
+        shutil.copytree(DEPLOY / name, tmp_path / "deploy" / name)
+    secrets = tmp_path / "deploy" / "secrets"
+    generate_passwords(secrets)
+    with home(installation) as node_home:
+        node = Node(node_home)
+        shutil.copy(secrets / DEFINITIONS, node.directory)
+        (port,) = free_ports(1)
+        install_files(node.directory, secrets=node.directory, metrics_port=port)
+        deployed = DeployedBroker(node, secrets, f"http://{LOCALHOST}:{port}")
+        revoked_url = deployed.url("engine")
+
+        change_password_as_documented(tmp_path, node)
+
+        try:
+            await asyncio.to_thread(node.start)
+            with pytest.raises(AMQPConnectionError, match="ACCESS_REFUSED"):
+                await log_in(revoked_url)
+            await log_in(deployed.url("engine"))
+        finally:
+            node.kill()
