@@ -12,7 +12,7 @@ from actors.contract import examples
 from statecharts.base import money
 from statecharts.messages.errors import EventRefusedError
 from statecharts.messages.events import decode
-from statecharts.messages.payloads import BettingTurn
+from statecharts.messages.payloads import BettingTurn, DiscardTurn
 
 UNREACHABLE = "amqp://127.0.0.1:1"
 EVENT_TYPES = (
@@ -26,7 +26,7 @@ BOUNDARY_VALUES: list[object] = [
     *("1e3", "0E-8", "0e9999", "1E+37", "1E+38", "1e-256", "1e-257", "1e00000"),
     *("9" * 38, "9" * 39, "0." + "9" * 39, "0" * 255 + "1", "0" * 256 + "1"),
     *("x" * 9, "x" * 256, "x" * 257, "🂡" * 256, "\ud800"),
-    *("cash", "tournament", "player", "decision", "fallback", "engine"),
+    *("cash", "tournament", "player", "decision", "fallback", "engine", "As", "as"),
     *([], [1], [1000], [0.5], ["1000"], [""], ["As", "As"], ["As", "Kd"], list("abcdef")),
 ]
 IDS = ["x", "x" * 256, "🂡" * 256], ["", "x" * 257, "\ud800", 7, None, ["x"]]
@@ -43,6 +43,7 @@ TABLE: list[tuple[str, str, list[Any], list[Any]]] = [
     ("Engine", "allowance_seconds", [0, 0.5, 7200], [-1, 7201, "1", True]),
     ("Engine", "shadow", *FLAGS),
     ("Engine", "on_event", [None], ["handle"]),
+    ("Engine", "find_paused", [None], ["read", ["t1"]]),
     ("Engine", "misspelt", [], [1]),
     ("Gateway", "time_scale", [1, 2.5, 1000], [-1, 0, 0.99, 1001, "1", True]),
     ("Gateway", "heartbeat_seconds", [], [1]),
@@ -53,7 +54,9 @@ TABLE: list[tuple[str, str, list[Any], list[Any]]] = [
     ("act", "card", ["As", None], ["2c", "", 7, 0, False]),
     ("extend", "seconds", [0.5, 600], [0, 601, "1", True, None]),
     ("choose", "card", ["As", "", None], ["2c", 7, 0, False]),
-    ("recover", "table_id", [], TABLE_IDS[1]),
+    ("open_table", "table_id", *TABLE_IDS),
+    ("open_table", "is_new", [True], ["no", 1]),
+    ("release_table", "table_id", ["never-opened"], TABLE_IDS[1]),
     ("query", "table_id", [], TABLE_IDS[1]),
     ("watch", "player_id", *IDS),
     ("join", "table_id", *TABLE_IDS),
@@ -66,6 +69,7 @@ TABLE: list[tuple[str, str, list[Any], list[Any]]] = [
 DEFAULTS: dict[str, dict[str, object]] = {
     "Engine": {"url": UNREACHABLE},
     "Gateway": {"url": UNREACHABLE},
+    "open_table": {"table_id": "t1", "is_new": True},
     "act": {"action": "discard"},
     "join": {"table_id": "t1", "seat": 1},
 }
@@ -108,6 +112,8 @@ def is_valid_payload(event: dict[str, Any]) -> bool:
         return False
     if isinstance(data, BettingTurn) and data.stack is not None and money.is_zero(data.stack):
         return False  # The service refuses this after decoding it.
+    if isinstance(data, DiscardTurn) and data.chosen not in (None, *data.cards):
+        return False  # And this.
     # The clients take a time bank of over an hour for one in milliseconds.
     return getattr(data, "time_bank_seconds", 0) <= 3600
 

@@ -25,35 +25,36 @@ def until(condition: Callable[[], object]) -> None:
 
 
 class Game:
-    """Fails if two threads use it at once, or it is shown a turn that has ended."""
+    """Fails if two threads change it at once, or it is shown a turn that has been applied."""
 
     def __init__(self) -> None:
         self.table: Any = None
         self.deadlines: dict[str, datetime | None] = {}
         self.outcomes: dict[str, Outcome] = {}
         self.next_turns: dict[str, BettingTurn] = {}
+        self.database = threading.Lock()
+        """Hold it to make `apply` slow."""
         self._in_use = threading.Lock()
 
     def show_turn(self, event: BettingTurn, at: datetime | None) -> None:
-        self._work()
+        time.sleep(0.02)  # Lets the other threads run.
         assert event.turn_id not in self.outcomes
         self.deadlines[event.turn_id] = at
 
-    def is_legal(self, _: BettingTurn, action: str) -> bool:
-        self._work()
+    def is_legal(self, event: BettingTurn, action: str) -> bool:
+        time.sleep(0.02)
+        assert event.turn_id not in self.outcomes
         return action == "call"
 
     def apply(self, event: BettingTurn, outcome: Outcome) -> None:
-        self._work()
+        is_alone = self._in_use.acquire(blocking=False)
+        assert is_alone
         assert event.turn_id not in self.outcomes
         self.outcomes[event.turn_id] = outcome
         if next_turn := self.next_turns.get(event.turn_id):
             self.table.start_turn(next_turn)
-
-    def _work(self) -> None:
-        is_alone = self._in_use.acquire(blocking=False)
-        assert is_alone
-        time.sleep(0.02)  # Lets the other threads run.
+        with self.database:
+            time.sleep(0.02)
         self._in_use.release()
 
 
@@ -65,7 +66,7 @@ class Site:
         self.names: dict[str, Any] = {}
         exec(code, self.names)  # noqa: S102 - the project's own guide
         self.server = self.names["Server"]()
-        self.server.start(url)
+        self.server.start(url, find_paused=lambda _: [])
         self.game = Game()
         self.table = self.server.open_table("t1", self.game)
         self.game.table = self.table
@@ -133,6 +134,27 @@ def act_all_at_once(site: Site) -> None:
         assert site.outcome(f"u{seat}") == Outcome("player", "call")
 
 
+def act_during_a_slow_save(site: Site) -> None:
+    connections = {seat: site.connect(seat) for seat in SEATS}
+    for seat in SEATS:
+        event = betting_turn(seat=seat, player_id=f"p{seat}", turn_id=f"s{seat}", turn_seconds=600)
+        site.table.start_turn(event)
+    with site.table.lock:  # Waits for the previous save.
+        turns = dict(site.table.turns)
+    site.game.next_turns["s1"] = betting_turn(turn_id="next", turn_seconds=600)
+
+    with site.game.database:
+        connections.pop(1).on_message("s1 call")
+        until(lambda: site.game.deadlines.get("next"))
+        for seat, connection in connections.items():
+            connection.on_message(f"s{seat} call")
+            assert turns[f"s{seat}"].wait() == Outcome("player", "call")
+        site.connect(1).on_message("next call")  # A player can also return and act.
+
+    for turn_id in (*turns, "next"):
+        assert site.outcome(turn_id) == Outcome("player", "call")
+
+
 def answer_pings_during_the_lock(site: Site) -> None:
     session = site.connect(1).session
     with site.table.lock, patch.object(session, "pong", wraps=session.pong) as pong:
@@ -154,5 +176,6 @@ if __name__ == "__main__":
     return_and_act(site)
     time_out(site)
     act_all_at_once(site)
+    act_during_a_slow_save(site)
     answer_pings_during_the_lock(site)
     stop_during_a_turn(site)

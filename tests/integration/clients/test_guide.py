@@ -60,7 +60,7 @@ class Site:
 @pytest.fixture
 async def site(seatwarden: Seatwarden) -> AsyncIterator[Site]:
     site = Site()
-    await site.server.start(seatwarden.amqp_url)
+    await site.server.start(seatwarden.amqp_url, find_paused=lambda _: [])
     site.table = await site.server.open_table("t1", site.game)
     yield site
     await site.server.stop()
@@ -124,7 +124,9 @@ async def test_callbacks_play_turns_until_the_server_stops(
 @pytest.mark.parametrize(
     "patch", ["", "from gevent import monkey; monkey.patch_all()"], ids=["threads", "gevent"]
 )
-def test_threaded_callbacks_use_the_game_one_at_a_time(seatwarden: Seatwarden, patch: str) -> None:
+def test_threaded_callbacks_apply_in_turn_and_lose_no_click(
+    seatwarden: Seatwarden, patch: str
+) -> None:
     play = "import runpy; runpy.run_module('tests.support.threaded_callbacks', run_name='__main__')"
     command = sys.executable, "-c", f"{patch}\n{play}", seatwarden.amqp_url
     result = subprocess.run(

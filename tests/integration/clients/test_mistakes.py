@@ -24,7 +24,7 @@ ENGINE_MISTAKES: list[Callable[[Any], object]] = [
     lambda engine: engine.publish(events.TurnCancelled(table_id="t1", seat=1, turn_id="u1")),
     lambda engine: engine.publish(events.GatewayReset(gateway="/gateways/1")),
     lambda engine: engine.publish(events.PlayerConnected(**IDS, session_id="s1")),
-    lambda engine: engine.recover(7).send(None),
+    lambda engine: engine.open_table(7).send(None),
 ]
 GATEWAY_MISTAKES: list[Callable[[Any], object]] = [
     lambda gateway: gateway.watch("p1", socket.socket.__new__(socket.socket)),

@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from seatwarden_client import Engine, Gateway
+from seatwarden_client import Engine, Gateway, SeatVacated
 from seatwarden_client.outputs import SeatState
 from seatwarden_client.testing import Seatwarden
 from tests.support.clients import betting_turn, until, watch
@@ -122,3 +122,21 @@ async def test_stall_stops_the_clock_and_hides_no_dead_socket(seatwarden: Seatwa
     assert before.until
     assert after.until
     assert after.until - before.until >= timedelta(seconds=15)
+
+
+@pytest.mark.seatwarden(time_scale=1)
+async def test_repeated_join_returns_to_a_vacated_seat(
+    seatwarden: Seatwarden, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("seatwarden_client.gateway.HEARTBEAT_TTL", 75)  # For a busy machine.
+    async with Engine(seatwarden.amqp_url) as engine, Gateway(seatwarden.amqp_url) as gateway:
+        session = watch(gateway, "p1")
+        session.join("t1", 1)
+        await gateway.flush()
+        await engine.publish(SeatVacated(table_id="t1", seat=1, player_id="p1"))
+        session.join("t1", 1)
+        await gateway.flush()
+        engine.start_turn(betting_turn(turn_seconds=600, connected=False))
+        assert (await engine.query("t1")).seats[0].connected
+        session.close()
+        assert not (await gateway.query("t1")).seats[0].connected

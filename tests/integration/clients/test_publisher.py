@@ -16,12 +16,15 @@ from aio_pika.abc import AbstractChannel, AbstractIncomingMessage, AbstractQueue
 from actors.broker.topology import DECISIONS, ENGINE_EVENTS, EVENT_EXCHANGES, GATEWAY_EVENTS
 from seatwarden_client import (
     BufferFullError,
+    CardChosen,
     ClientClosedError,
     Engine,
     Gateway,
     HandEnded,
+    SeatVacated,
     TableClosed,
     TablePaused,
+    TableResumed,
     UnavailableError,
 )
 from tests.conftest import Broker
@@ -347,6 +350,37 @@ async def test_unresponsive_broker_fills_the_buffer_and_does_not_block_close(
         await confirmations[0]
     with pytest.raises(ClientClosedError):
         publisher.publish(EVENT)
+
+
+async def test_release_withdraws_only_what_could_disturb_the_next_engine(
+    url: str, proxy: Proxy, queue: AbstractQueue, caplog: pytest.LogCaptureFixture
+) -> None:
+    async with Engine(url, confirm_seconds=600) as engine:
+        await engine.publish(EVENT)
+        await receive(queue, 1)
+        with proxy.stalled_replies(), patch("seatwarden_client.engine.RELEASE_SECONDS", 0):
+            withdrawn = [engine.publish(TablePaused(table_id="t1"))]
+            await receive(queue, 1)  # Its late confirm must not count for another event.
+            withdrawn.append(engine.publish(TableResumed(table_id="t1")))
+            kept = [
+                engine.publish(TablePaused(table_id="t5")),
+                engine.publish(HandEnded(table_id="t1", hand_id="h0")),
+            ]
+            withdrawn += [
+                engine.publish(SeatVacated(table_id="t1", seat=1, player_id="p1")),
+                engine.publish(TableClosed(table_id="t1")),
+                engine.publish(CardChosen(table_id="t1", seat=1, hand_id="h1", card="As")),
+            ]
+            turn = engine.start_turn(betting_turn())
+            await engine.release_table("t1")
+
+        for result in (turn.wait(), *withdrawn):
+            with pytest.raises(ClientClosedError):
+                await result
+        await asyncio.gather(*kept, engine.flush())
+        assert engine.pending == 0
+    assert names(await drain(queue)) == ["paused", "ended", "cancelled"]
+    assert "1 table.paused" in caplog.text
 
 
 async def test_turn_carries_its_traceparent_and_repeats_a_pause(

@@ -66,7 +66,7 @@ def test_turns_from_many_threads(seatwarden: Seatwarden) -> None:
         assert (refused.wait().by, refused.wait().reason) == ("fallback", "refused")
 
         engine.publish(TablePaused(table_id="t1"))
-        assert engine.recover("t1")
+        assert engine.query("t1").paused
         deadlines = queue.Queue[object]()
         paused = engine.start_turn(betting_turn(turn_id="u4"), on_deadline=deadlines.put)
         assert (paused.deadline, deadlines.get(timeout=30)) == (None, None)

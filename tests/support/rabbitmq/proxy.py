@@ -62,6 +62,16 @@ class Proxy:
         """Hold back the traffic of the open connections until the block ends."""
         return _paused(list(self._sides))
 
+    @contextlib.contextmanager
+    def partitioned(self) -> Iterator[None]:
+        """Like `stalled`, but the connections that open meanwhile hang for ever."""
+        self._silent = True
+        try:
+            with self.stalled():
+                yield
+        finally:
+            self._silent = False
+
     def stalled_replies(self) -> contextlib.AbstractContextManager[None]:
         """Like `stalled`, but what the clients send still reaches the broker."""
         return _paused([side for side in self._sides if not isinstance(side, _ClientSide)])

@@ -309,6 +309,6 @@ async def test_decisions_resume(
             await clients.aclose()
             async with sw.Engine(network.urls("engine", 1)) as new:
                 await until(lambda: new.is_answering)
-                assert not await new.recover(TABLES[0])
+                await new.open_table(TABLES[0])
                 event = betting_turn(table_id=TABLES[0], turn_seconds=TURN_SECONDS)
                 assert (await new.start_turn(event)).by == "decision"

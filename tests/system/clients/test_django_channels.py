@@ -37,6 +37,10 @@ def find_seats(player_id):
         return []
     table_id, seat = player_id.split("-")
     return [(table_id, int(seat))]
+
+
+def find_paused(table_ids):
+    return table_ids if Path("paused").exists() else []
 """
 APPLICATION = """
 from types import SimpleNamespace
@@ -50,15 +54,25 @@ async def application(scope, receive, send):
     await PlayerConsumer.as_asgi()(scope | {"user": user}, receive, send)
 """
 GAME = """
+from pathlib import Path
+
 from tests.support.clients import betting_turn
 
 
 async def start_turn():
+    await engine.open_table("t1")
     event = betting_turn(seat=0, player_id="t1-0", turn_seconds=600, connected=None)
     turns[event.turn_id] = engine.start_turn(event)
 
 
+async def follow_switch():
+    while not Path("paused").exists():
+        await asyncio.sleep(0.05)
+    await engine.refresh_pauses()
+
+
 twisted_loop.run_until_complete(start_turn())
+following = twisted_loop.create_task(follow_switch())
 """
 REMOVE_OVERRIDE = "del PlayerConsumer.dispatch"
 
@@ -151,6 +165,13 @@ async def test_slow_query_delays_no_pong_or_action(site: Site, tmp_path: Path) -
 
     await site.call(player)
     assert site.named("turn.acted")[0]["data"]["action"] == "call"
+
+
+async def test_slow_query_delays_no_pause(site: Site, tmp_path: Path) -> None:
+    await site.sit(0)
+    await start_slow_query(site, tmp_path)
+    (tmp_path / "paused").touch()
+    await until(lambda: site.named("table.paused"))
 
 
 @pytest.mark.parametrize("change", [REMOVE_OVERRIDE], ids=["no-override"])

@@ -17,7 +17,6 @@ from seatwarden_client import (
     Gateway,
     OutputEvent,
     TablePaused,
-    TableResumed,
 )
 from tests.support.clients import betting_turn, watch
 from tests.support.service import Service
@@ -65,7 +64,7 @@ async def test_recovery_after_a_crash(deployed: DeployedBroker) -> None:
         while not isinstance(await decisions.get(), Decision):
             pass
         new.start_turn(turn(3, 300))
-        assert not await new.recover("t1")
+        await new.open_table("t1")
         await wait_for_turns(new, None, None, "u3")
         restarted = new.start_turn(turn(2, 400).validated(turn_id="again"))
         until = (await new.query("t1")).seats[1].until
@@ -84,22 +83,13 @@ async def test_planned_stop_needs_no_pause(deployed: DeployedBroker) -> None:
     assert (table.paused, table.seats[0].state) == (False, "idle")
 
 
-async def test_recovery_honours_a_pause(
-    deployed: DeployedBroker, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("seatwarden_client.engine.RECOVER_SECONDS", 60)
+async def test_opening_without_find_paused_ends_a_pause(deployed: DeployedBroker) -> None:
     async with Engine(deployed.url("engine")) as old:
         old.publish(TablePaused(table_id="t1"))
     async with Engine(deployed.url("engine")) as new:
-        assert await new.recover("t1")
-        waiting = new.start_turn(turn(1, 0.5))
-        assert (waiting.deadline, (await new.query("t1")).paused) == (None, True)
-        recovering = asyncio.create_task(new.recover("t1"))
-        await asyncio.sleep(0)
-        await asyncio.sleep(0)  # Its query is ahead of the resume.
-        new.publish(TableResumed(table_id="t1"))
-        assert not await recovering
-        assert (await waiting).by == "decision"
+        assert (await new.query("t1")).paused
+        await new.open_table("t1")
+        assert (await new.start_turn(turn(1, 0.5))).by == "decision"
 
 
 @pytest.mark.parametrize("is_cancelled", [False, True])
@@ -112,7 +102,7 @@ async def test_interrupted_recovery_finishes_in_the_background(
         await old.query("t1")
         worker.freeze()
         with suppress(TimeoutError):
-            assert not await asyncio.wait_for(new.recover("t1"), 0.2)
+            await asyncio.wait_for(new.open_table("t1"), 0.2)
         new.start_turn(turn(2, 300))
         worker.thaw()
         await wait_for_turns(new, None, "u2")

@@ -99,7 +99,7 @@ async def play_turn(engine_url: str, gateway_url: str, table: str) -> None:
             session.join(table, 1)
         await engine.start_turn(betting_turn(table_id=table, turn_seconds=1))
         await engine.flush()
-        await engine.recover(table)
+        await engine.open_table(table)
         await gateway.query(table)
 
 

@@ -16,11 +16,10 @@ import pytest
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import slot_of
 from actors.broker.transport import Message
-from seatwarden_client import Engine, Gateway, sync
+from seatwarden_client import Engine, Gateway
 from tests.support.cli import invoke
-from tests.support.clients import betting_turn, guide_section, watch
+from tests.support.clients import betting_turn, watch
 from tests.support.tools import require_linux
-from tests.system.clients.switches import load_class
 from tests.system.deployment.broker import DeployedBroker
 from tests.system.deployment.test_users import SESSION, publish, running_worker
 
@@ -112,23 +111,6 @@ def test_list_a_shards_tables(tmp_path: Path) -> None:
 
     (tmp_path / "tables.txt").write_text("t1\ntable-7\n")
     assert paste(command, tmp_path).stdout == output
-
-
-def test_pause_switch_stops_the_clock_without_a_broker() -> None:
-    paused: set[str] = set()
-    switch_class = load_class(guide_section("README.md", "6. Go live"))
-    with sync.Engine("amqp://127.0.0.1:1/", drain_seconds=0) as engine:
-        switch = switch_class(engine, paused.intersection)
-        switch.publish_table("t1")
-        turn = engine.start_turn(betting_turn(table_id="t1", turn_seconds=60))
-        paused.add("t1")
-        switch.publish_all()
-        paused_deadline = turn.deadline
-        paused.clear()
-        switch.publish_all()
-        assert paused_deadline is None
-        assert turn.deadline is not None
-        turn.cancel()
 
 
 async def reset_gateway(folder: Path, port: int, secrets: Path | None) -> bool:

@@ -128,7 +128,7 @@ async def test_full_turn_with_restricted_users(deployed: DeployedBroker) -> None
         assert decision is not None
         await engine.flush()
         async with Engine(deployed.url("engine")) as other:
-            assert not await other.recover("t1")
+            await other.open_table("t1")
         assert (await gateway.query("t1")).seats[0].state == "idle"
         for seat_number in range(3):  # The last two form a batch.
             watch(gateway, f"p{seat_number}").join("t5", seat_number)

@@ -5,6 +5,7 @@ import random
 from collections.abc import Iterator
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from itertools import chain, count
 from typing import Any
 from unittest.mock import Mock
@@ -12,7 +13,6 @@ from unittest.mock import Mock
 import pytest
 
 from seatwarden_client import (
-    Engine,
     Outcome,
     TableState,
     UnavailableError,
@@ -20,12 +20,15 @@ from seatwarden_client import (
     _countdown,
     _lag,
     _turns,
+    _watchdog,
     events,
     outputs,
 )
+from seatwarden_client._backend import Backend
+from seatwarden_client._connection import Tasks
 from seatwarden_client._outcome import CANCELLED
 from tests.simulation.loop import SimLoop
-from tests.support.clients import FALLBACK_CASES, to_model
+from tests.support.clients import FALLBACK_CASES, betting_turn, to_model
 
 START = datetime(2026, 3, 1, tzinfo=UTC)
 IDS = {"table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": "u1", "player_id": "p1"}
@@ -48,7 +51,7 @@ def loop(monkeypatch: pytest.MonkeyPatch) -> Iterator[SimLoop]:
     """Provide a loop whose virtual time is also the client's monotonic and wall clock."""
     ticks = count()
     with closing(SimLoop(random.Random(0), fifo=True, max_steps=100_000)) as loop:
-        for module in (_choices, _countdown, _lag, _turns):
+        for module in (_choices, _countdown, _lag, _turns, _watchdog):
             # A real clock has always passed a timer's time when it fires.
             monkeypatch.setattr(module, "monotonic", lambda: loop.time() + next(ticks) * 1e-7)
         for module in (_countdown, _turns):
@@ -275,8 +278,70 @@ def test_choices_that_no_event_will_clear_are_forgotten(loop: SimLoop) -> None:
     assert loop.run_until_complete(choose_after_each_closing()) == ["paused", "t7", "t8", "t9"]
 
 
-async def test_cancelled_recovery_is_forgotten() -> None:
-    async with Engine("amqp://127.0.0.1:1", drain_seconds=0) as engine:
-        with pytest.raises(TimeoutError):
-            await asyncio.wait_for(engine.recover("t1"), 0.01)
-        assert not engine._recovering  # noqa: SLF001 - only memory is affected
+class Callbacks:
+    """Turns whose `on_deadline` returns only once `acknowledged` is set."""
+
+    def __init__(self, count: int, backend: Backend) -> None:
+        self.acknowledged = asyncio.Event()
+        self.calls = 0
+        self.tasks = Tasks()
+        self.turns = [_turns.OpenTurn(betting_turn(), 0, None) for _ in range(count)]
+        watchdog = _watchdog.DeadlineWatchdog(lambda: backend, self.tasks)
+        on_deadline = partial(self.wait_for_ack, "secret cards")
+        for turn in self.turns:
+            turn.update()
+            self.tasks.start(turn.follow(partial(watchdog.call, turn, on_deadline)))
+
+    async def wait_for_ack(self, *_: object) -> None:
+        self.calls += 1
+        await self.acknowledged.wait()
+
+    def extend(self) -> None:
+        for turn in self.turns:
+            turn.extend(5)
+
+
+def test_callbacks_that_hide_a_newer_deadline_get_one_warning(
+    loop: SimLoop, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def play() -> None:
+        callbacks = Callbacks(100, Backend())
+        await asyncio.sleep(10)
+        callbacks.extend()
+        await asyncio.sleep(1.9)
+        assert len(caplog.records) == 0
+        await asyncio.sleep(0.3)
+        assert "Callbacks.wait_for_ack" in caplog.text
+        await asyncio.sleep(100)
+        await callbacks.tasks.cancel()
+
+    loop.run_until_complete(play())
+    assert len(caplog.records) == 1
+    assert "secret cards" not in caplog.text
+
+
+@pytest.mark.parametrize("stalled", ["loop", "greenlets"])
+def test_stalled_process_gets_no_warning_about_its_callback(
+    loop: SimLoop, caplog: pytest.LogCaptureFixture, stalled: str
+) -> None:
+    class StalledGreenlets(Backend):
+        async def wait_until_running(self) -> None:
+            await asyncio.sleep(5 - now())
+
+    async def play() -> None:
+        callbacks = Callbacks(1, Backend() if stalled == "loop" else StalledGreenlets())
+        await asyncio.sleep(0.1)
+        callbacks.extend()
+        if stalled == "loop":
+            await stall(5)
+            await stall(0.4, passes=10)
+        else:
+            await asyncio.sleep(5)
+        assert callbacks.calls == 1
+        callbacks.acknowledged.set()
+        await asyncio.sleep(10)
+        assert callbacks.calls == 2
+        await callbacks.tasks.cancel()
+
+    loop.run_until_complete(play())
+    assert caplog.records == []

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Connection, OUTPUTS, denial, parseUrls } from './connection.js';
-import { ClientError, deferred, describe, withTimeout } from './errors.js';
+import { ClientError, deferred, describe, resolvesWithin, withTimeout } from './errors.js';
 import { decode, encode, encodeBatch, groupKey, newSource } from './messages.js';
 import { EVENTS, check, checkCall, refuse } from './validation.js';
 
@@ -13,6 +13,8 @@ const MAX_QUERY_RETRY_MS = 30_000;
 const MAX_BACKLOG = 1000;
 const DROPS_PER_LOG_LINE = 1000;
 const DEFAULTS = { timeoutMs: 10_000, maxPending: 100_000, allowanceSeconds: 300, timeScale: 1, logger: console };
+
+export const PAUSE_EVENTS = ['table.paused', 'table.resumed'];
 
 /**
  * What engines and gateways share. `index.d.ts` documents the public methods. The methods with an underscore are
@@ -77,8 +79,7 @@ export class Client {
     if (!Object.hasOwn(events, type)) refuse('publish', `the type must be one of ${Object.keys(events).join(', ')}`);
     const checked = check(type, fields, events[type]);
     const { time } = checkCall('publish', {}, options);
-    const event = this._queue(type, checked, { time, force: type === 'table.resumed' });
-    return event.confirmed;
+    return this._publish(type, checked, time);
   }
 
   async query(table_id, options) {
@@ -86,6 +87,12 @@ export class Client {
     const { timeoutMs } = checkCall('query', { table_id }, options);
     const reply = await this._query(table_id, timeoutMs);
     return reply.data;
+  }
+
+  /** Buffer an event that has been checked, and return its confirmation. */
+  _publish(type, fields, time) {
+    const event = this._queue(type, fields, { time, force: PAUSE_EVENTS.includes(type) });
+    return event.confirmed;
   }
 
   /** Throw unless the client has started. Handlers may still publish while it is closing. */
@@ -104,12 +111,16 @@ export class Client {
    * Buffer an event and return it. If `maxPending` events are unconfirmed, the event is dropped, and has
    * `isDropped` set. `force` ignores that limit. It is for events that end something, such as a turn, a session or a
    * pause, and for the connects that restate a gateway's sessions after a reset. Each of those belongs to something
-   * that has already begun, which bounds their number.
+   * that has already begun, which bounds their number. It is also for pauses, which matter most in the outages that
+   * fill the buffer.
    */
   _queue(type, fields, { force, ...attributes } = {}) {
     const { promise: confirmed, resolve, reject } = deferred();
     const event = { ...encode(this._options, type, fields, attributes), confirmed, resolve, reject };
-    event.settled = confirmed.catch(() => {});
+    // Resolves when the event leaves the buffer. For a withdrawn event, that is later than its rejection.
+    event.settled = new Promise((settle) => {
+      event.settle = settle;
+    });
     if (this.#pending >= this._options.maxPending && !force) {
       this.#drop(type, event);
       return event;
@@ -142,6 +153,31 @@ export class Client {
     await Promise.all(lastEvents.map((event) => event?.settled));
   }
 
+  /**
+   * Wait for a table's buffered events, and then withdraw the unconfirmed ones of some types.
+   *
+   * A withdrawn event keeps its place in the buffer, but is not sent. If it were removed from a batch in flight, that
+   * batch's confirm would be counted for a later event, which would be lost.
+   */
+  async _flushOrWithdraw(tableId, types, milliseconds) {
+    const buffer = this.#outgoing.get(groupKey(tableId)) ?? [];
+    const queued = buffer.filter((event) => event.tableId === tableId);
+    if (!queued.length) return;
+    const isFlushed = await resolvesWithin(queued.at(-1).settled, milliseconds);
+    if (isFlushed) return;
+
+    const counts = new Map();
+    for (const event of queued) {
+      if (event.isSettled || event.isWithdrawn || !types.includes(event.type)) continue;
+      event.isWithdrawn = true;
+      event.reject(new ClientError('closed', `Withdrew ${event.type} because table ${tableId} was released`));
+      counts.set(event.type, (counts.get(event.type) ?? 0) + 1);
+    }
+    if (!counts.size) return;
+    const summary = Array.from(counts, ([type, count]) => `${count} ${type}`).join(', ');
+    this._log('warn', `Released table ${tableId}, and withdrew its unconfirmed events: ${summary}`);
+  }
+
   /** Publish without buffering or retries, and return whether the broker confirmed the event. */
   async _publishOnce(type, fields, { correlationId, routingKey } = {}) {
     const event = encode(this._options, type, fields);
@@ -164,10 +200,13 @@ export class Client {
     await this._query('probe', PROBE_MS).catch(() => {}); // The connection logs its own failures.
   }
 
-  /** Query a table, and return the whole `table.state` event, not only its data. */
-  async _query(table_id, timeoutMs) {
+  /** Query a table, and return the whole `table.state` event, not only its data. `signal` can abort the query. */
+  async _query(table_id, timeoutMs, signal) {
     const id = randomUUID();
-    const reply = new Promise((resolve) => this.#queries.set(id, resolve));
+    const reply = new Promise((resolve, reject) => {
+      this.#queries.set(id, resolve);
+      signal?.addEventListener('abort', () => reject(signal.reason));
+    });
     try {
       const problem = `No state received for table ${table_id}: check that a worker is running`;
       const asking = this.#ask(table_id, id);
@@ -326,6 +365,8 @@ export class Client {
       for (let isFirst = true; events.length; isFirst = false) {
         const count = await this.#retry('Publishing', async (failures) => {
           const connection = await this._connected();
+          while (events[0]?.isWithdrawn) this.#removeOldest(events, 1);
+          if (!events.length) return 0;
           // Send the first event alone, and also the first event after a failure. A slot group's tables can belong
           // to several shards, so its routing key can be bound to several queues. While a starting worker is still
           // declaring those bindings, the broker could confirm a batch that had reached only some of the queues. A
@@ -336,13 +377,24 @@ export class Client {
           await connection.send(message);
           return message.count;
         });
-        this.#pending -= count;
-        for (const event of events.splice(0, count)) event.resolve();
+        this.#removeOldest(events, count);
       }
     } catch (error) {
-      for (const event of events) event.reject(error); // The client has stopped.
+      // The client has stopped.
+      for (const event of events) event.reject(error);
+      this.#removeOldest(events, events.length);
     }
     this.#outgoing.delete(group);
+  }
+
+  /** Remove events from a buffer, and resolve the confirmations of those that have not been rejected. */
+  #removeOldest(events, count) {
+    this.#pending -= count;
+    for (const event of events.splice(0, count)) {
+      event.isSettled = true;
+      event.resolve();
+      event.settle();
+    }
   }
 
   /** Send a query after the table's earlier events, and repeat it, because a reply can be lost. */

@@ -38,6 +38,15 @@ export function withTimeout(promise, milliseconds, makeError) {
   return Promise.race([promise, timeout]).finally(() => clearTimeout(timer));
 }
 
+/** Wait for a promise, but only for a limited time, and return whether it has resolved. */
+export function resolvesWithin(promise, milliseconds) {
+  let timer;
+  const timeout = new Promise((resolve) => {
+    timer = setTimeout(resolve, milliseconds, false);
+  });
+  return Promise.race([promise.then(() => true), timeout]).finally(() => clearTimeout(timer));
+}
+
 /**
  * Like `withTimeout`, but without counting this process's own lag.
  *

@@ -39,7 +39,7 @@ export function tokenOf(text) {
 }
 
 /** Return a strictly increasing timestamp, because the service orders events by their time. */
-function timestamp() {
+export function timestamp() {
   lastMicroseconds = Math.max(Date.now() * 1000, lastMicroseconds + 1);
   const fraction = String(lastMicroseconds % 1000).padStart(3, '0');
   const date = new Date(Math.floor(lastMicroseconds / 1000));
@@ -53,7 +53,7 @@ export function encode({ source }, type, { table_id, seat, ...data }, { time, tr
     id: randomUUID(),
     source,
     type: `seatwarden.${type}.v1`,
-    time: time?.toISOString() ?? timestamp(),
+    time: time ?? timestamp(),
     subject: seat === undefined ? table_id : `${table_id}/${seat}`,
     traceparent,
     data,
@@ -62,21 +62,25 @@ export function encode({ source }, type, { table_id, seat, ...data }, { time, tr
   const group = table_id ? groupKey(table_id) : 'all';
   const body = Buffer.from(JSON.stringify(event));
   if (body.length > MAX_BYTES) refuse(type, `the event has ${body.length} bytes, but the limit is ${MAX_BYTES}`);
-  return { id: event.id, tableId: table_id, routingKey, group, body, count: 1 };
+  return { id: event.id, type, tableId: table_id, routingKey, group, body, count: 1 };
 }
 
-/** Return one message with as many of a slot group's oldest events as fit. */
+/**
+ * Return one message with as many of a slot group's oldest events as fit. The first must not be withdrawn. Later
+ * withdrawn events are left out of the message, but its `count` includes them.
+ */
 export function encodeBatch(events) {
-  const bodies = [];
+  const batch = [];
   let size = 1;
-  for (const { body } of events.slice(0, MAX_BATCH_EVENTS)) {
-    size += body.length + 1;
+  for (const event of events.slice(0, MAX_BATCH_EVENTS)) {
+    size += event.body.length + 1;
     if (size > MAX_BYTES) break;
-    bodies.push(body);
+    batch.push(event);
   }
-  if (bodies.length < 2) return events[0];
+  if (batch.length < 2) return events[0];
   const [{ id, group }] = events;
-  return { id, routingKey: group, body: Buffer.from(`[${bodies.join()}]`), count: bodies.length };
+  const bodies = batch.filter((event) => !event.isWithdrawn).map((event) => event.body);
+  return { id, routingKey: group, body: Buffer.from(`[${bodies.join()}]`), count: batch.length };
 }
 
 /** Decode an output or a batch into an array, shortening each type to a name such as `decision.made`. */

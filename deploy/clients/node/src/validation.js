@@ -1,5 +1,6 @@
 // Checks what a backend passes in. The service would refuse the same values, but only later, and
 // the turn would then wait for a fallback.
+import { inspect, types } from 'node:util';
 import * as z from 'zod';
 import { ClientError } from './errors.js';
 
@@ -61,7 +62,7 @@ export const TURN = z.discriminatedUnion('kind', [
     z.literal('discard'),
     { cards: z.array(card).min(2).max(5).refine(isDistinct, 'must be distinct') },
     { chosen: card },
-  ),
+  ).refine(({ cards, chosen }) => !chosen || cards.includes(chosen), 'chosen must be one of the cards'),
   turn(z.enum(['bring_in', 'draw']), {}, { time_bank_seconds }),
 ]);
 
@@ -97,11 +98,12 @@ const timeScale = z.number(TIME_SCALE).min(1).max(1000);
 const service = { policy: z.string(), timeScale };
 /** The arguments and options of each constructor and method. */
 const CALLS = {
-  engine: fields({}, { ...client, shadow: flag, allowanceSeconds: z.number().min(0).max(7200) }),
+  engine: fields({}, { ...client, findPaused: callback, shadow: flag, allowanceSeconds: z.number().min(0).max(7200) }),
   gateway: fields({}, { ...client, timeScale }),
   publish: fields({}, { time: z.date() }),
   query: fields(table, { timeoutMs: positive }),
-  recover: fields(table),
+  openTable: fields(table, { isNew: flag }),
+  releaseTable: fields(table),
   startTurn: fields({}, { onDeadline: callback, traceparent: z.string().regex(TRACEPARENT) }),
   act: fields({ action: id }, { by: z.enum(['player', 'engine']), data: z.unknown(), card }),
   watch: fields({ player_id: id }),
@@ -132,6 +134,18 @@ export function checkCall(name, named, options = {}) {
   return check(name, { ...options, ...named }, CALLS[name]);
 }
 
+/** Return a collection of table ids as a Set. */
+export function checkTableIds(name, value) {
+  if (!Array.isArray(value) && !types.isSet(value)) {
+    refuse(name, `expected a Set or an array of table ids, not ${inspect(value, { depth: -1 })}`);
+  }
+  for (const item of value) {
+    // A number or a database row would match no table, so a paused table would keep running.
+    if (!id.safeParse(item).success) refuse(name, `expected table ids, which are strings, not ${inspect(item)}`);
+  }
+  return new Set(value);
+}
+
 function shorten(value) {
   const characters = Array.from(value);
   return characters.slice(0, MAX_LENGTH).join('');
@@ -145,8 +159,8 @@ function isAmount(value) {
 
 function hasOneUnit({ to_call, contributed, pots, big_blind, stack, contributed_voluntarily }) {
   const amounts = [to_call, contributed, ...pots, big_blind, stack, contributed_voluntarily];
-  const types = amounts.filter(Boolean).map((value) => typeof value); // 0 is the same in either unit.
-  return new Set(types).size < 2;
+  const units = amounts.filter(Boolean).map((value) => typeof value); // 0 is the same in either unit.
+  return new Set(units).size < 2;
 }
 
 /** Return an amount as a multiple of the smallest unit, or undefined if the service would refuse it. */

@@ -163,7 +163,7 @@ test('processes with one name get their own sources and decisions', async () => 
   assert.ok(received.every(([, seat]) => seat === 0));
 });
 
-test('recover cancels the turns of other processes, and a turn starts again in full', async () => {
+test('openTable cancels the turns of other processes, and a turn starts again in full', async () => {
   const decisions = [];
   // In shadow mode, an engine leaves decisions unapplied as if it had crashed.
   const onEvent = (type) => type === 'decision.made' && decisions.push(type);
@@ -175,12 +175,13 @@ test('recover cancels the turns of other processes, and a turn starts again in f
 
   const second = await startEngine();
   const own = second.startTurn(turn({ seat: 2, turn_id: 'own', turn_seconds: 600 }));
-  assert.equal(await second.recover(table_id), false);
+  await second.openTable(table_id);
   const restarted = second.startTurn(turn({ seat: 1, turn_id: 'again', turn_seconds: 500 }));
   const { seats } = await second.query(table_id);
   assert.deepEqual(seats.map(({ turn_id }) => turn_id), [null, 'again', own.event.turn_id]);
   assert.ok(new Date(seats[1].until) - restarted.deadline > -1000);
-  assert.deepEqual([sent('table.paused'), sent('table.resumed')], [[], []]);
+  await until(() => sent('table.resumed').length);
+  assert.deepEqual(sent('table.paused'), []);
 });
 
 test('a restarted discard keeps the chosen card', async () => {
@@ -193,7 +194,7 @@ test('a restarted discard keeps the chosen card', async () => {
   open.choose('As');
   await first.query(table_id);
   const second = await startEngine();
-  await second.recover(table_id);
+  await second.openTable(table_id);
   const { by, card } = await second.startTurn({ ...discard, turn_id: 't2', turn_seconds: 0.1 }).outcome;
   assert.deepEqual([by, card], ['decision', 'As']);
 });
@@ -206,35 +207,72 @@ test('a planned stop cancels the open turns, and a successor honours the pause',
   await assert.rejects(open.outcome, { code: 'closed' });
   assert.throws(() => first.startTurn(turn()), { code: 'closed' });
 
-  const second = await startEngine();
+  const paused = new Set([table_id]);
+  const second = await startEngine({ findPaused: () => paused });
   assert.equal((await second.query(table_id)).seats[0].state, 'idle');
-  assert.equal(await second.recover(table_id), true);
+  await second.openTable(table_id);
   const uncovered = second.startTurn(turn({ turn_id: 't2', turn_seconds: 0.1, format: 'tournament' }));
   assert.deepEqual([await Promise.race([uncovered.outcome, sleep(1000, 'open')]), uncovered.deadline], ['open', null]);
-  const recovering = second.recover(table_id); // Its reply still reports the pause.
-  await new Promise(setImmediate);
-  second.publish('table.resumed', { table_id });
-  assert.equal(await recovering, false);
+  paused.clear();
+  await second.refreshPauses();
   assert.equal((await uncovered.outcome).by, 'fallback');
   await until(() => sent('table.resumed').length);
-  assert.equal(sent('table.paused').length, 2); // A turn repeats the pause, which a power cut may have undone.
+  assert.equal(sent('table.paused').length, 3); // A turn repeats the pause, which a power cut may have undone.
 });
 
-test('recover forgets a pause that another engine has ended', async () => {
-  const [first, second] = [await startEngine(), await startEngine()];
-  await first.publish('table.paused', { table_id });
-  await second.publish('table.resumed', { table_id });
-  assert.equal(await first.recover(table_id), false);
+test('without findPaused, openTable ends a pause', async () => {
+  const engine = await startEngine();
+  engine.publish('table.paused', { table_id });
+  await engine.openTable(table_id);
+  assert.ok(engine.startTurn(turn({ turn_seconds: 600 })).deadline);
+  assert.equal((await engine.query(table_id)).paused, false);
 });
 
-test('recover finishes in the background if the service does not answer', async () => {
+test('a backdated pause or resume takes effect in the service too', async () => {
+  const engine = await startEngine();
+  const time = new Date();
+  const open = engine.startTurn(turn({ turn_seconds: 600 }));
+  for (const type of ['table.resumed', 'table.paused', 'table.resumed', 'table.paused']) {
+    await sleep(500);
+    engine.publish(type, { table_id }, type === 'table.paused' ? { time } : {});
+    assert.equal((await engine.query(table_id)).paused, type === 'table.paused');
+  }
+  engine.publish('table.resumed', { table_id }, { time });
+  const shown = open.deadline;
+  const { paused, seats } = await engine.query(table_id);
+  assert.equal(paused, false);
+  assert.ok(new Date(seats[0].until) - shown > -250);
+});
+
+test('a repeated join keeps its session, and returns to a vacated seat', async () => {
+  const engine = await startEngine();
+  const gateway = await startGateway({ slowdown: 30 });
+  await until(() => sent('gateway.heartbeat').length);
+  const session = watch(gateway, 'p1');
+  session.join(table_id, 0);
+  session.join(table_id, 0, { sole: true });
+  await gateway.query(table_id);
+  await engine.publish('seat.vacated', { table_id, seat: 0, player_id: 'p1' });
+  await engine.query(table_id);
+  session.join(table_id, 0);
+  await gateway.query(table_id);
+  engine.startTurn(turn({ turn_seconds: 600, connected: false }));
+  assert.equal((await engine.query(table_id)).seats[0].connected, true);
+
+  session.close('closed');
+  assert.equal((await gateway.query(table_id)).seats[0].connected, false);
+  await until(() => sent('player.disconnected').length);
+  assert.deepEqual(sent('player.disconnected').map(({ data }) => data.reason), ['closed']);
+});
+
+test('openTable finishes in the background if the service does not answer', async () => {
   const first = await startEngine();
   first.startTurn(turn({ turn_seconds: 600 }));
   await first.query(table_id);
   const proxy = await startProxy(ENGINE_URL);
   proxy.isDown = true;
   const second = await startEngine({ url: proxy.url });
-  assert.equal(await second.recover(table_id), false);
+  await second.openTable(table_id);
   second.startTurn(turn({ seat: 1, turn_id: 't2', turn_seconds: 600 }));
   proxy.isDown = false;
   await until(() => sent('turn.cancelled').length);
@@ -684,7 +722,7 @@ test('mistakes fail at the call, and publish nothing', async () => {
     () => engine.startTurn(),
     () => engine.startTurn(turn(), () => {}),
     () => engine.startTurn(turn(), { traceparent: 'abc' }),
-    () => engine.recover(7),
+    () => engine.openTable(7),
     () => engine.query('x'.repeat(65)),
     () => engine.publish('hand.ended', { table_id, hand_id: 7 }),
     () => engine.publish('table.paused', { table_id }, { time: Date.now() }),

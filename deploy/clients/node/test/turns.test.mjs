@@ -164,6 +164,51 @@ test('stalls are logged at a limited rate', async ({ mock }) => {
   assert.deepEqual(logged, [['warn', 1, 2], ['warn', 2, 4]]);
 });
 
+/** Start turns in virtual time, and return them with the warnings about `onDeadline`. */
+function watchCallbacks(mock, count, onDeadline) {
+  mock.timers.enable({ apis: ['setTimeout', 'Date'] });
+  mock.method(performance, 'now', () => Date.now());
+  const warnings = [];
+  const _log = (_, message) => message.startsWith('onDeadline') && warnings.push(message);
+  const turns = new OpenTurns({ _log, _queue() {}, _options: { allowanceSeconds: 30 } });
+  const events = Array.from({ length: count }, (_, number) => ({ ...IDS, table_id: `t${number}`, turn_seconds: 600 }));
+  for (const event of events) turns.add(event, {}, onDeadline);
+  const extend = () => events.forEach((event) => turns.observeInput('turn.extended', { ...event, seconds: 5 }));
+  return { warnings, extend };
+}
+
+async function runFor(mock, seconds) {
+  const end = Date.now() + seconds * 1000;
+  for (; Date.now() < end; mock.timers.tick(STEP_MS)) await new Promise(setImmediate);
+}
+
+test('callbacks that hide a newer deadline get one warning', async ({ mock }) => {
+  const waitForAck = () => new Promise(() => {});
+  const { warnings, extend } = watchCallbacks(mock, 100, waitForAck);
+  await runFor(mock, 10);
+  extend();
+  await runFor(mock, 1.9);
+  assert.equal(warnings.length, 0);
+  await runFor(mock, 0.4);
+  assert.match(warnings[0], /waitForAck/);
+  await runFor(mock, 100);
+  assert.equal(warnings.length, 1);
+});
+
+test('a stalled process gets no warning about its callback', async ({ mock }) => {
+  const calls = [];
+  const { warnings, extend } = watchCallbacks(mock, 1, () => new Promise((resolve) => calls.push(resolve)));
+  await runFor(mock, 0.1);
+  extend();
+  await stall(mock, { seconds: 5 });
+  await stall(mock, { seconds: 0.4, passes: 10 });
+  assert.equal(calls.length, 1);
+  calls[0]();
+  await runFor(mock, 10);
+  assert.equal(calls.length, 2);
+  assert.deepEqual(warnings, []);
+});
+
 test('choices that no event will clear are forgotten', ({ mock }) => {
   mock.timers.enable({ apis: ['setTimeout', 'Date'] });
   mock.method(performance, 'now', () => Date.now());

@@ -12,10 +12,13 @@ const gateway = new Gateway(amqpUrl, { onEvent: (type, data) => type === 'seat.c
 gateway.watch('p', new WebSocket('ws://a')).join('t1', 0);
 gateway.watch('p', () => {}).pong();
 new Server().on('connection', (socket) => gateway.watch('p', socket));
-const isPaused: boolean = await engine.recover('t1');
+new Engine(amqpUrl, { findPaused: async (tableIds) => new Set(tableIds) });
+await engine.openTable('t1', { isNew: true });
+await engine.refreshPauses(['t1']);
+await engine.releaseTable('t1');
 const outcome = await engine.startTurn(
   { ...turn, kind: 'draw', format: 'cash', turn_seconds: 1 },
-  { onDeadline: (deadline) => isPaused || deadline?.getTime() },
+  { onDeadline: (deadline) => deadline?.getTime() },
 ).outcome;
 if (outcome.by === 'decision') console.log(outcome.decision.rule);
 
@@ -27,3 +30,7 @@ gateway.publish('table.paused', { table_id: 't1' });
 engine.publish('turn.acted', turn);
 // @ts-expect-error A server is not a socket.
 gateway.watch('p', new Server());
+// @ts-expect-error Table ids are strings.
+new Engine(amqpUrl, { findPaused: () => [1] });
+// @ts-expect-error One id is not a collection.
+engine.refreshPauses('t1');
