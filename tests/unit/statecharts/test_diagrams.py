@@ -14,7 +14,7 @@ from statecharts.chart import PATHS, TRANSITIONS
 from statecharts.diagrams.drawing import to_dot, to_mermaid
 from statecharts.diagrams.exports import SCXML_NAMESPACE, to_markdown, to_scxml
 from statecharts.diagrams.graph import Change, Graph, build_diff, build_graph
-from statecharts.diagrams.labels import PRESENCE_NOTES
+from statecharts.diagrams.labels import describe_presence
 from statecharts.notation import Guard
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import CITED_DIGEST, Rule
@@ -85,9 +85,25 @@ def test_start_admits_only_covered_turns(keys: dict[str, object], guard: str) ->
 
 
 def test_stacked_guards_are_joined_by_or() -> None:
-    graph = build_graph(ADDA52)
-    joins = len(graph.edges) - len({(edge.source, edge.target) for edge in graph.edges})
-    assert to_dot(graph).count("<b>or</b>") == to_mermaid(graph).count("<br>or [") == joins > 0
+    graph = build_graph(make_policy(time_bank_while_disconnected="never"), recovery=True)
+    assert list(exits(graph, State.BUFFER).values()).count(State.TIME_BANK) == 2
+    assert to_dot(graph).count("<b>or</b>") == to_mermaid(graph).count("<br>or<br>") == 1
+
+
+@pytest.mark.parametrize("policy", [ADDA52, None])
+def test_check_fold_and_discard_have_their_own_arrows(policy: Policy | None) -> None:
+    graph = build_graph(policy)
+    dot = re.findall(r"end_of_turn -> auto_action .*<b>/ (.*?)</b>", to_dot(graph))
+    mermaid = re.findall(r"end_of_turn --> auto_action: .*/ ([\w ]+)", to_mermaid(graph))
+    assert dot == mermaid == ["check", "fold", "discard"]
+
+
+def test_main_path_stands_out_except_in_a_diff() -> None:
+    thick = r"(\w+) -> \w+ .*penwidth"
+    sources = set(re.findall(thick, to_dot(build_graph(ADDA52))))
+    # The arrow from the frame `grace` is drawn from its lowest state, and clipped at the frame.
+    assert sources == {"idle", "acting", "end_of_turn", "buffer", "extra_time", "returned"}
+    assert not re.search(thick, to_dot(build_diff(ADDA52, make_policy())))
 
 
 @pytest.mark.parametrize("policy", [None, *load_bundled().by_name.values()])
@@ -95,7 +111,8 @@ def test_presence_is_never_negated(policy: Policy | None) -> None:
     graph = build_graph(policy, recovery=True)
     for text in (to_mermaid(graph), to_markdown(policy)):
         assert not re.search("not (dis)?connected", text)
-        assert all(note in text for note in PRESENCE_NOTES)
+        notes = describe_presence([vertex.name for vertex in graph.vertices])
+        assert all(note in text.replace("#58;", ":") for note in notes)
 
 
 def settings(graph: Graph, state: State) -> dict[str, str]:
@@ -110,7 +127,7 @@ def test_default_policy_cites_its_clauses_and_marks_assumptions() -> None:
     assert settings(graph, State.AUTO_ACTION) == {"no all-in protection": "D7"}
     [to_buffer] = (edge for edge in graph.edges if edge.target == State.BUFFER)
     assert to_buffer.clause == "T7, assumption 1"
-    assert [row.cells[-1] for row in graph.decision_table[:2]] == ["D6a *", "D6b *"]
+    assert [row.cells[-1] for row in graph.decision_table[:2]] == ["D6a †", "D6b †"]
     for text in (to_dot(graph), to_mermaid(graph), to_markdown(ADDA52)):
         for citation in ("opening note", "NOTE", "D7", "(assumption 7)"):
             assert citation in text
@@ -266,8 +283,8 @@ def test_recovery_paths_are_optional() -> None:
 def test_overlapping_guards_are_numbered() -> None:
     graph = build_graph(make_policy(min_seconds_after_return=7))
     assert [*exits(graph, "extra_time")] == [
-        f"1. {OWED}",
-        "2. [reconnected just before the turn ended]",
+        f"(1) {OWED}",
+        "(2) [reconnected just before the turn ended]",
         "[else]",
     ]
 
