@@ -113,6 +113,7 @@ class Diagram {
   /** Highlight a turn's path, given the transition entries of its timeline. Each edge that was taken
       gets a badge with the `number` of its entry. */
   showPath(transitions) {
+    this.root.classList.add("has-path");
     for (const { node, ids } of this.edges) {
       const taken = transitions.filter((entry) => ids.includes(entry.transition_id));
       const steps = taken.map((entry) => entry.number);

@@ -86,7 +86,11 @@ export function renderTurn(turn, headingTag = "h2") {
     record.omitted_entries > 0 &&
       el("p", { class: "muted" }, `Entries omitted from the middle: ${record.omitted_entries}`),
     el(headingTag, {}, "Statechart path"),
-    el("p", { class: "muted" }, "The numbers are those of the events above."),
+    el(
+      "p",
+      { class: "muted" },
+      "This turn took the thick, numbered arrows. The numbers are those of the events above.",
+    ),
     diagramContainer,
   ];
 

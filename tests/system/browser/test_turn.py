@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 import pytest
 from playwright.async_api import expect
 
@@ -185,6 +187,30 @@ async def test_refused_turn_shows_its_ending(tab: Tab, server: StubServer) -> No
     await tab.expect_text(".outcome", "20:15:20.000")
     await tab.expect_text(".reply", "20:15:20")
     await page.locator(".diagram svg").wait_for()
+
+
+@pytest.mark.parametrize("theme", ["light", "dark"])
+async def test_path_differs_from_the_main_path(
+    tab: Tab, server: StubServer, theme: Literal["light", "dark"]
+) -> None:
+    server.data.record = record_turn(
+        timelines.TimedEvent("turn.started", 0, {**timelines.FREE_CHECK, "connected": False}),
+        timelines.TimedEvent("turn.acted", 21, {**timelines.DECISION_APPLIED, "action": "check"}),
+    )
+    await tab.page.emulate_media(color_scheme=theme)
+    page = await tab.open(TURN)
+    await page.locator(".badge-step").first.wait_for()
+    read_strokes = """(paths) => paths.map((path) => getComputedStyle(path))
+      .map((style) => [style.stroke, parseFloat(style.strokeWidth)])"""
+    taken = await page.locator(".taken > path").evaluate_all(read_strokes)
+    others = await page.locator(".edge:not(.taken) > path").evaluate_all(read_strokes)
+
+    [(taken_color, taken_width)] = {tuple(stroke) for stroke in taken}
+    other_colors = {color for color, _ in others}
+    assert len(other_colors) == 2  # The turn has left the main path, which keeps its own colour.
+    assert taken_color not in other_colors
+    assert all(taken_width > 3 * width for _, width in others)
+    await tab.check_layout(f"turn-path-{theme}")
 
 
 async def test_path_is_marked_in_the_diagram(tab: Tab) -> None:
