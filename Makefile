@@ -91,8 +91,8 @@ alerts: .venv/ready ## Test the Prometheus alert rules and the dashboard
 	@tests/setup.sh promtool
 	.venv/bin/pytest tests/system/deployment/test_alerts.py tests/system/deployment/test_dashboard.py $(ARGS)
 
-browser: .venv/ready ## Test the web console in Chromium
-	@tests/setup.sh rabbitmq browser
+browser: .venv/ready ## Test the web console and the diagrams in Chromium
+	@tests/setup.sh rabbitmq browser node
 	$(PYTEST) tests/system/browser $(ARGS)
 
 chaos: .venv/ready ## Kill, freeze and disconnect real workers and brokers
