@@ -89,7 +89,7 @@ export function renderTurn(turn, headingTag = "h2") {
     el(
       "p",
       { class: "muted" },
-      "This turn took the thick, numbered arrows. The numbers are those of the events above.",
+      "This turn took the thick amber arrows. Their amber numbers are those of the events above.",
     ),
     diagramContainer,
   ];

@@ -385,3 +385,12 @@ def test_scxml_runs_in_an_independent_interpreter() -> None:
     machine.send("timeout")
     assert {state.id for state in machine.configuration} == {"auto_action"}
     assert (machine.model.action, machine.model.rule) == ("fold", "grace-expired")
+
+
+def test_labels_keep_the_conditions_that_a_late_free_check_needs() -> None:
+    policy = make_policy(free_check="after_grace", disconnected_before_turn="no_grace")
+    graph = build_graph(policy)
+    # A discard gets no grace period, and a player with nothing to call is not folded.
+    assert "reconnect [betting turn, the player's own money in the pot]" in exits(graph, "buffer")
+    (row,) = (row for row in graph.decision_table if Rule.AWAY_BEFORE_TURN in row.cells)
+    assert "facing a bet" in row.cells[0]
