@@ -7,11 +7,12 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import datetime
 from typing import Any
 from unittest.mock import Mock, patch
 
-from seatwarden_client import BettingTurn, Outcome
+from seatwarden_client import BettingTurn, ClientClosedError, Outcome
 from tests.support.clients import betting_turn, guide_section
 
 SEATS = range(1, 7)
@@ -51,11 +52,13 @@ class Game:
         assert is_alone
         assert event.turn_id not in self.outcomes
         self.outcomes[event.turn_id] = outcome
-        if next_turn := self.next_turns.get(event.turn_id):
-            self.table.start_turn(next_turn)
-        with self.database:
-            time.sleep(0.02)
-        self._in_use.release()
+        try:
+            if next_turn := self.next_turns.get(event.turn_id):
+                self.table.start_turn(next_turn)
+            with self.database:
+                time.sleep(0.02)
+        finally:
+            self._in_use.release()
 
 
 class Site:
@@ -161,14 +164,37 @@ def answer_pings_during_the_lock(site: Site) -> None:
         until(lambda: pong.called)
 
 
-def stop_during_a_turn(site: Site) -> None:
-    earlier = set(threading.enumerate())
-    site.table.start_turn(betting_turn(turn_id="last", turn_seconds=600))
-    started = set(threading.enumerate()) - earlier
-    (waiter,) = [thread for thread in started if "finish_turn" in thread.name]
-    site.server.stop()
-    waiter.join()
-    assert "last" not in site.game.outcomes
+def finish_during_a_slow_save(site: Site, name: str, finish: Callable[[], None]) -> None:
+    for seat in (1, 2, 3):
+        site.table.start_turn(betting_turn(seat=seat, turn_id=f"{name}{seat}", turn_seconds=600))
+    site.game.next_turns[f"{name}2"] = betting_turn(turn_id="too-late", turn_seconds=600)
+    turns = [site.table.turns[f"{name}{seat}"] for seat in (1, 2, 3)]
+    finishing = threading.Thread(target=finish)
+
+    with site.game.database:
+        assert turns[0].act("call")
+        site.outcome(f"{name}1")
+        assert turns[1].act("call")
+        finishing.start()
+        with suppress(ClientClosedError):
+            turns[2].wait()
+        finishing.join(1)
+        assert finishing.is_alive()
+
+    finishing.join()
+    assert site.game.outcomes[f"{name}2"] == Outcome("player", "call")
+    assert f"{name}3" not in site.game.outcomes
+    assert not site.table.turns
+
+
+def release_and_stop(site: Site) -> None:
+    def release() -> None:
+        site.server.engine.release_table("t1")
+        site.table.wait_until_applied()
+
+    finish_during_a_slow_save(site, "release", release)
+    site.server.engine.open_table("t1")
+    finish_during_a_slow_save(site, "stop", site.server.stop)
 
 
 if __name__ == "__main__":
@@ -178,4 +204,4 @@ if __name__ == "__main__":
     act_all_at_once(site)
     act_during_a_slow_save(site)
     answer_pings_during_the_lock(site)
-    stop_during_a_turn(site)
+    release_and_stop(site)

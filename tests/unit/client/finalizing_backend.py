@@ -86,7 +86,7 @@ def holding_a_lock() -> None:
         gc.collect()
 
 
-def report(_: Gateway, event: events.InputEvent, *__: object) -> bool:
+def report(_: Gateway, event: events.InputEvent, *__: object, **___: object) -> bool:
     if isinstance(event, events.PlayerDisconnected):
         results.append(event.reason or "disconnected")
     return True

@@ -17,6 +17,7 @@ from seatwarden_client import (
     ClientClosedError,
     ClientError,
     Engine,
+    Gateway,
     HandEnded,
     TableClosed,
     TablePaused,
@@ -24,7 +25,7 @@ from seatwarden_client import (
     sync,
 )
 from seatwarden_client._tables import OpenTables, Read
-from tests.support.clients import betting_turn, until
+from tests.support.clients import betting_turn, until, watch
 
 UNREACHABLE = "amqp://127.0.0.1:1"
 TURN = betting_turn(turn_seconds=600)
@@ -58,9 +59,10 @@ async def test_bad_read_changes_nothing(engine: Engine, find_paused: Mock, resul
     assert engine.start_turn(TURN).deadline is None
 
 
-async def test_mistakes_change_nothing(engine: Engine) -> None:
-    with pytest.raises(ClientError, match="open_table"):
+async def test_mistakes_change_nothing(engine: Engine, caplog: pytest.LogCaptureFixture) -> None:
+    with pytest.raises(ClientClosedError, match="open_table"):
         engine.start_turn(TURN)
+    assert "open_table" in caplog.text
     for event in (TablePaused(table_id="t1"), TableResumed(table_id="t1")):
         with pytest.raises(ClientError, match="refresh_pauses"):
             engine.publish(event)
@@ -97,7 +99,7 @@ async def test_table_that_is_given_up_while_it_opens_stays_closed(
     read.set_result(["t1"])
     with pytest.raises(ClientClosedError):
         await opening
-    with pytest.raises(ClientError):
+    with pytest.raises(ClientClosedError):
         engine.start_turn(TURN)
     assert engine.pending == published
 
@@ -110,6 +112,14 @@ async def test_full_buffer_drops_no_pause(*, shadow: bool) -> None:
         await engine.open_table("t1", is_new=True)
         assert engine.pending == 2
         assert engine.start_turn(TURN).deadline is None
+
+
+async def test_full_buffer_drops_no_repeated_join() -> None:
+    async with Gateway(UNREACHABLE, max_pending=1, drain_seconds=0) as gateway:
+        session = watch(gateway, "p1")
+        session.join("t1", 1)
+        session.join("t1", 1)
+        assert gateway.pending == 2
 
 
 def test_blocking_engine_reads_in_its_callers_thread() -> None:

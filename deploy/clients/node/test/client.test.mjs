@@ -246,11 +246,12 @@ test('a backdated pause or resume takes effect in the service too', async () => 
 
 test('a repeated join keeps its session, and returns to a vacated seat', async () => {
   const engine = await startEngine();
-  const gateway = await startGateway({ slowdown: 30 });
+  const gateway = await startGateway({ slowdown: 30, maxPending: 1 });
   await until(() => sent('gateway.heartbeat').length);
   const session = watch(gateway, 'p1');
   session.join(table_id, 0);
-  session.join(table_id, 0, { sole: true });
+  session.join(table_id, 0, { sole: true }); // The buffer is full.
+  await until(() => sent('player.connected').some(({ data }) => data.sole));
   await gateway.query(table_id);
   await engine.publish('seat.vacated', { table_id, seat: 0, player_id: 'p1' });
   await engine.query(table_id);

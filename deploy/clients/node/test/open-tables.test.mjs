@@ -43,7 +43,7 @@ function manualReads(reads) {
 
 test('mistakes and failed reads change nothing', async (t) => {
   let read = () => ['t1'];
-  const { engine, sent } = await start(t, { findPaused: () => read() });
+  const { engine, sent, logged } = await start(t, { findPaused: () => read() });
   await engine.openTable('t1', NEW);
   for (const result of [undefined, null, true, 't1', [1], [{ id: 't1' }], new Map(), { rows: [] }, Buffer.from('')]) {
     read = () => result;
@@ -56,7 +56,8 @@ test('mistakes and failed reads change nothing', async (t) => {
   await assert.rejects(engine.refreshPauses('t1'), { code: 'invalid' });
   await engine.refreshPauses(['t2']); // It is not open, so nothing is read.
 
-  assert.throws(() => engine.startTurn({ ...TURN, table_id: 't2' }), { code: 'invalid' });
+  assert.throws(() => engine.startTurn({ ...TURN, table_id: 't2' }), { code: 'closed' });
+  assert.match(logged.at(-1), /openTable/);
   for (const type of ['table.paused', 'table.resumed']) {
     assert.throws(() => engine.publish(type, { table_id: 't1' }), { code: 'invalid' });
   }
