@@ -89,10 +89,14 @@ def from_signal_handler() -> None:
 def after_forked_child() -> None:
     engine.start()
     warnings.filterwarnings("ignore", ".*multi-threaded", DeprecationWarning)
+    reader, writer = os.pipe()
     child = os.fork()
     if child == 0:
         engine.close()
+        # gevent's `waitpid` hangs if the child exits before `fork` has returned in the parent.
+        os.read(reader, 1)
         os._exit(0)
+    os.write(writer, b".")
     assert os.waitpid(child, 0) == (child, 0)
     close()
 
