@@ -16,6 +16,26 @@ from seatwarden_client.sync import _Loop, _Threads
 from tests.support.clients import CLIENTS, run, until
 
 PATCHES = {"threads": "", "gevent": "from gevent import monkey; monkey.patch_all()"}
+WAKE_GEVENT_HUB = """
+from gevent import monkey; monkey.patch_all()
+import gevent, threading
+from seatwarden_client.sync import _caller
+
+in_hub = _caller()
+was_called = threading.Event()
+is_scheduled = monkey.get_original("_thread", "allocate_lock")()
+is_scheduled.acquire()
+
+def schedule():
+    in_hub(was_called.set)
+    is_scheduled.release()
+
+loop = gevent.get_hub().loop
+references = loop.activecnt
+monkey.get_original("_thread", "start_new_thread")(schedule, ())
+is_scheduled.acquire()  # This native lock keeps the hub from running.
+print(loop.activecnt - references, was_called.wait(60))
+"""
 
 
 async def test_call_that_fails_after_its_caller_left_logs_nothing(
@@ -50,6 +70,12 @@ async def test_callback_fails_whatever_it_raises(error: type[BaseException]) -> 
     with pytest.raises(RuntimeError, match=error.__name__):
         await asyncio.wait_for(threads.call(Mock(side_effect=error)), 30)
     threads.stop()
+
+
+def test_other_thread_wakes_a_gevent_hub_without_changing_its_reference_count() -> None:
+    """The hub changes that count without a lock. A wrong count can end it with `LoopExit`."""
+    change, was_called = run(sys.executable, "-c", WAKE_GEVENT_HUB, cwd=CLIENTS).split()
+    assert (change, was_called) == ("0", "True")
 
 
 def run_backend(name: str, concurrency: str, *arguments: str) -> list[str]:
