@@ -282,9 +282,10 @@ def test_recovery_paths_are_optional() -> None:
 
 def test_overlapping_guards_are_numbered() -> None:
     graph = build_graph(make_policy(min_seconds_after_return=7))
+    just_returned = "last reconnect before end of turn was under 7 s ago"
     assert [*exits(graph, "extra_time")] == [
         f"(1) {OWED}",
-        "(2) [reconnected just before the turn ended]",
+        f"(2) [{just_returned}, facing a bet, the player's own money in the pot]",
         "[else]",
     ]
 
