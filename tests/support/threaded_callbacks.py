@@ -164,6 +164,14 @@ def answer_pings_during_the_lock(site: Site) -> None:
         until(lambda: pong.called)
 
 
+def wait_for_a_save_that_has_not_begun(site: Site) -> None:
+    site.table.start_turn(betting_turn(turn_id="unsaved", turn_seconds=600))
+    with site.table.lock:
+        assert site.table.turns["unsaved"].act("call")
+        site.table.wait_until_applied()
+        assert "unsaved" in site.game.outcomes
+
+
 def finish_during_a_slow_save(site: Site, name: str, finish: Callable[[], None]) -> None:
     for seat in (1, 2, 3):
         site.table.start_turn(betting_turn(seat=seat, turn_id=f"{name}{seat}", turn_seconds=600))
@@ -204,4 +212,5 @@ if __name__ == "__main__":
     act_all_at_once(site)
     act_during_a_slow_save(site)
     answer_pings_during_the_lock(site)
+    wait_for_a_save_that_has_not_begun(site)
     release_and_stop(site)

@@ -13,6 +13,7 @@ from unittest.mock import Mock
 import pytest
 
 from seatwarden_client import (
+    Engine,
     Outcome,
     TableState,
     UnavailableError,
@@ -28,7 +29,7 @@ from seatwarden_client._backend import Backend
 from seatwarden_client._connection import Tasks
 from seatwarden_client._outcome import CANCELLED
 from tests.simulation.loop import SimLoop
-from tests.support.clients import FALLBACK_CASES, betting_turn, to_model
+from tests.support.clients import FALLBACK_CASES, betting_turn, to_model, until
 
 START = datetime(2026, 3, 1, tzinfo=UTC)
 IDS = {"table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": "u1", "player_id": "p1"}
@@ -318,6 +319,23 @@ def test_callbacks_that_hide_a_newer_deadline_get_one_warning(
     loop.run_until_complete(play())
     assert len(caplog.records) == 1
     assert "secret cards" not in caplog.text
+
+
+async def test_engine_watches_its_callbacks(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(_watchdog, "WAIT_SECONDS", 0)
+    was_called = asyncio.Event()
+
+    async def wait_for_ack(_: datetime | None) -> None:
+        was_called.set()
+        await asyncio.Future()
+
+    async with Engine("amqp://127.0.0.1:1", drain_seconds=0) as engine:
+        turn = engine.start_turn(betting_turn(turn_seconds=600), on_deadline=wait_for_ack)
+        await was_called.wait()
+        turn.extend(5)
+        await until(lambda: "wait_for_ack" in caplog.text)
 
 
 @pytest.mark.parametrize("stalled", ["loop", "greenlets"])
