@@ -7,12 +7,12 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from datetime import datetime
+from functools import partial
 from typing import Any
 from unittest.mock import Mock, patch
 
-from seatwarden_client import BettingTurn, ClientClosedError, Outcome
+from seatwarden_client import BettingTurn, HandEnded, Outcome
 from tests.support.clients import betting_turn, guide_section
 
 SEATS = range(1, 7)
@@ -33,6 +33,7 @@ class Game:
         self.deadlines: dict[str, datetime | None] = {}
         self.outcomes: dict[str, Outcome] = {}
         self.next_turns: dict[str, BettingTurn] = {}
+        self.saved: list[str] = []
         self.database = threading.Lock()
         """Hold it to make `apply` slow."""
         self._in_use = threading.Lock()
@@ -57,6 +58,8 @@ class Game:
                 self.table.start_turn(next_turn)
             with self.database:
                 time.sleep(0.02)
+            self.table.engine.publish(HandEnded(table_id=event.table_id, hand_id="another"))
+            self.saved.append(event.turn_id)
         finally:
             self._in_use.release()
 
@@ -169,7 +172,7 @@ def wait_for_a_save_that_has_not_begun(site: Site) -> None:
     with site.table.lock:
         assert site.table.turns["unsaved"].act("call")
         site.table.wait_until_applied()
-        assert "unsaved" in site.game.outcomes
+        assert "unsaved" in site.game.saved
 
 
 def finish_during_a_slow_save(site: Site, name: str, finish: Callable[[], None]) -> None:
@@ -184,24 +187,31 @@ def finish_during_a_slow_save(site: Site, name: str, finish: Callable[[], None])
         site.outcome(f"{name}1")
         assert turns[1].act("call")
         finishing.start()
-        with suppress(ClientClosedError):
-            turns[2].wait()
+        assert turns[2].wait().by == "cancelled"
         finishing.join(1)
         assert finishing.is_alive()
 
     finishing.join()
     assert site.game.outcomes[f"{name}2"] == Outcome("player", "call")
+    assert site.game.saved[-2:] == [f"{name}1", f"{name}2"]
     assert f"{name}3" not in site.game.outcomes
     assert not site.table.turns
 
 
 def release_and_stop(site: Site) -> None:
-    def release() -> None:
-        site.server.engine.release_table("t1")
-        site.table.wait_until_applied()
+    engine = site.server.engine
 
-    finish_during_a_slow_save(site, "release", release)
-    site.server.engine.open_table("t1")
+    def release_when_saved(table_id: str) -> None:
+        # The engine could not withdraw an event that `apply` published after this call.
+        assert "release2" in site.game.saved
+        type(engine).release_table(engine, table_id)
+
+    with patch.object(engine, "release_table", side_effect=release_when_saved) as release:
+        finish_during_a_slow_save(site, "release", partial(site.server.release_table, site.table))
+    release.assert_called_once_with("t1")
+
+    site.table = site.server.open_table("t1", site.game)
+    site.game.table = site.table
     finish_during_a_slow_save(site, "stop", site.server.stop)
 
 

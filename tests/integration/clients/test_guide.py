@@ -9,7 +9,15 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from seatwarden_client import Engine, Outcome, SeatVacated, TableClosed
+from seatwarden_client import (
+    BettingTurn,
+    ClientClosedError,
+    Engine,
+    HandEnded,
+    Outcome,
+    SeatVacated,
+    TableClosed,
+)
 from seatwarden_client.testing import Seatwarden
 from tests.support.clients import CLIENTS, betting_turn, guide_section, run, until
 
@@ -119,6 +127,33 @@ async def test_callbacks_play_turns_until_the_server_stops(
     await until(lambda: not site.table.turns)
     site.game.apply.assert_not_called()
     assert [record for record in caplog.records if record.name == "asyncio"] == []
+
+
+@pytest.mark.parametrize("ending", ["stop", "release"])
+async def test_click_just_before_the_table_stops_is_applied_in_full(
+    site: Site, ending: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    saved: list[str] = []
+
+    def apply(event: BettingTurn, _: Outcome) -> None:
+        site.server.engine.publish(HandEnded(table_id="t1", hand_id=event.hand_id))
+        site.table.start_turn(betting_turn(hand_id="next", turn_id="next", turn_seconds=600))
+        saved.append(event.turn_id)
+
+    site.game.apply = apply
+    site.table.start_turn(betting_turn(turn_seconds=600))
+    site.table.start_turn(betting_turn(seat=2, turn_id="open", turn_seconds=600))
+    await site.server.gateway.close()
+    monkeypatch.setattr(site.server.gateway, "close", AsyncMock())  # It would let `apply` run.
+    assert site.table.turns["u1"].act("call")
+    if ending == "stop":
+        await site.server.stop()
+    else:
+        await site.server.release_table(site.table)
+
+    assert (saved, site.table.turns) == (["u1"], {})
+    with pytest.raises(ClientClosedError):
+        site.server.engine.start_turn(betting_turn(turn_id="late"))
 
 
 @pytest.mark.parametrize(
