@@ -140,11 +140,15 @@ async def test_click_just_before_the_table_stops_is_applied_in_full(
         site.table.start_turn(betting_turn(hand_id="next", turn_id="next", turn_seconds=600))
         saved.append(event.turn_id)
 
+    async def close_gateway() -> None:
+        # The real method would let `apply` run. During an outage, it takes 10 seconds.
+        assert site.table.is_stopped
+
     site.game.apply = apply
     site.table.start_turn(betting_turn(turn_seconds=600))
     site.table.start_turn(betting_turn(seat=2, turn_id="open", turn_seconds=600))
     await site.server.gateway.close()
-    monkeypatch.setattr(site.server.gateway, "close", AsyncMock())  # It would let `apply` run.
+    monkeypatch.setattr(site.server.gateway, "close", close_gateway)
     assert site.table.turns["u1"].act("call")
     if ending == "stop":
         await site.server.stop()
