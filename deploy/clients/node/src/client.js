@@ -154,7 +154,8 @@ export class Client {
   }
 
   /**
-   * Wait for a table's buffered events, and then withdraw the unconfirmed ones of some types.
+   * Wait for a table's buffered events, and then withdraw the unconfirmed ones of some types. Return false if
+   * the client stopped first, and discarded events that a stalled connection may still deliver.
    *
    * A withdrawn event keeps its place in the buffer, but is not sent. If it were removed from a batch in flight, that
    * batch's confirm would be counted for a later event, which would be lost.
@@ -162,10 +163,13 @@ export class Client {
   async _flushOrWithdraw(tableId, types, milliseconds) {
     const buffer = this.#outgoing.get(groupKey(tableId)) ?? [];
     const queued = buffer.filter((event) => event.tableId === tableId);
-    if (!queued.length) return;
+    if (!queued.length) return true;
     const isFlushed = await resolvesWithin(queued.at(-1).settled, milliseconds);
-    if (isFlushed) return;
+    if (!isFlushed) this.#withdraw(tableId, queued, types);
+    return !queued.at(-1).isDiscarded;
+  }
 
+  #withdraw(tableId, queued, types) {
     const counts = new Map();
     for (const event of queued) {
       if (event.isSettled || event.isWithdrawn || !types.includes(event.type)) continue;
@@ -381,7 +385,10 @@ export class Client {
       }
     } catch (error) {
       // The client has stopped.
-      for (const event of events) event.reject(error);
+      for (const event of events) {
+        event.isDiscarded = true;
+        event.reject(error);
+      }
       this.#removeOldest(events, events.length);
     }
     this.#outgoing.delete(group);

@@ -164,3 +164,24 @@ test('a closed or released table leaves nothing in memory', async (t) => {
   const bytesPerTable = ((await playTables('b')) - before) / TABLES;
   assert.ok(bytesPerTable < 64, `${bytesPerTable} bytes for each table`); // An id alone has 128.
 });
+
+test('a release fails if the engine closes before its events are confirmed', async () => {
+  const logger = { warn() {}, error() {} };
+  const engine = await new Engine('amqp://127.0.0.1:1', { timeoutMs: 100, logger }).start();
+  engine.publish('table.paused', { table_id: 't1' });
+  const expected = { code: 'closed', message: /t1.*20 seconds/ };
+  const releasing = assert.rejects(engine.releaseTable('t1'), expected);
+  await assert.rejects(engine.close(), { code: 'timeout' });
+  await releasing;
+  await assert.rejects(engine.releaseTable('t1'), expected);
+});
+
+test('a release succeeds if its events are confirmed while the engine closes', async (t) => {
+  const { engine, link } = await start(t, { timeoutMs: 60_000 });
+  const confirm = deferred();
+  link.confirm = () => confirm.promise;
+  engine.publish('table.paused', { table_id: 't1' });
+  const stops = [engine.releaseTable('t1'), engine.close()];
+  confirm.resolve();
+  await Promise.all(stops);
+});
