@@ -63,7 +63,7 @@ async def test_call_that_fails_after_its_caller_left_logs_nothing(
     assert "failed late" not in caplog.text
 
 
-@pytest.mark.parametrize("error", [BaseException, SystemExit])
+@pytest.mark.parametrize("error", [BaseException, SystemExit, StopIteration])
 async def test_callback_fails_whatever_it_raises(error: type[BaseException]) -> None:
     """Otherwise a ping that raises `gevent.Timeout` is the last, and its player cannot return."""
     threads = _Threads()

@@ -55,6 +55,7 @@ HARMLESS_AFTER_CLOSING: dict[str, Call] = HARMLESS_AFTER_ENDING | {
 }
 PLAIN_CALLS: dict[str, Call] = HARMLESS_AFTER_CLOSING | {
     "Engine.start_turn": lambda backend: backend.engine.start_turn(betting_turn(turn_id="u2")),
+    "Engine.open_turns": lambda backend: backend.engine.open_turns("t1"),
     "Engine.publish": lambda backend: backend.engine.publish(
         HandEnded(table_id="t1", hand_id="h1")
     ),
@@ -91,7 +92,7 @@ STARTING_CALLS: dict[str, Call] = {
     "Gateway.start": lambda backend: backend.gateway.start(),
     "Gateway.__aenter__": lambda backend: backend.gateway.__aenter__(),
 }
-CHANGES_NOTHING = {"Session.__enter__"}
+CHANGES_NOTHING = {"Session.__enter__", "Turn.__eq__", "Turn.__hash__"}
 
 
 def without_a_loop(call: Call, backend: Backend) -> object:
