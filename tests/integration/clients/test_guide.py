@@ -1,9 +1,9 @@
 """The integration guide's complete examples and its answers, against the real service."""
 
 import asyncio
-import subprocess
 import sys
 from collections.abc import AsyncIterator
+from functools import partial
 from typing import Any
 from unittest.mock import AsyncMock, Mock
 
@@ -11,35 +11,41 @@ import pytest
 
 from seatwarden_client import (
     BettingTurn,
+    CardChosen,
     ClientClosedError,
+    DiscardTurn,
     Engine,
-    HandEnded,
+    Gateway,
     Outcome,
     SeatVacated,
     TableClosed,
+    Turn,
 )
 from seatwarden_client.testing import Seatwarden
-from tests.support.clients import CLIENTS, betting_turn, guide_section, run, until
+from tests.support.clients import CLIENTS, betting_turn, guide_section, load_callbacks, run, until
 
 
 class Site:
     """The guide's asyncio server with callbacks, with one table."""
 
-    def __init__(self) -> None:
-        (threaded,) = guide_section("callbacks.md", "With threads or gevent")
-        (replacements,) = guide_section("callbacks.md", "With asyncio")
-        code = threaded + replacements
-        self.names: dict[str, Any] = {}
-        exec(code, self.names)  # noqa: S102 - the project's own guide
-        self.server = self.names["Server"]()
+    def __init__(self, engine: Engine, gateway: Gateway) -> None:
+        self.engine = engine
+        self.gateway = gateway
         self.game = Mock()
         self.game.is_legal = lambda _, action: action == "call"
-        self.table: Any = None
+        self.apply = Mock()
+        self.names = load_callbacks(
+            "With asyncio", engine=engine, gateway=gateway, games={"t1": self.game}
+        )
         self.sent: list[str] = []
 
-    def connect(self, player_id: str = "p1") -> Any:
-        """Open a socket that answers every ping."""
-        connection = self.names["Connection"]()
+    def start_turn(self, event: BettingTurn) -> None:
+        code, _ = guide_section("callbacks.md", "For each turn")
+        names = {"engine": self.engine, "game": self.game, "apply": self.apply, "event": event}
+        exec(code, names)  # noqa: S102 - the project's own guide
+
+    def accept(self, player_id: str = "p1") -> Any:
+        """Return the `Connection` of a socket that answers every ping."""
 
         async def write(message: str) -> None:
             if message == "ping":
@@ -48,30 +54,41 @@ class Site:
                 self.sent.append(message)
 
         outbox = self.names["Outbox"](write, AsyncMock())
-        connection.on_open(self.server.gateway, self.table, 1, player_id, outbox)
+        connection = self.names["Connection"]("t1", player_id, outbox)
         return connection
 
+    def connect(self, player_id: str = "p1") -> Any:
+        connection = self.accept(player_id)
+        connection.on_open(1)
+        return connection
+
+    async def click(self, connection: Any, message: str) -> str:
+        """Send a message, and return the reply."""
+        await until(connection.outbox.queue.empty)
+        self.sent.clear()
+        connection.on_message(message)
+        await until(lambda: self.sent)
+        return self.sent[0]
+
     async def outcome(self) -> Outcome:
-        await until(lambda: self.game.apply.called)
-        (call,) = self.game.apply.call_args_list
-        self.game.apply.reset_mock()
+        await until(lambda: self.apply.called)
+        (call,) = self.apply.call_args_list
+        self.apply.reset_mock()
         outcome: Outcome = call.args[1]
         return outcome
 
     async def is_connected(self) -> bool | None:
-        await self.server.gateway.flush()
-        (seat,) = (await self.server.engine.query("t1")).seats
-        connected: bool | None = seat.connected
-        return connected
+        await self.gateway.flush()
+        (seat,) = (await self.engine.query("t1")).seats
+        return seat.connected
 
 
 @pytest.fixture
 async def site(seatwarden: Seatwarden) -> AsyncIterator[Site]:
-    site = Site()
-    await site.server.start(seatwarden.amqp_url, find_paused=lambda _: [])
-    site.table = await site.server.open_table("t1", site.game)
-    yield site
-    await site.server.stop()
+    url = seatwarden.amqp_url
+    async with Gateway(url) as gateway, Engine(url, find_paused=lambda _: []) as engine:
+        await engine.open_table("t1")
+        yield Site(engine, gateway)
 
 
 def test_discard_example(seatwarden: Seatwarden) -> None:
@@ -91,96 +108,103 @@ async def test_callbacks_play_turns_until_the_server_stops(
     site: Site, caplog: pytest.LogCaptureFixture
 ) -> None:
     first = site.connect()
-    site.table.start_turn(betting_turn(turn_seconds=600))
+    site.start_turn(betting_turn(turn_seconds=600))
     assert await site.is_connected()
     deadline = site.game.show_turn.call_args.args[1]
     assert deadline.tzname() == "UTC"
 
     first.on_close()
     stranger = site.connect("another-id")
-    stranger.on_message("u1 call")
+    assert await site.click(stranger, "u1 call") == "refused u1"
     assert await site.is_connected() is False
     second = site.connect()
-    deadline = site.table.turns["u1"].deadline  # It has moved if the start arrived late.
+    (turn,) = site.engine.open_turns("t1")
+    deadline = turn.deadline  # It has moved if the start arrived late.
     assert deadline
     assert await site.is_connected()
-    assert site.sent[-1] == f"turn u1 1 {deadline}"
+    assert site.sent[-1] == f'turns [["u1", 1, "{deadline}"]]'
 
-    second.on_message("u0 call")
-    second.on_message("u1 cheat")
-    assert await site.is_connected()
-    site.game.apply.assert_not_called()
-    second.on_message("u1 call")
+    assert await site.click(second, "u0 call") == "refused u0"
+    assert await site.click(second, "u1 cheat") == "refused u1"
+    site.apply.assert_not_called()
+    assert await site.click(second, "u1 call") == "accepted u1"
+    assert await site.click(second, "u1 call") == "refused u1"
     assert await site.outcome() == Outcome("player", "call")
 
     second.on_close()
     assert not second.session.is_alive
     await second.outbox.task
-    await site.server.gateway.flush()
-    site.table.start_turn(betting_turn(turn_id="u2", turn_seconds=0.1))
+    await site.gateway.flush()
+    site.start_turn(betting_turn(turn_id="u2", turn_seconds=0.1))
     outcome = await site.outcome()
     assert outcome.decision
     assert (outcome.action, outcome.decision.rule) == ("fold", "grace-expired")
 
-    site.table.start_turn(betting_turn(turn_id="u3", turn_seconds=600))
-    await site.server.stop()
-    await until(lambda: not site.table.turns)
-    site.game.apply.assert_not_called()
+    third = site.connect()
+    site.start_turn(betting_turn(turn_id="u3", turn_seconds=600))
+    await site.engine.close()
+    assert await site.click(third, "u3 call") == "refused u3"
+    site.apply.assert_not_called()
     assert [record for record in caplog.records if record.name == "asyncio"] == []
 
 
-@pytest.mark.parametrize("ending", ["stop", "release"])
-async def test_click_just_before_the_table_stops_is_applied_in_full(
-    site: Site, ending: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    saved: list[str] = []
-
-    def apply(event: BettingTurn, _: Outcome) -> None:
-        site.server.engine.publish(HandEnded(table_id="t1", hand_id=event.hand_id))
-        site.table.start_turn(betting_turn(hand_id="next", turn_id="next", turn_seconds=600))
-        saved.append(event.turn_id)
-
-    async def close_gateway() -> None:
-        # The real method would let `apply` run. During an outage, it takes 10 seconds.
-        assert site.table.is_stopped
-
-    site.game.apply = apply
-    site.table.start_turn(betting_turn(turn_seconds=600))
-    site.table.start_turn(betting_turn(seat=2, turn_id="open", turn_seconds=600))
-    await site.server.gateway.close()
-    monkeypatch.setattr(site.server.gateway, "close", close_gateway)
-    assert site.table.turns["u1"].act("call")
-    if ending == "stop":
-        await site.server.stop()
-    else:
-        await site.server.release_table(site.table)
-
-    assert (saved, site.table.turns) == (["u1"], {})
+async def test_socket_that_opens_during_a_shutdown_can_be_closed(site: Site) -> None:
+    await site.gateway.close()
+    connection = site.accept()
     with pytest.raises(ClientClosedError):
-        site.server.engine.start_turn(betting_turn(turn_id="late"))
+        connection.on_open(1)
+    connection.on_message("pong")
+    connection.on_close()
+    await connection.outbox.task
 
 
-@pytest.mark.parametrize(
-    "patch", ["", "from gevent import monkey; monkey.patch_all()"], ids=["threads", "gevent"]
-)
-def test_threaded_callbacks_apply_in_turn_and_lose_no_click(
-    seatwarden: Seatwarden, patch: str
+async def test_socket_that_opens_as_the_turn_passes_ends_up_with_the_new_turn(
+    site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    play = "import runpy; runpy.run_module('tests.support.threaded_callbacks', run_name='__main__')"
-    command = sys.executable, "-c", f"{patch}\n{play}", seatwarden.amqp_url
-    result = subprocess.run(
-        command, cwd=CLIENTS.parents[1], capture_output=True, text=True, timeout=120, check=False
+    def read_and_pass_the_turn(table_id: str) -> list[Turn]:
+        """Do what other threads can do between a read and its message."""
+        monkeypatch.undo()
+        turns = site.engine.open_turns(table_id)
+        turns[0].act("call")
+        site.start_turn(betting_turn(seat=2, turn_id="u2", turn_seconds=600))
+        return turns
+
+    site.start_turn(betting_turn(turn_seconds=600))
+    monkeypatch.setattr(site.engine, "open_turns", read_and_pass_the_turn)
+    connection = site.connect()
+    await until(connection.outbox.queue.empty)
+    assert site.sent[-1].startswith('turns [["u2", 2, ')
+
+
+@pytest.mark.parametrize(("stored_card", "discarded"), [(None, "2c"), ("As", "As")])
+async def test_restarted_discard_follows_the_stored_selection(
+    seatwarden: Seatwarden, stored_card: str | None, discarded: str
+) -> None:
+    """The old engine reported Kd, but not the player's later change."""
+    ids: dict[str, Any] = {"table_id": "t1", "seat": 1, "hand_id": "h1"}
+    discard = partial(
+        DiscardTurn, **ids, player_id="p1", format="cash", cards=["As", "Kd", "2c"], connected=True
     )
-    assert result.returncode == 0, result.stderr
-    assert "Traceback" not in result.stderr  # A failure in a thread does not end the program.
+    async with Engine(seatwarden.amqp_url) as old:
+        old.start_turn(discard(turn_id="u1", turn_seconds=600)).choose("Kd")
+        await old.release_table("t1")
+
+    (code,) = guide_section("failover.md", "Restart an engine or take over a table")
+    async with Engine(seatwarden.amqp_url) as engine:
+        await engine.open_table("t1")
+        names = {"engine": engine, "CardChosen": CardChosen, "stored_card": stored_card}
+        exec(code, names | ids)  # noqa: S102 - the project's own guide
+        outcome = await engine.start_turn(discard(turn_id="u2", turn_seconds=0.5))
+    assert outcome.decision
+    assert (outcome.card, outcome.decision.card) == (discarded, discarded)
 
 
 async def test_player_who_was_offline_when_their_seat_changed_gets_a_grace_period(
     site: Site,
 ) -> None:
     site.connect().on_close()
-    await site.server.gateway.flush()
-    site.table.start_turn(betting_turn(seat=2, turn_seconds=0.1, connected=None))
+    await site.gateway.flush()
+    site.start_turn(betting_turn(seat=2, turn_seconds=0.1, connected=None))
     outcome = await site.outcome()
     assert outcome.decision
     assert outcome.decision.rule == "grace-expired"
@@ -190,12 +214,12 @@ async def test_leaving_and_closing_cancel_the_turn(site: Site) -> None:
     vacated = SeatVacated(table_id="t1", seat=1, player_id="p1")
     for event in (vacated, TableClosed(table_id="t1")):
         connection = site.connect()
-        site.table.start_turn(betting_turn(turn_id=event.name, turn_seconds=600))
-        site.server.engine.publish(event)
+        site.start_turn(betting_turn(turn_id=event.name, turn_seconds=600))
+        site.engine.publish(event)
         connection.session.leave("t1")
         assert await site.outcome() == Outcome("cancelled")
         assert connection.session.is_alive
-        table = await site.server.engine.query("t1")
+        table = await site.engine.query("t1")
         assert [seat for seat in table.seats if seat.turn_id] == []
 
 

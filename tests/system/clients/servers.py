@@ -16,8 +16,8 @@ from functools import partial
 from threading import Thread
 from typing import Any
 
-from seatwarden_client import BettingTurn, Engine, Outcome, Turn
-from tests.support.clients import CLIENTS, betting_turn, guide_section, websocket_example
+from seatwarden_client import BettingTurn, Engine, Gateway, Turn, sync
+from tests.support.clients import CLIENTS, betting_turn, load_callbacks, websocket_example
 
 PADDING = "x" * 8000
 EVENT = betting_turn(seat=0, player_id="t1-0", turn_seconds=600, connected=None)
@@ -51,31 +51,21 @@ class Game:
     def __init__(self) -> None:
         self.outboxes: list[Any] = []
 
-    def show_turn(self, _: BettingTurn, at: object) -> None:
+    def show_turn(self, at: object) -> None:
         for outbox in self.outboxes:
             outbox.send(f"deadline {at}")
 
     def is_legal(self, *_: object) -> bool:
         return True
 
-    def apply(self, *_: BettingTurn | Outcome) -> None:
-        pass
 
-
-def load_callbacks(*titles: str) -> dict[str, Any]:
-    names: dict[str, Any] = {}
-    for title in titles:
-        (code,) = guide_section("callbacks.md", title)
-        exec(code, names)  # noqa: S102 - the project's own guide
-    return names
-
-
-def open_connection(names: dict[str, Any], seat: int, **variables: object) -> Any:
-    """Run the guide's lines for a new socket, and return their `connection`."""
-    (code,) = guide_section("callbacks.md", "For each socket")
-    scope = names | variables | {"seat": seat, "player_id": f"t1-{seat}"}
-    exec(code, scope)  # noqa: S102 - the project's own guide
-    return scope["connection"]
+def open_connection(names: dict[str, Any], seat: int, write: object, close: object) -> Any:
+    """Follow the guide's steps for a new socket, and return its `Connection`."""
+    outbox = names["Outbox"](write, close)
+    connection = names["Connection"]("t1", f"t1-{seat}", outbox)
+    names["games"]["t1"].outboxes.append(outbox)
+    connection.on_open(seat)
+    return connection
 
 
 def serve_threaded_callbacks(url: str, port: int) -> None:
@@ -86,28 +76,21 @@ def serve_threaded_callbacks(url: str, port: int) -> None:
         with tcp, tcp.makefile() as lines:
             seat = int(lines.readline().split()[1])
             close = partial(tcp.shutdown, socket.SHUT_RDWR)
-            connection = open_connection(
-                names, seat, server=server, table=table, write=write, close=close
-            )
-            game.outboxes.append(connection.outbox)
+            connection = open_connection(names, seat, write, close)
             with suppress(OSError):
                 for line in lines:
                     connection.on_message(line.strip())
             connection.on_close()
 
-    names = load_callbacks("With threads or gevent")
     game = Game()
-    server = names["Server"]()
-    server.start(url, find_paused=lambda _: [])
-    table = server.open_table("t1", game)
-    table.start_turn(EVENT)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    with socket.create_server(("127.0.0.1", port)) as listener:
-        try:
+    with sync.Gateway(url) as gateway, sync.Engine(url) as engine:
+        names = load_callbacks(engine=engine, gateway=gateway, games={"t1": game})
+        engine.open_table("t1")
+        engine.start_turn(EVENT, on_deadline=game.show_turn)
+        with socket.create_server(("127.0.0.1", port)) as listener:
             while True:
                 Thread(target=handle, args=[listener.accept()[0]], daemon=True).start()
-        finally:
-            server.stop()
 
 
 async def serve_asyncio_callbacks(url: str, port: int) -> None:
@@ -120,28 +103,21 @@ async def serve_asyncio_callbacks(url: str, port: int) -> None:
             writer.close()
 
         seat = int((await reader.readline()).split()[1])
-        connection = open_connection(
-            names, seat, server=server, table=table, write=write, close=close
-        )
-        game.outboxes.append(connection.outbox)
+        connection = open_connection(names, seat, write, close)
         with closing(writer), suppress(ConnectionError, asyncio.CancelledError):
             async for line in reader:
                 connection.on_message(line.decode().strip())
         connection.on_close()
 
-    names = load_callbacks("With threads or gevent", "With asyncio")
     game = Game()
-    server = names["Server"]()
-    await server.start(url, find_paused=lambda _: [])
-    table = await server.open_table("t1", game)
-    table.start_turn(EVENT)
     stopping = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stopping.set)
-    with closing(await asyncio.start_server(handle, "127.0.0.1", port)):
-        try:
+    async with Gateway(url) as gateway, Engine(url) as engine:
+        names = load_callbacks("With asyncio", engine=engine, gateway=gateway, games={"t1": game})
+        await engine.open_table("t1")
+        engine.start_turn(EVENT, on_deadline=game.show_turn)
+        with closing(await asyncio.start_server(handle, "127.0.0.1", port)):
             await stopping.wait()
-        finally:
-            await server.stop()
 
 
 def serve_readme(url: str, port: int) -> None:

@@ -1,0 +1,230 @@
+"""The code of callbacks.md on Gunicorn and PostgreSQL, with the shipped broker users."""
+
+import asyncio
+import json
+import os
+import socket
+import sys
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack, suppress
+from pathlib import Path
+from typing import Any
+
+import psycopg
+import pytest
+
+from actors.broker.node import Installation
+from tests.support.clients import guide_section, until
+from tests.support.postgres import Postgres
+from tests.support.rabbitmq.proxy import Proxy
+from tests.support.service import ROOT, Service
+from tests.system.clients.test_node import SETTINGS
+from tests.system.deployment.broker import DeployedBroker, deploy
+
+BANK_MS = 600_000
+SCHEMA = f"""
+CREATE TABLE actions (
+    table_id text, turn_id text, action text, card text, amount numeric,
+    PRIMARY KEY (table_id, turn_id)
+);
+CREATE TABLE players (id text PRIMARY KEY, bank_ms integer);
+INSERT INTO players VALUES ('p1', {BANK_MS});
+"""  # noqa: S608 - a constant
+EXIT_SECONDS = 45
+"""Less than the page's `graceful_timeout`, for which Gunicorn would wait for a dead socket."""
+WRITE_SECONDS = 9
+
+
+class Player:
+    """Answers pings, and closes its socket when asked to."""
+
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self.writer = writer
+        self.messages: list[str] = []
+        self.reading = asyncio.create_task(self._read(reader))
+
+    async def _read(self, reader: asyncio.StreamReader) -> None:
+        with suppress(ConnectionError):
+            async for line in reader:
+                message = line.decode().strip()
+                if message == "ping":
+                    self.writer.write(b"pong\n")
+                elif message == "close":
+                    break
+                else:
+                    self.messages.append(message)
+        self.writer.close()
+
+    async def read(self, *prefixes: str) -> str:
+        """Remove the first message that starts with one of the prefixes, and return it."""
+
+        def find() -> list[str]:
+            return [message for message in self.messages if message.startswith(prefixes)]
+
+        await until(find)
+        message = find()[0]
+        self.messages.remove(message)
+        return message
+
+    async def open_turn(self) -> str:
+        """Return the id of the turn that was open when the socket opened."""
+        message = await self.read("turns ")
+        turn_id: str = json.loads(message.removeprefix("turns "))[0][0]
+        return turn_id
+
+    async def click(self, turn_id: str) -> str:
+        self.writer.write(f"{turn_id} call\n".encode())
+        reply = await self.read("accepted ", "refused ")
+        return reply.split()[0]
+
+
+class Room:
+    """Gunicorn, its database, and its link to the broker."""
+
+    process: asyncio.subprocess.Process
+
+    def __init__(self, stack: AsyncExitStack, folder: Path, link: Proxy, **variables: str) -> None:
+        self.folder = folder
+        self.link = link
+        self._stack = stack
+        self._variables = variables
+        self._listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+        self._log = stack.enter_context((folder / "log").open("w"))
+        self.database = self.connect_to_database()
+
+    def connect_to_database(self) -> psycopg.Connection[Any]:
+        connection = psycopg.connect(self._variables["DATABASE_URL"], autocommit=True)
+        return self._stack.enter_context(connection)
+
+    async def start(self) -> None:
+        descriptor = self._listener.fileno()
+        self.process = await asyncio.create_subprocess_exec(
+            *(sys.executable, "-m", "gunicorn", f"--bind=fd://{descriptor}", "room"),
+            cwd=self.folder,
+            env={**os.environ, **self._variables, "PYTHONPATH": str(ROOT)},
+            pass_fds=[descriptor],
+            stderr=self._log,
+        )
+        self._stack.push_async_callback(stop, self.process)
+
+    async def sit(self) -> Player:
+        reader, writer = await asyncio.open_connection(*self._listener.getsockname())
+        writer.write(b"GET / HTTP/1.1\r\nHost: room\r\n\r\n")
+        player = Player(reader, writer)
+        self._stack.push_async_callback(asyncio.wait, [player.reading])
+        self._stack.callback(writer.transport.abort)
+        async with asyncio.timeout(120):
+            while not player.messages:  # noqa: ASYNC110 - there is no event to wait for
+                await asyncio.sleep(0.05)
+        return player
+
+    async def wait_for_exit(self) -> None:
+        assert await asyncio.wait_for(self.process.wait(), EXIT_SECONDS) == 0
+
+    def column(self, query: str) -> list[Any]:
+        return [row[0] for row in self.database.execute(query.encode())]
+
+    def blocked_writers(self) -> list[int]:
+        return self.column(
+            "SELECT pid FROM pg_stat_activity"
+            " WHERE datname = current_database() AND wait_event_type = 'Lock'"
+        )
+
+
+async def stop(process: asyncio.subprocess.Process) -> None:
+    if process.returncode is None:
+        process.terminate()
+    await process.wait()
+
+
+@pytest.fixture(scope="module")
+def deployed(installation: Installation) -> Iterator[DeployedBroker]:
+    with deploy(installation) as deployed:
+        yield deployed
+
+
+@pytest.fixture
+async def room(deployed: DeployedBroker, postgres: Postgres, tmp_path: Path) -> AsyncIterator[Room]:
+    (configuration,) = guide_section("callbacks.md", "Stop or move a table")
+    (tmp_path / "gunicorn.conf.py").write_text(configuration)
+    (tmp_path / "room.py").symlink_to(Path(__file__).with_name("room.py"))
+    deployed.reset()
+    port = deployed.node.port
+    async with (
+        Service(deployed.url("seatwarden"), SETTINGS) as worker,
+        Proxy(port) as link,
+        AsyncExitStack() as stack,
+    ):
+        await worker.wait_for("ready")
+        url = deployed.url("backend").replace(f":{port}/", f":{link.port}/")
+        room = Room(stack, tmp_path, link, AMQP_URL=url, DATABASE_URL=postgres.create_database())
+        room.database.execute(SCHEMA.encode())
+        await room.start()
+        yield room
+    log = (tmp_path / "log").read_text()
+    sys.stderr.write(log)
+    assert "Traceback" not in log
+    assert "SIGKILL" not in log
+
+
+async def test_dead_socket_does_not_delay_the_exit(room: Room) -> None:
+    player = await room.sit()
+    assert isinstance(player.writer.transport, asyncio.Transport)
+    player.writer.transport.pause_reading()
+    room.process.terminate()
+    await room.wait_for_exit()
+
+
+@pytest.mark.parametrize("is_broker_down", [False, True])
+async def test_restart_waits_for_a_slow_write(room: Room, *, is_broker_down: bool) -> None:
+    player = await room.sit()
+    turn_id = await player.open_turn()
+    if is_broker_down:
+        await room.link.refuse()
+
+    blocker = room.connect_to_database()
+    with blocker.transaction():
+        blocker.execute("LOCK TABLE actions")
+        assert await player.click(turn_id) == "accepted"
+        room.process.terminate()
+        await asyncio.sleep(WRITE_SECONDS)
+        assert room.process.returncode is None
+    await room.wait_for_exit()
+    assert room.column("SELECT turn_id FROM actions") == [turn_id]
+
+    await room.start()
+    player = await room.sit()
+    next_id = await player.open_turn()
+    assert await player.click(turn_id) == "refused"
+    assert await player.click(next_id) == "accepted"
+    await player.read("played ")
+    await room.link.restore()
+
+
+async def test_failed_writes_lose_no_click_and_charge_the_time_bank_once(room: Room) -> None:
+    player = await room.sit()
+    turn_id = await player.open_turn()
+    # A busy machine can make a turn free, so play until one has been charged.
+    charges: list[int] = []
+    while not any(charges):
+        assert len(charges) < 10
+        await asyncio.sleep(3)
+        blocker = room.connect_to_database()
+        with blocker.transaction():
+            blocker.execute("LOCK TABLE actions")
+            assert await player.click(turn_id) == "accepted"
+            await until(room.blocked_writers)
+            (writer,) = room.blocked_writers()
+            room.database.execute("SELECT pg_terminate_backend(%s)", [writer])
+            (room.folder / "lose-reply").touch()
+            player.messages.clear()
+
+        played = await player.read(f"played {turn_id} ")
+        charges.append(int(played.split()[2]))
+        assert not (room.folder / "lose-reply").exists()
+        player.messages = [each for each in player.messages if turn_id not in each]
+        prompt = await player.read("deadline ")
+        turn_id = prompt.split()[1]
+
+    assert room.column("SELECT action FROM actions") == ["call"] * len(charges)
+    assert room.column("SELECT bank_ms FROM players") == [BANK_MS - sum(charges)]
