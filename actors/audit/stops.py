@@ -3,18 +3,28 @@
 The total is the time from the turn's start to its deadline, minus the time that the turn's clock
 counted. Outages, the cut-off stop and late resumes are subtracted from that total in this order,
 and what remains is attributed to pauses. `reply` shows the result to the player.
+
+A record gives the full length of the cut-off stop, but not how much of it was left when the turn
+started. That depends on the pauses and outages before the turn, during which the stop does not run,
+and the record does not have those. So the stop is measured as the time that the turn's own outages
+and pauses do not explain.
 """
 
 from itertools import pairwise
 from typing import NamedTuple
 
 from actors.audit.ending import NOTABLE_DELAY
-from actors.audit.facts import elapsed, get_facts, was_paused
+from actors.audit.entries import find_opening, publisher_time
+from actors.audit.facts import elapsed, get_facts
 from actors.contract.audit import DecisionEntry, EventEntry, TurnData
-from statecharts.base.states import Trigger
+from statecharts.admission import Admission
+from statecharts.base.states import OPEN_STATES, Trigger
 from statecharts.base.time import MILLISECOND, from_rfc3339
 from statecharts.model.clock import Interval, union
 from statecharts.model.context import MAX_CLOCK_LAG
+
+NOTABLE_DURATION = 50 * MILLISECOND
+"""The shortest duration that does not round to zero in a reply, which gives tenths of a second."""
 
 
 class Stops(NamedTuple):
@@ -25,8 +35,8 @@ class Stops(NamedTuple):
 
     outages: list[int]
     """The part of each outage or handover that fell within the turn."""
-    cut_off: int
-    """The cut-off stop."""
+    cut_off: int | None
+    """The cut-off stop. None if the record cannot tell it from a pause: `rest` then includes it."""
     late_resumes: int
     """The time for which the table had been resumed, but the service had not learned of it."""
     rest: int
@@ -41,48 +51,55 @@ def measure_stops(data: TurnData, decision: DecisionEntry) -> Stops:
     resumes = select_late_resumes(data)
     delays: list[Interval] = []
     cut_off_at = 0
-    cut_off = 0
-    # How far the service's clock has been set back so far. Adding this to later times makes them
-    # comparable with the turn's start.
-    set_back = 0
-    for entry in data["entries"]:
+    stop_length = 0
+    set_backs = _list_set_backs(data)
+    for entry, set_back in zip(data["entries"], set_backs, strict=True):
         if entry["kind"] == "cut_off":
             cut_off_at = from_rfc3339(entry["start"]) + set_back
-            cut_off = entry["stop_ms"] * MILLISECOND
-        elif entry["kind"] == "outage":
+            stop_length = entry["stop_ms"] * MILLISECOND
+        elif entry["kind"] == "outage" and entry["start"] <= entry["end"]:
             since = from_rfc3339(entry["start"]) + set_back
             until = from_rfc3339(entry["end"]) + set_back
-            if until < since:
-                set_back += since - until
-            else:
-                outages.append((since, until))
+            outages.append((since, until))
         elif entry["kind"] == "event" and entry in resumes:
             since = from_rfc3339(entry["effective_time"]) + set_back
             until = from_rfc3339(entry["arrival"]) + set_back
             delays.append((since, until))
 
     start = from_rfc3339(data["started_at"])
-    end = from_rfc3339(decision["deadline"]) + set_back
+    end = from_rfc3339(decision["deadline"]) + set_backs[-1]
     lengths = _measure_within(outages, start, end)
     remaining_ms = (end - start - sum(lengths)) // MILLISECOND - get_facts(data)["elapsed_ms"]
     remaining = max(0, remaining_ms) * MILLISECOND
 
-    # If the cut-off stop began before the turn, only its remainder falls within the turn. In a turn
-    # without a pause, `remaining` is exactly that remainder, so the `min` below is enough. With a
-    # pause, `remaining` includes the pause too, so subtract the part of the stop that was already
-    # used.
-    if cut_off and cut_off_at < start and was_paused(data["entries"]):
-        used = start - cut_off_at - sum(_measure_within(outages, cut_off_at, start))
-        cut_off = max(0, cut_off - used)
-    cut_off = min(cut_off, remaining)
-    remaining -= cut_off
+    def measure_beyond_outages(intervals: list[Interval]) -> int:
+        return sum(_measure_within(outages + intervals, start, end)) - sum(lengths)
 
-    delay = min(remaining, sum(_measure_within(outages + delays, start, end)) - sum(lengths))
+    if data["omitted_entries"]:  # Any pause or resume may have been omitted.
+        pauses = []
+        possible_pauses = [(start, end)]
+    else:
+        pauses = _find_pauses(data)
+        possible_pauses = pauses + _find_transits(data)
+
+    # At most this much of the stop had run when the turn started.
+    used = max(0, start - cut_off_at) - sum(_measure_within(outages, cut_off_at, start))
+    shortest = max(0, stop_length - used, remaining - measure_beyond_outages(possible_pauses))
+    shortest = min(shortest, stop_length, remaining)
+    longest = min(stop_length, remaining - measure_beyond_outages(pauses))
+
+    delay = min(remaining - shortest, measure_beyond_outages(delays))
     if delay < NOTABLE_DELAY:
         # A resume that was sent during an outage is read just after the outage ends. Do not report
         # that short wait as a separate delay.
         delay = 0
-    return Stops(lengths, cut_off, delay, remaining - delay, set_back)
+
+    rest = remaining - delay
+    cut_off = None
+    if longest - shortest < NOTABLE_DURATION:
+        cut_off = shortest
+        rest -= cut_off
+    return Stops(lengths, cut_off, delay, rest, set_backs[-1])
 
 
 def select_late_resumes(data: TurnData) -> list[EventEntry]:
@@ -95,6 +112,67 @@ def select_late_resumes(data: TurnData) -> list[EventEntry]:
         if is_late and event["type"] == effect["trigger"] == Trigger.TABLE_RESUMED:
             resumes.append(event)
     return resumes
+
+
+def _list_set_backs(data: TurnData) -> list[int]:
+    """Return, for each entry, how far the service's clock has been set back so far.
+
+    Adding this to the entry's times makes them comparable with the turn's start.
+    """
+    set_backs = []
+    total = 0
+    for entry in data["entries"]:
+        if entry["kind"] == "outage":
+            total += max(0, elapsed(entry["end"], entry["start"]))
+        set_backs.append(total)
+    return set_backs
+
+
+def _find_pauses(data: TurnData) -> list[Interval]:
+    """Return the pauses that a complete record shows, each up to the arrival of its resume."""
+    pauses = []
+    paused_at = None
+    entries = zip(data["entries"], _list_set_backs(data), strict=True)
+    for (cause, _), (effect, set_back) in pairwise(entries):
+        if effect["kind"] != "transition" or effect["to"] not in OPEN_STATES:
+            continue
+        if effect["until"] is None and paused_at is None:
+            time = effect["at"]
+            if cause["kind"] == "event" and cause["type"] == Trigger.TABLE_PAUSED:
+                time = cause["effective_time"]
+            paused_at = from_rfc3339(time) + set_back
+        elif effect["until"] is not None and paused_at is not None:
+            pauses.append((paused_at, from_rfc3339(effect["at"]) + set_back))
+            paused_at = None
+    return pauses
+
+
+def _find_transits(data: TurnData) -> list[Interval]:
+    """Return the periods in which the turn's start or a pause was on its way to the service.
+
+    The table may have been paused then, although `_find_pauses` finds no pause. Suppose that a turn
+    starts at 0 s, a resume arrives at 1 s, and the turn's start arrives at 1.5 s. The pause stopped
+    the turn's clock for 1 s, but was over before the record began. Likewise, a pause that arrives
+    after its resume never leaves the turn without a deadline.
+    """
+    opening = find_opening(data["entries"])
+    # How far the engine's clock is known to be ahead, as in `Turn.skew`.
+    skew = 0
+    if opening:
+        skew = max(0, elapsed(opening["arrival"], publisher_time(opening)))
+
+    transits = []
+    for entry, set_back in zip(data["entries"], _list_set_backs(data), strict=True):
+        if entry["kind"] == "event" and (entry is opening or _is_applied_pause(entry)):
+            sent = from_rfc3339(publisher_time(entry)) - skew
+            arrived = from_rfc3339(entry["arrival"]) + set_back
+            transits.append((min(sent, arrived), arrived))
+    return transits
+
+
+def _is_applied_pause(event: EventEntry) -> bool:
+    is_applied = event["transition_id"] == Admission.PAUSE_RECORDED.id
+    return is_applied and event["type"] == Trigger.TABLE_PAUSED
 
 
 def _measure_within(intervals: list[Interval], start: int, end: int) -> list[int]:
