@@ -152,6 +152,43 @@ def test_policy_with_protection_does_not_deny_it() -> None:
     assert settings(graph, State.AUTO_ACTION) == {"all-in protection: 2 uses": ""}
 
 
+@pytest.mark.parametrize(
+    ("keys", "benefits"),
+    [
+        ({}, "grace"),
+        ({"grace": [], "all_in_protection": {"uses": 1}}, "all-in protection"),
+        ({"all_in_protection": {"uses": 1}}, "grace or all-in protection"),
+    ],
+)
+def test_wait_for_a_disconnect_report_names_only_what_the_policy_has(
+    keys: dict[str, object], benefits: str
+) -> None:
+    graph = build_graph(make_policy(buffer_seconds=0, **keys))
+    [edge] = (edge for edge in graph.edges if edge.target == State.BUFFER)
+    assert edge.text.endswith(f"a disconnect would earn {benefits}]")
+
+
+@pytest.mark.parametrize(
+    ("policy", "condition"),
+    [
+        (make_policy(free_check="never"), "nothing to call"),
+        (None, "nothing to call, the policy sets free_check to never"),
+    ],
+)
+def test_fold_with_nothing_to_call_names_the_key_only_if_the_policy_is_unknown(
+    policy: Policy | None, condition: str
+) -> None:
+    rows = build_graph(policy).decision_table
+    [row] = (row for row in rows if row.cells[2] == Rule.NO_FREE_CHECK)
+    assert row.cells[0] == condition
+
+
+def test_discard_state_says_when_it_applies_and_which_card_counts() -> None:
+    games, choice = settings(build_graph(make_policy(covers_discards=[])), State.DISCARDING)
+    assert games.startswith("used only if the engine does not name the game")
+    assert choice.endswith("before the timer starts")
+
+
 def test_only_published_discard_rules_have_a_footnote() -> None:
     [footnote] = build_graph(make_policy()).footnotes
     assert not any(character.isdigit() for character in footnote)
