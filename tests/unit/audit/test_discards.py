@@ -109,7 +109,7 @@ def test_selection_that_the_engine_applied_is_not_reported_as_ignored(by: str) -
 
 def test_reply_states_which_of_two_choices_was_discarded() -> None:
     data = play(CONNECTED, EARLY, STARTED, LATE, DROPPED, APPLIED).records[-1]["data"]
-    assert "the card that you had chosen before the timer" in describe_record(data)["reply"]
+    assert "that you had chosen before the timer started" in describe_record(data)["reply"]
 
 
 def test_outage_keeps_the_latest_choice() -> None:
