@@ -6,9 +6,14 @@ processes and data are removed even if the process that started it is killed.
 That cleanup is done by *watchdogs*, which are small shell scripts. Each watchdog reads from a pipe
 that this process holds open, and acts when the pipe closes. The pipe also closes if this process
 dies.
+
+A node's ports are drawn at random, and stay free for the seconds that it needs to boot. Another
+program can take one of them meanwhile. So an open port does not show that the node or its port
+mapper (epmd) is ready. Only their own logs show that.
 """
 
 import os
+import re
 import secrets
 import shutil
 import socket
@@ -17,13 +22,22 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
 LOCALHOST = "127.0.0.1"
 TIMEOUT_SECONDS = 120  # generous: a node starts in five seconds on an idle machine
+START_ATTEMPTS = 5
+
+# What epmd and RabbitMQ print once they listen on all their ports.
+_EPMD_LISTENING = "entering the main select() loop"
+_NODE_LISTENING = " completed with "
+# What they print before they exit, if one of their ports is taken.
+_PORT_IN_USE = re.compile(
+    "already a epmd running|Address already in use|dist_port_already_used|eaddrinuse"
+)
 
 _CONFIG = """
 disk_free_limit.absolute = 50MB
@@ -57,6 +71,10 @@ while [ -e "$0" ]; do rm -rf "$0"; sleep 0.05; done 2>/dev/null
 
 class NodeError(Exception):
     """RabbitMQ is missing, or a node failed to start or to run a command."""
+
+
+class PortInUseError(NodeError):
+    """A node or its epmd exited, because another program had taken one of its ports."""
 
 
 @dataclass(frozen=True, order=True)
@@ -133,7 +151,9 @@ class ProcessGroup:
     def __init__(self, argv: Sequence[str], environment: Mapping[str, str], log: Path) -> None:
         """Start the program in the directory of `log`, to which its output is appended."""
         self._watchdog = _start_watchdog(_KILL_GROUP)
+        self._log = log
         with log.open("ab") as output:
+            self._log_offset = output.tell()
             self.leader = subprocess.Popen(
                 ["/bin/sh", "-c", _REGISTER_AND_RUN, "sh", *argv],
                 env=environment,
@@ -144,10 +164,27 @@ class ProcessGroup:
                 start_new_session=True,
             )
 
+    @property
+    def output(self) -> str:
+        """What the processes have written, without the earlier contents of the log."""
+        return self._log.read_bytes()[self._log_offset :].decode(errors="replace")
+
     def kill(self) -> None:
         """Send SIGKILL to every process that is left."""
         self._watchdog.communicate()
         self.leader.wait()
+
+
+def _check_running(processes: ProcessGroup, name: str) -> None:
+    """Raise `PortInUseError` or `NodeError`, with the program's output, if it has exited."""
+    if processes.leader.poll() is None:
+        return
+    output = processes.output
+    if _PORT_IN_USE.search(output):
+        raise PortInUseError(
+            f"{name} exited, because one of its ports is in use:\n{output[-5000:]}"
+        )
+    raise NodeError(f"{name} exited:\n{output[-5000:]}")
 
 
 @dataclass(frozen=True)
@@ -177,11 +214,15 @@ def home(installation: Installation) -> Iterator[Home]:
             "ERL_EPMD_PORT": str(port),
         }
         # Start epmd here. Erlang would otherwise start it as a daemon that outlives the node.
-        epmd = ProcessGroup(["epmd"], environment, directory / "epmd.log")
+        # It reports that it is listening only at the second debug level.
+        epmd = ProcessGroup(["epmd", "-d", "-d"], environment, directory / "epmd.log")
+
+        def is_listening() -> bool:
+            _check_running(epmd, "epmd")
+            return _EPMD_LISTENING in epmd.output
+
         try:
-            wait_until(lambda: is_open(port) or epmd.leader.poll() is not None, "epmd to start")
-            if epmd.leader.poll() is not None:
-                raise NodeError(f"epmd exited: {(directory / 'epmd.log').read_text()}")
+            wait_until(is_listening, "epmd to start")
             yield Home(installation, directory, environment)
         finally:
             epmd.kill()
@@ -202,8 +243,6 @@ class Node:
         self.name = f"{name}@localhost"
         self.installation = home.installation
         self.directory = home.directory / name
-        if port and is_open(port):
-            raise NodeError(f"port {port} is already in use; choose another")
         free_port, distribution_port = free_ports(2)
         self.port = port or free_port
         self._processes: ProcessGroup | None = None
@@ -233,15 +272,33 @@ class Node:
     def running(
         cls, installation: Installation, extra_config: str = "", port: int | None = None
     ) -> Iterator[Self]:
-        """Run a temporary node in its own home."""
-        with home(installation) as node_home:
-            node = cls(node_home, extra_config=extra_config, port=port)
-            try:
-                node.launch()
-                node.wait()
-                yield node
-            finally:
-                node.kill()
+        """Run a temporary node in its own home. If a drawn port is taken, start again on others.
+
+        Args:
+            installation: The RabbitMQ to run.
+            extra_config: Appended to rabbitmq.conf.
+            port: The AMQP port. By default, it is drawn like the node's other ports.
+
+        Raises:
+            NodeError: If `port` is in use, or the node fails to start.
+        """
+        for attempt in range(1, START_ATTEMPTS + 1):
+            # Check before each attempt, because this port may be the one that made the last fail.
+            if port and is_open(port):
+                raise NodeError(f"port {port} is already in use; choose another")
+            with ExitStack() as stack:
+                try:
+                    node_home = stack.enter_context(home(installation))
+                    node = cls(node_home, extra_config=extra_config, port=port)
+                    stack.callback(node.kill)
+                    node.launch()
+                    node.wait()
+                except PortInUseError:
+                    if attempt == START_ATTEMPTS:
+                        raise
+                else:
+                    yield node
+                    return
 
     @property
     def url(self) -> str:
@@ -262,10 +319,11 @@ class Node:
         """Wait until the node has booted and all its listeners accept connections.
 
         Raises:
+            PortInUseError: If another program has taken one of the node's ports.
             NodeError: If the node exits or takes too long. The message includes its log.
         """
         deadline = time.monotonic() + TIMEOUT_SECONDS
-        while not (is_open(self.port) and self.eval("rabbit:is_booted()") == "true"):
+        while not (self._is_listening() and self.eval("rabbit:is_booted()") == "true"):
             self.check_running()
             if time.monotonic() > deadline:
                 raise NodeError(f"{self.name} timed out during start-up:\n{self.log[-5000:]}")
@@ -273,17 +331,21 @@ class Node:
 
     def check_running(self) -> None:
         """Raise `NodeError` with the node's log if it has exited."""
-        if self._processes is None or self._processes.leader.poll() is not None:
-            raise NodeError(f"the RabbitMQ node {self.name} exited:\n{self.log[-5000:]}")
+        if self._processes is None:
+            raise NodeError(f"the RabbitMQ node {self.name} is not running")
+        _check_running(self._processes, f"the RabbitMQ node {self.name}")
 
     def kill(self) -> None:
         """Kill the node with SIGKILL, if it is running. Its data is kept."""
+        was_listening = self._is_listening()
         processes = self._processes
         self._processes = None
         if processes is not None:
             processes.kill()
-            # The Erlang VM is a grandchild of this process, which cannot wait for it directly. Wait
-            # for its port to close instead.
+        # The Erlang VM is a grandchild of this process, which cannot wait for it directly. Wait for
+        # its port to close instead. If the node was not listening, the port may belong to another
+        # program, and never close.
+        if was_listening:
             wait_until(lambda: not is_open(self.port), f"{self.name} to exit")
 
     def eval(self, expression: str) -> str:
@@ -312,6 +374,11 @@ class Node:
     def delete_vhost(self, name: str) -> None:
         """Delete a virtual host with its queues, and close its connections."""
         self.eval(f'rabbit_vhost:delete(<<"{name}">>, <<"guest">>)')
+
+    def _is_listening(self) -> bool:
+        if self._processes is None or self._processes.leader.poll() is not None:
+            return False
+        return _NODE_LISTENING in self._processes.output
 
     def _run(self, *argv: str, stdin: str = "") -> str:
         try:
