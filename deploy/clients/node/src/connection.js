@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import amqp from 'amqplib';
-import { ClientError, deferred, withBrokerTimeout, withTimeout } from './errors.js';
+import { ClientError, deferred, describe, withBrokerTimeout, withTimeout } from './errors.js';
 import { tokenOf } from './messages.js';
 import { refuse } from './validation.js';
 
@@ -69,6 +69,22 @@ function explain(error) {
   if (/got <ConnectionClose/.test(error.message)) return new Error(REFUSED_HOST);
   if (/NOT_FOUND - no exchange/.test(error.message)) return new Error(`${error.message}: ${START_A_WORKER}`);
   return error;
+}
+
+/**
+ * Copy the socket options, and name the option whose getter fails. Node.js omits the path from some errors of
+ * `readFileSync`, such as the one for a directory.
+ */
+function readSocketOptions(socketOptions = {}) {
+  const values = {};
+  for (const name of Object.keys(socketOptions)) {
+    try {
+      values[name] = socketOptions[name];
+    } catch (error) {
+      throw new Error(`Cannot read socketOptions.${name}: ${describe(error)}`, { cause: error });
+    }
+  }
+  return values;
 }
 
 /** One AMQP connection, for publishing or for outputs. Any failure ends it, and the client then opens another. */
@@ -199,7 +215,7 @@ export class Connection {
     this.#model = await amqp.connect(this.#url.href, {
       noDelay: true,
       clientProperties: { connection_name: name },
-      ...this.#options.socketOptions,
+      ...readSocketOptions(this.#options.socketOptions),
       lookup,
       // Always verify the certificate, whatever the options or the environment contain. Otherwise an impostor could
       // steal the password.
