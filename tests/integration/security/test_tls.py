@@ -5,7 +5,7 @@ from __future__ import annotations
 import shutil
 import ssl
 from pathlib import Path
-from urllib.parse import urlsplit
+from urllib.parse import urlencode, urlsplit
 
 import pytest
 
@@ -118,6 +118,19 @@ async def test_renewed_certificate_is_used_on_reconnect(
 
 
 # -- Failed connections
+
+
+@pytest.mark.parametrize("option", ["cafile", "certfile", "keyfile"])
+async def test_file_that_becomes_unreadable_is_named(
+    option: str, client: KeyPair, authority: CertificateAuthority, tmp_path: Path
+) -> None:
+    """The settings are checked only at start-up, but the files are read for every connection."""
+    files = {"cafile": authority.certificate, "certfile": client.certificate, "keyfile": client.key}
+    files[option] = tmp_path / "unreadable.pem"
+    url = f"amqps://127.0.0.1:1/?{urlencode(files)}"
+    assert str(files[option]) in await connect_error(url)
+    files[option].mkdir()
+    assert str(files[option]) in await connect_error(url)
 
 
 async def test_ip_address_mismatch(tls_broker: TlsBroker, client: KeyPair) -> None:

@@ -1,7 +1,11 @@
-"""Each client plays over mutual TLS, leaves a silent node in time, and follows a renewal."""
+"""Each client plays over mutual TLS, leaves a silent node in time, and follows a renewal.
+
+A client that cannot read one of its TLS files logs which one.
+"""
 
 import asyncio
 import re
+import socket
 import ssl
 import sys
 from asyncio.subprocess import PIPE
@@ -15,7 +19,7 @@ from tests.support.clients import CLIENTS, betting_turn, until
 from tests.support.rabbitmq.certificates import CertificateAuthority
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
-from tests.system.clients.drivers import install_node_driver
+from tests.system.clients.drivers import GO_DRIVER, build_go, install_node_driver
 
 __all__ = ["authority", "tls_broker"]
 
@@ -53,6 +57,8 @@ for await (const line of createInterface(process.stdin)) {
 }
 await engine.close();
 """
+NODE_OPTIONS = {"ca.pem": "ca", "backend.pem": "cert", "backend.key": "key"}
+"""The files that the guides name, and their keys in the Node.js client's `socketOptions`."""
 
 
 @pytest.fixture
@@ -148,3 +154,54 @@ async def test_renewed_certificate_is_used_to_reconnect(client: str, tmp_path: P
         finally:
             backend.kill()
             await backend.communicate()
+
+
+async def first_failure(command: list[str], folder: Path) -> str:
+    """Run a backend, and return the line in which it logs its first failure to connect."""
+    backend = await asyncio.create_subprocess_exec(*command, cwd=folder, stdin=PIPE, stderr=PIPE)
+    assert backend.stderr
+    try:
+        async with asyncio.timeout(120):
+            async for line in backend.stderr:
+                if re.search(b"retrying|reconnecting", line):
+                    return line.decode()
+    finally:
+        backend.kill()
+        await backend.communicate()
+    pytest.fail("the backend exited")
+
+
+@pytest.mark.parametrize("client", ["asyncio", "blocking", "node", "go"])
+async def test_unreadable_file_is_named(
+    client: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Each file is first missing, and then a directory, which even root cannot read as a file."""
+    issuer = CertificateAuthority(tmp_path / "ca")
+    pair = issuer.sign("backend")
+    files = {"ca.pem": issuer.certificate, "backend.pem": pair.certificate, "backend.key": pair.key}
+    for name, source in files.items():
+        (tmp_path / name).symlink_to(source)
+
+    # The Go example reads its files only once it has connected.
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        url = f"amqps://guest:guest@127.0.0.1:{server.getsockname()[1]}/"
+        if client == "go":
+            url += "?cacertfile=ca.pem&certfile=backend.pem&keyfile=backend.key"
+            command = [str(build_go(GO_DRIVER, tmp_path, monkeypatch)), url, url]
+        else:
+            command = backend_command(client, [url], tmp_path)
+
+        for name, source in files.items():
+            file = tmp_path / name
+            file.unlink()
+            line = await first_failure(command, tmp_path)
+            assert [other for other in files if other in line] == [name]
+
+            file.mkdir()
+            line = await first_failure(command, tmp_path)
+            if client == "node":  # Node.js omits the path from this error.
+                assert f"socketOptions.{NODE_OPTIONS[name]}" in line
+            else:
+                assert [other for other in files if other in line] == [name]
+            file.rmdir()
+            file.symlink_to(source)
