@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import signal
 import socket
 import sys
 from collections.abc import AsyncIterator, Iterator
@@ -104,6 +105,7 @@ class Room:
             env={**os.environ, **self._variables, "PYTHONPATH": str(ROOT)},
             pass_fds=[descriptor],
             stderr=self._log,
+            start_new_session=True,
         )
         self._stack.push_async_callback(stop, self.process)
 
@@ -175,18 +177,21 @@ async def test_dead_socket_does_not_delay_the_exit(room: Room) -> None:
     await room.wait_for_exit()
 
 
-@pytest.mark.parametrize("is_broker_down", [False, True])
-async def test_restart_waits_for_a_slow_write(room: Room, *, is_broker_down: bool) -> None:
+@pytest.mark.parametrize("how", ["SIGTERM", "SIGTERM in an outage", "Ctrl-C"])
+async def test_restart_waits_for_a_slow_write(room: Room, how: str) -> None:
     player = await room.sit()
     turn_id = await player.open_turn()
-    if is_broker_down:
+    if how == "SIGTERM in an outage":
         await room.link.refuse()
 
     blocker = room.connect_to_database()
     with blocker.transaction():
         blocker.execute("LOCK TABLE actions")
         assert await player.click(turn_id) == "accepted"
-        room.process.terminate()
+        if how == "Ctrl-C":
+            os.killpg(room.process.pid, signal.SIGINT)
+        else:
+            room.process.terminate()
         await asyncio.sleep(WRITE_SECONDS)
         assert room.process.returncode is None
     await room.wait_for_exit()
@@ -199,6 +204,18 @@ async def test_restart_waits_for_a_slow_write(room: Room, *, is_broker_down: boo
     assert await player.click(next_id) == "accepted"
     await player.read("played ")
     await room.link.restore()
+
+
+async def test_write_is_retried_while_the_database_is_read_only(room: Room) -> None:
+    player = await room.sit()
+    turn_id = await player.open_turn()
+    setting = f"ALTER DATABASE {room.database.info.dbname} SET default_transaction_read_only"
+    room.database.execute(f"{setting} = on".encode())
+    assert await player.click(turn_id) == "accepted"
+    await until(lambda: "read-only" in (room.folder / "log").read_text())
+    room.database.execute(f"{setting} = off".encode())
+    await player.read(f"played {turn_id} ")
+    assert room.column("SELECT turn_id FROM actions") == [turn_id]
 
 
 async def test_failed_writes_lose_no_click_and_charge_the_time_bank_once(room: Room) -> None:

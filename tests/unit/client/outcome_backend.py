@@ -3,6 +3,7 @@
 This is a program, because gevent must patch a whole process.
 """
 
+import asyncio
 import logging
 import sys
 import time
@@ -125,11 +126,13 @@ def fail_and_get_stuck() -> None:
         patch("seatwarden_client.engine.OUTCOME_SECONDS", 0),
     ):
         start(engine, Mock(side_effect=StopIteration), seat=1).act("raise")
+        start(engine, lambda *_: asyncio.sleep(0), seat=3).act("fold")
         start(engine, get_stuck, seat=2).act("call")
         assert is_stuck.wait(WAIT_SECONDS)
         engine.close()
     logged = str(log_error.call_args_list)
     assert "turn u1 at table t1 (action raise" in logged
+    assert "turn u3 at table t1 (action fold" in logged
     assert "turn u2 at table t1 (action call" in logged
 
 

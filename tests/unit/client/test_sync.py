@@ -169,3 +169,15 @@ def test_ordinary_close_is_complete_when_it_returns(monkeypatch: pytest.MonkeyPa
         session.close()
         assert not session._session.is_alive  # noqa: SLF001 - that thread's state
     session.close()
+
+
+def test_signal_at_the_start_of_an_exit_does_not_skip_closing(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """After Ctrl-C, Gunicorn's worker gets a second signal, whose handler calls `sys.exit` too."""
+    client = Mock()
+    client._loop.run.side_effect = SystemExit  # noqa: SLF001
+    monkeypatch.setattr(sync, "_open_clients", {client})
+    with pytest.raises(SystemExit):
+        sync._close_at_exit()  # noqa: SLF001
+    client.close.assert_called_once()
