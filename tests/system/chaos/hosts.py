@@ -6,6 +6,7 @@ names: they and their links vanish with their processes, even if the test is kil
 """
 
 import os
+import random
 import re
 import secrets
 import shutil
@@ -158,6 +159,24 @@ class Network:
         _run(*self._router.enter, "nft", "--file", "-", stdin=table)
 
 
+def _reserve_subnet(stack: ExitStack) -> str:
+    """Return the first three numbers of a subnet that no parallel test uses.
+
+    The reservation is a route. If this process is killed, the route remains, so that no client that
+    outlives the namespaces reaches the default route. Otherwise all have stopped before it is
+    deleted.
+    """
+    for number in random.sample(range(256), 256):
+        subnet = f"198.18.{number}"  # reserved for tests by RFC 2544
+        route = ("unreachable", f"{subnet}.0/24", "metric", "1000")
+        command = ["ip", "route", "add", *route]
+        result = subprocess.run(command, capture_output=True, text=True, check=False)
+        if result.returncode == 0:
+            stack.callback(_run, "ip", "route", "delete", *route)
+            return subnet
+    pytest.fail(f"cannot reserve a subnet: {result.stderr}")
+
+
 def _connect(router: Namespace, subnet: str, number: int, enter: Sequence[str]) -> str:
     """Link the namespace that `enter` selects to the router, and return its address."""
     address, gateway = f"{subnet}.{4 * number + 2}", f"{subnet}.{4 * number + 1}"
@@ -188,15 +207,10 @@ def deploy_cluster(
     installation: Installation, *, default_timeouts: bool, tls: bool = False
 ) -> Iterator[Network]:
     """Run a cluster with the files in `deploy/rabbitmq`, or without its `advanced.config`."""
-    subnet = f"198.18.{secrets.randbelow(256)}"  # reserved for tests by RFC 2544
     with home(installation) as node_home, ExitStack() as stack:
         passwords = node_home.directory / "secrets"
         generate_passwords(passwords)
-        # If this process is killed, this route remains, so that no client that outlives the
-        # namespaces reaches the default route. Otherwise all have stopped before it is deleted.
-        fallback = ("unreachable", f"{subnet}.0/24", "metric", "1000")
-        _run("ip", "route", "replace", *fallback)
-        stack.callback(_run, "ip", "route", "delete", *fallback)
+        subnet = _reserve_subnet(stack)
         router = Namespace(stack, node_home, "sleep", "infinity")
         _run(*router.enter, "tee", "/proc/sys/net/ipv4/ip_forward", stdin="1")
         _connect(router, subnet, 0, ())
