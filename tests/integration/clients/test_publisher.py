@@ -383,6 +383,23 @@ async def test_release_withdraws_only_what_could_disturb_the_next_engine(
     assert "1 table.paused" in caplog.text
 
 
+async def test_release_fails_if_the_engine_closes_while_its_link_is_stalled(
+    url: str, proxy: Proxy, queue: AbstractQueue
+) -> None:
+    async with Engine(url, confirm_seconds=600, drain_seconds=0.05) as engine:
+        await engine.publish(EVENT)
+        await receive(queue, 1)
+        with proxy.stalled_replies(), patch("seatwarden_client.engine.RELEASE_SECONDS", 600):
+            pause = engine.publish(TablePaused(table_id="t1"))
+            release = asyncio.create_task(engine.release_table("t1"))
+            await receive(queue, 1)  # The pause has arrived, but the engine cannot know that.
+            await engine.close()
+            with pytest.raises(ClientClosedError, match="seconds before another engine opens"):
+                await release
+    with pytest.raises(ClientClosedError):
+        await pause
+
+
 async def test_turn_carries_its_traceparent_and_repeats_a_pause(
     url: str, queue: AbstractQueue
 ) -> None:
