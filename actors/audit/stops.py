@@ -84,7 +84,10 @@ def measure_stops(data: TurnData, decision: DecisionEntry) -> Stops:
 
     # At most this much of the stop had run when the turn started.
     used = max(0, start - cut_off_at) - sum(_measure_within(outages, cut_off_at, start))
-    shortest = max(0, stop_length - used, remaining - measure_beyond_outages(possible_pauses))
+    unexplained = remaining - measure_beyond_outages(possible_pauses)
+    # The part of the stop that fell within the turn lies between `shortest` and `longest`. It is
+    # reported separately only if they agree.
+    shortest = max(0, stop_length - used, unexplained)
     shortest = min(shortest, stop_length, remaining)
     longest = min(stop_length, remaining - measure_beyond_outages(pauses))
 
