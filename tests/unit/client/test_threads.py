@@ -137,7 +137,8 @@ def test_every_public_method_is_classified() -> None:
     methods = set()
     for cls in (Engine, Gateway, Turn, Session):
         for name, member in inspect.getmembers(cls):
-            is_special = name.endswith("__") and name != "__init__"
+            # Python 3.14 generates `__annotate_func__` from the annotations of a class.
+            is_special = name.endswith("__") and name not in {"__init__", "__annotate_func__"}
             is_public = is_special or not name.startswith("_")
             has_setter = isinstance(member, property) and member.fset is not None
             if is_public and (inspect.isfunction(member) or has_setter):
