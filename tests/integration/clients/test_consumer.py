@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from collections.abc import Awaitable, Callable
 from importlib.resources import files
 from unittest.mock import patch
 from uuid import UUID
@@ -13,7 +14,7 @@ from aio_pika.abc import AbstractChannel
 from actors.broker.topology import DECISIONS
 from seatwarden_client import Engine, OutputEvent, _consumer
 from seatwarden_client._turns import OpenTurns
-from tests.support.clients import until
+from tests.support.clients import CALLBACK_FAILURES, until
 from tests.support.rabbitmq.proxy import Proxy
 
 SOURCE = "/engines/test@000000000000"
@@ -124,6 +125,18 @@ async def test_failing_handler_is_logged_and_not_repeated(
         await handler.wait_for("c")
     assert handler.started == ["a", "b", "c"]
     assert "engine is busy" in caplog.text
+
+
+@pytest.mark.parametrize("fail", CALLBACK_FAILURES)
+async def test_failure_that_looks_like_a_cancellation_does_not_stop_the_table(
+    url: str,
+    channel: AbstractChannel,
+    caplog: pytest.LogCaptureFixture,
+    fail: Callable[[], Awaitable[None]],
+) -> None:
+    async with Engine(url, on_event=lambda _: fail()):
+        await send(channel, "a", "b", "c")
+        await until(lambda: caplog.text.count("on_event failed") == 3)
 
 
 async def test_stuck_table_does_not_block_the_others(

@@ -8,6 +8,7 @@ import logging
 import sys
 import time
 from collections.abc import Callable
+from contextvars import ContextVar
 from queue import Queue
 from threading import Event, Thread
 from typing import Any
@@ -151,13 +152,34 @@ def close_during_a_release() -> None:
         closing.join()
 
 
+def set_context_variables() -> None:
+    def apply(*_: object) -> None:
+        found = table.get()
+        table.set("another table")
+        seen.put(found)
+
+    table = ContextVar("table", default="none")
+    table.set("the request")
+    seen = Queue[str]()
+    engine = open_engine()
+    for _ in range(20):
+        start(engine, apply).act("call")
+        assert seen.get(timeout=WAIT_SECONDS) == "none"
+    engine.close()
+
+
 def exit_during_a_save() -> None:
     def apply(*_: object) -> None:
         wait_until_cancelled(engine)
         engine.publish(HandEnded(table_id="t1", hand_id="h1"))
         write("saved\n")
+        # If the gateway had closed, the players' 15 seconds to reconnect would be running out.
+        time.sleep(0.5)
+        gateway.watch("p1", lambda: None)
+        write("connected\n")
 
     write = sys.stdout.write
+    gateway = sync.Gateway("amqp://127.0.0.1:1", drain_seconds=0).start()
     engine = open_engine()
     start(engine, None, seat=2)
     write("exiting\n")
@@ -170,4 +192,5 @@ if __name__ == "__main__":
         stop_from_the_call(each)
     fail_and_get_stuck()
     close_during_a_release()
+    set_context_variables()
     exit_during_a_save()

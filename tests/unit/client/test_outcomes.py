@@ -5,6 +5,7 @@ import gc
 import logging
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextvars import ContextVar
 from typing import Any
 from unittest.mock import Mock
 
@@ -38,7 +39,7 @@ STOPS: dict[str, Stop] = {
     "release_table": lambda engine: engine.release_table("t1"),
     "open_table": close_and_reopen,
 }
-"""The calls that wait for `on_outcome`, by the name that the log gives them."""
+"""The calls that wait for `on_outcome`, by the name that their errors give them."""
 
 
 def start(engine: Engine, on_outcome: Any, seat: int = 1, table_id: str = "t1") -> Turn:
@@ -150,6 +151,23 @@ async def test_outcome_waits_for_a_countdown_that_is_being_sent(
     after_countdown.assert_not_called()
     sent.set()
     await until(lambda: after_countdown.called)
+
+
+async def test_call_starts_in_an_empty_context(engine: Engine) -> None:
+    request = ContextVar("request", default="none")
+    seen: list[str] = []
+
+    def apply(*_: object) -> None:
+        seen.append(request.get())
+        request.set("an earlier call")
+
+    request.set("the turn's start")
+    turns = [start(engine, apply, seat) for seat in (1, 2)]
+    request.set("the click")
+    for turn in turns:
+        turn.act("call")
+    await engine.close()
+    assert seen == ["none", "none"]
 
 
 async def test_fallback_is_passed_too() -> None:
@@ -334,22 +352,26 @@ async def test_call_may_open_a_table_and_stop_its_own_from_a_task(engine: Engine
 
 
 @pytest.mark.parametrize("name", STOPS)
-async def test_long_stop_logs_what_it_waits_for(
+async def test_slow_call_is_logged_once(
     engine: Engine,
     database: Database,
     caplog: pytest.LogCaptureFixture,
     monkeypatch: pytest.MonkeyPatch,
     name: str,
 ) -> None:
+    """Neither a stop, a call that waits behind it, nor a call that has returned adds a warning."""
     monkeypatch.setattr("seatwarden_client._outcome_calls.WARNING_SECONDS", 0.01)
-    start(engine, database.save).act("raise")
-    stopping = asyncio.ensure_future(STOPS[name](engine))
+    start(engine, Mock(), seat=3).act("fold")
+    start(engine, database.save, seat=1).act("raise")
+    start(engine, Mock(), seat=2).act("call")
     await until(lambda: logged(caplog, logging.WARNING))
-    (message,) = logged(caplog, logging.WARNING)
-    assert message.startswith(name)
-    assert "turn u1 at table t1 (action raise" in message
+
+    stopping = asyncio.ensure_future(STOPS[name](engine))
+    await asyncio.sleep(0.1)
     database.available.set()
     await stopping
+    (message,) = logged(caplog, logging.WARNING)
+    assert "turn u1 at table t1 (action raise" in message
 
 
 async def test_close_gives_up_a_stuck_call_and_fails_its_release(
@@ -380,4 +402,4 @@ async def test_close_gives_up_a_stuck_call_and_fails_its_release(
 
 @pytest.mark.parametrize("concurrency", PATCHES)
 def test_blocking_engine(concurrency: str) -> None:
-    assert run_backend("outcome_backend", concurrency) == ["exiting", "saved"]
+    assert run_backend("outcome_backend", concurrency) == ["exiting", "saved", "connected"]

@@ -72,6 +72,22 @@ async def test_callback_fails_whatever_it_raises(error: type[BaseException]) -> 
     threads.stop()
 
 
+async def test_burst_of_slow_callbacks_leaves_few_threads() -> None:
+    """Under a limit on threads, the server could otherwise accept no more sockets."""
+    earlier = set(threading.enumerate())
+
+    def count_threads() -> int:
+        return len(set(threading.enumerate()) - earlier)
+
+    threads = _Threads()
+    for _ in range(2):  # The second burst also uses the threads that have stayed.
+        database = threading.Barrier(300, timeout=60)
+        await asyncio.gather(*(threads.call(database.wait) for _ in range(database.parties)))
+        await until(lambda: count_threads() == sync.MAX_IDLE_THREADS)
+    threads.stop()
+    await until(lambda: count_threads() == 0)
+
+
 def test_other_thread_wakes_a_gevent_hub_without_changing_its_reference_count() -> None:
     """The hub changes that count without a lock. A wrong count can end it with `LoopExit`."""
     change, was_called = run(sys.executable, "-c", WAKE_GEVENT_HUB, cwd=CLIENTS).split()

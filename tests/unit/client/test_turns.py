@@ -2,7 +2,7 @@
 
 import asyncio
 import random
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
 from functools import partial
@@ -29,7 +29,7 @@ from seatwarden_client._backend import Backend
 from seatwarden_client._connection import Tasks
 from seatwarden_client._outcome import CANCELLED
 from tests.simulation.loop import SimLoop
-from tests.support.clients import FALLBACK_CASES, betting_turn, to_model, until
+from tests.support.clients import CALLBACK_FAILURES, FALLBACK_CASES, betting_turn, to_model, until
 
 START = datetime(2026, 3, 1, tzinfo=UTC)
 IDS = {"table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": "u1", "player_id": "p1"}
@@ -98,6 +98,30 @@ async def stall(seconds: float, passes: int = 1) -> None:
         block(seconds)
 
 
+class EventLoop(Backend):
+    """An asyncio backend, whose stalls also stop the client."""
+
+    async def stall(self, seconds: float, passes: int = 1) -> None:
+        await stall(seconds, passes)
+
+
+class Greenlets(EventLoop):
+    """A gevent backend, during whose stalls the client's own thread keeps running."""
+
+    def __init__(self) -> None:
+        self._hub = asyncio.Lock()
+
+    async def stall(self, seconds: float, passes: int = 1) -> None:
+        for _ in range(passes):
+            await asyncio.sleep(0.001)
+            async with self._hub:
+                await asyncio.sleep(seconds)
+
+    async def wait_until_running(self) -> None:
+        async with self._hub:
+            pass
+
+
 def check_charge(case: dict[str, Any], second: float, used_ms: float) -> None:
     expected_second, expected_ms = case["charges"]
     stalls = sum(kind == "stall" or "after_stall" in data for _, kind, _, data in case["steps"])
@@ -146,7 +170,9 @@ def start_turn(turns: _turns.OpenTurns, case: dict[str, Any]) -> _turns.OpenTurn
     return turn
 
 
-async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple[float, Outcome]:
+async def play(
+    case: dict[str, Any], backend: EventLoop, publisher: Mock, shown: list[Any]
+) -> tuple[float, Outcome]:
     seat: dict[str, Any] = {}
 
     async def show(deadline: datetime | None) -> None:
@@ -158,6 +184,7 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
         lambda: case.get("answering", True),
         allowance_seconds=300,
         shadow="shadow" in case,
+        backend=lambda: backend,
     )
     turn = start_turn(turns, case)
     ended = []
@@ -173,7 +200,7 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
         elif kind == "reply":
             reply(turns, data)
         elif kind == "stall":
-            await stall(**data)
+            await backend.stall(**data)
         elif kind == "act":
             block(data.get("after_stall", 0))
             was_open = not turn.outcome.done()
@@ -195,7 +222,7 @@ async def play(case: dict[str, Any], publisher: Mock, shown: list[Any]) -> tuple
 @pytest.mark.parametrize("case", FALLBACK_CASES, ids=lambda case: case["name"])
 def test_turn_ends_once(case: dict[str, Any], loop: SimLoop) -> None:
     publisher, shown = Mock(), list[Any]()
-    second, outcome = loop.run_until_complete(play(case, publisher, shown))
+    second, outcome = loop.run_until_complete(play(case, EventLoop(), publisher, shown))
     expected_second, *expected = case["ends"]
     assert [*filter(None, (outcome.by, outcome.action, outcome.card))] == expected
     assert second == pytest.approx(expected_second, abs=0.2)
@@ -207,6 +234,19 @@ def test_turn_ends_once(case: dict[str, Any], loop: SimLoop) -> None:
         [data[key] for key in ("by", "action", "card") if key in data] for data in reported
     ]
     assert summaries == ([] if outcome.by == "cancelled" else [expected])
+
+
+@pytest.mark.parametrize("backend", [EventLoop, Greenlets])
+@pytest.mark.parametrize("seconds", [30, 90, 600])
+@pytest.mark.parametrize("message", ["decision.made", "turn.uncovered"])
+def test_wait_begins_when_the_backend_runs_again(
+    loop: SimLoop, backend: type[EventLoop], seconds: int, message: str
+) -> None:
+    case = {"steps": [[0.5, "receive", message, {}], [1, "stall", "", {"seconds": seconds}]]}
+    shown: list[float] = []
+    second, _ = loop.run_until_complete(play(case, backend(), Mock(), shown))
+    assert second == pytest.approx(1 + seconds + 15, abs=0.2)
+    assert shown[-1] == pytest.approx(second, abs=0.2)
 
 
 def test_busy_service_gets_few_queries_until_the_fallbacks(loop: SimLoop) -> None:
@@ -336,6 +376,23 @@ async def test_engine_watches_its_callbacks(
         await was_called.wait()
         turn.extend(5)
         await until(lambda: "wait_for_ack" in caplog.text)
+
+
+@pytest.mark.parametrize("fail", CALLBACK_FAILURES)
+async def test_failed_callback_is_logged_and_gets_the_next_deadline(
+    caplog: pytest.LogCaptureFixture, fail: Callable[[], Awaitable[None]]
+) -> None:
+    async def show(_: datetime | None) -> None:
+        await fail()
+
+    def count_failures() -> int:
+        return caplog.text.count("on_deadline failed")
+
+    async with Engine("amqp://127.0.0.1:1", drain_seconds=0) as engine:
+        turn = engine.start_turn(betting_turn(turn_seconds=600), on_deadline=show)
+        await until(lambda: count_failures() == 1)
+        turn.extend(5)
+        await until(lambda: count_failures() == 2)
 
 
 @pytest.mark.parametrize("stalled", ["loop", "greenlets"])

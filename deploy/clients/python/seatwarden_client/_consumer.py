@@ -27,6 +27,7 @@ from seatwarden_client._connection import (
     log,
     open_link,
     raise_if_cancelled,
+    reraise_cancellation,
 )
 from seatwarden_client._publisher import Role
 from seatwarden_client.outputs import OutputEvent, decode_all
@@ -241,12 +242,13 @@ class Consumer:
 
     async def _handle_table(self, table_id: str, handler: Handler) -> None:
         backlog = self._backlogs[table_id]
-        while backlog:
+        # A handler may turn its cancellation by `stop` into another error, so check for a stop.
+        while backlog and self._handler:
             await self._started.wait()
             event = backlog.popleft()
             try:
                 await handler(event)
-            except (Exception, asyncio.CancelledError):  # noqa: BLE001 - the backend's code
-                raise_if_cancelled()
+            except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - not our code
+                reraise_cancellation(error)
                 log.exception("on_event failed for %s %s", event.name, event.event_id)
         del self._backlogs[table_id]
