@@ -6,28 +6,28 @@ becomes that player's socket, which carries lines of text.
 
 import os
 import socket
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
+from contextlib import suppress
 from datetime import datetime
 from functools import partial
 from pathlib import Path
+from threading import Thread
 from typing import Any
 from uuid import uuid4
 
 import psycopg
+from psycopg_pool import ConnectionPool
 
 from seatwarden_client import BettingTurn, ClientClosedError, sync
-from tests.support.clients import betting_turn, load_callbacks
+from tests.support.clients import betting_turn, connection_settings, load_callbacks
 
 LOSE_REPLY = Path("lose-reply")
 """If this file exists, the next commit succeeds, but seems to have failed."""
 
 
-class Pool:
-    @contextmanager
-    def connection(self) -> Iterator[psycopg.Connection[Any]]:
-        with psycopg.connect(os.environ["DATABASE_URL"]) as connection:
-            yield connection
+class LossyConnection(psycopg.Connection[Any]):
+    def commit(self) -> None:
+        super().commit()
         if LOSE_REPLY.exists():
             LOSE_REPLY.unlink()
             raise psycopg.OperationalError("the commit's reply was lost")
@@ -54,8 +54,14 @@ engine = sync.Engine(os.environ["AMQP_URL"], find_paused=lambda _: [])
 gateway = sync.Gateway(os.environ["AMQP_URL"])
 game = Game()
 outboxes: list[Any] = []
+pool = ConnectionPool(
+    os.environ["DATABASE_URL"],
+    connection_class=LossyConnection,
+    kwargs=connection_settings(),
+    open=True,
+)
 page = load_callbacks(
-    "For each turn", engine=engine, gateway=gateway, games={"t1": game}, pool=Pool()
+    "For each turn", engine=engine, gateway=gateway, games={"t1": game}, pool=pool
 )
 
 
@@ -67,8 +73,13 @@ def broadcast(message: str) -> None:
 def start() -> None:
     engine.start()
     gateway.start()
-    engine.open_table("t1")
-    game.start_turn()
+    Thread(target=open_table).start()
+
+
+def open_table() -> None:
+    with suppress(ClientClosedError):  # The server is stopping.
+        engine.open_table("t1")
+        game.start_turn()
 
 
 def stop_timers() -> None:

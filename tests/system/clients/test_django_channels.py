@@ -59,10 +59,15 @@ from pathlib import Path
 from tests.support.clients import betting_turn
 
 
+async def apply(turn, outcome):
+    while Path("slow-write").exists():
+        await asyncio.sleep(0.05)
+
+
 async def start_turn():
     await engine.open_table("t1")
     event = betting_turn(seat=0, player_id="t1-0", turn_seconds=600, connected=None)
-    turns[event.turn_id] = engine.start_turn(event)
+    turns[event.turn_id] = engine.start_turn(event, on_outcome=apply)
 
 
 async def follow_switch():
@@ -158,10 +163,7 @@ async def test_slow_query_delays_no_pong_or_action(site: Site, tmp_path: Path) -
     await start_slow_query(site, tmp_path)
 
     # Only a pong that reaches the client during the query can reconnect the player.
-    player.pong = "silence"
-    await until(lambda: not site.is_connected(0))
-    player.pong = "pong"
-    await until(lambda: site.is_connected(0))
+    await site.check_that_pongs_count(player)
 
     await site.call(player)
     assert site.named("turn.acted")[0]["data"]["action"] == "call"
@@ -201,3 +203,18 @@ async def test_shutdown_is_the_operators_failure(site: Site, number: int) -> Non
     await until(lambda: site.named("turn.cancelled"))
     reasons = {event["data"].get("reason") for event in site.named("player.disconnected", 0)}
     assert reasons <= {"ping-timeout"}  # A busy machine may have delayed a pong.
+
+
+async def test_players_stay_connected_while_a_shutdown_waits_for_a_write(
+    site: Site, tmp_path: Path
+) -> None:
+    (tmp_path / "slow-write").touch()
+    player = await site.sit(0)
+    await site.call(player)
+    site.process.terminate()
+    await site.check_that_pongs_count(player)
+
+    resets = len(site.named("gateway.reset"))
+    (tmp_path / "slow-write").unlink()
+    assert await asyncio.wait_for(site.process.wait(), 60) == 0
+    await until(lambda: len(site.named("gateway.reset")) > resets)

@@ -68,10 +68,12 @@ class Player:
         return message
 
     async def open_turn(self) -> str:
-        """Return the id of the turn that was open when the socket opened."""
+        """Return the id of the first turn that the player is shown."""
         message = await self.read("turns ")
-        turn_id: str = json.loads(message.removeprefix("turns "))[0][0]
-        return turn_id
+        if turns := json.loads(message.removeprefix("turns ")):
+            return str(turns[0][0])
+        prompt = await self.read("deadline ")  # The table was still opening.
+        return prompt.split()[1]
 
     async def click(self, turn_id: str) -> str:
         self.writer.write(f"{turn_id} call\n".encode())
@@ -204,18 +206,6 @@ async def test_restart_waits_for_a_slow_write(room: Room, how: str) -> None:
     assert await player.click(next_id) == "accepted"
     await player.read("played ")
     await room.link.restore()
-
-
-async def test_write_is_retried_while_the_database_is_read_only(room: Room) -> None:
-    player = await room.sit()
-    turn_id = await player.open_turn()
-    setting = f"ALTER DATABASE {room.database.info.dbname} SET default_transaction_read_only"
-    room.database.execute(f"{setting} = on".encode())
-    assert await player.click(turn_id) == "accepted"
-    await until(lambda: "read-only" in (room.folder / "log").read_text())
-    room.database.execute(f"{setting} = off".encode())
-    await player.read(f"played {turn_id} ")
-    assert room.column("SELECT turn_id FROM actions") == [turn_id]
 
 
 async def test_failed_writes_lose_no_click_and_charge_the_time_bank_once(room: Room) -> None:

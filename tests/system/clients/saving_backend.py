@@ -1,0 +1,136 @@
+"""Many tables that save their actions with `apply` from callbacks.md, as that page advises.
+
+The arguments are the storage (`pool` or `django`) and the concurrency (`threads`, `gevent` or
+`asyncio`). Each line of input is a click at every table. The program prints `played` once all those
+actions have been saved and played. Saving needs no broker, so it has none.
+"""
+
+import asyncio
+import os
+import sys
+from collections.abc import Callable
+from functools import partial
+from queue import Queue
+from typing import Any
+from uuid import uuid4
+
+import gevent
+from channels.db import database_sync_to_async
+from psycopg_pool import AsyncConnectionPool, ConnectionPool
+
+from seatwarden_client import Engine, sync
+from tests.support.clients import betting_turn, connection_settings, guide_section
+from tests.system.clients import django_site
+
+TABLES = [f"t{number}" for number in range(int(os.environ["TABLES"]))]
+URL = os.environ["DATABASE_URL"]
+ATTEMPT_SECONDS = 10
+UNREACHABLE = "amqp://127.0.0.1:1"
+ASYNC_EDITS = {
+    "def ": "async def ",
+    "turn.time_bank_used_ms": "await turn.time_bank_used_ms",
+    "  save(": "  await save(",
+    "time.sleep": "await asyncio.sleep",
+    "games[": "await games[",
+    "with pool": "async with pool",
+    "database.execute": "await database.execute",
+}
+"""What the page's section "With asyncio" says to change."""
+
+
+def load_page(edits: dict[str, str], **names: Any) -> dict[str, Any]:
+    _, code = guide_section("callbacks.md", "For each turn")
+    for old, new in edits.items():
+        assert old in code, old
+        code = code.replace(old, new)
+    exec(code, names)  # noqa: S102 - the project's own guide
+    return names
+
+
+def start_turn(engine: Engine | sync.Engine, table_id: str, apply: Any) -> None:
+    event = betting_turn(table_id=table_id, turn_id=uuid4().hex, turn_seconds=600)
+    engine.start_turn(event, on_outcome=apply)
+
+
+def click(engine: Engine | sync.Engine) -> None:
+    for table_id in TABLES:
+        assert engine.open_turns(table_id)[0].act("call")
+
+
+def report_played() -> None:
+    sys.stdout.write("played\n")
+    sys.stdout.flush()
+
+
+def save_with_timeout(save: Callable[..., None], *args: object) -> None:
+    with gevent.Timeout(ATTEMPT_SECONDS, TimeoutError):
+        save(*args)
+
+
+def run_blocking(storage: str, concurrency: str) -> None:
+    class Game:
+        def play(self, event: Any, *_: object) -> None:
+            start_turn(engine, event.table_id, page["apply"])
+            played.put(None)
+
+    played = Queue[None]()
+    page = load_page({}, games=dict.fromkeys(TABLES, Game()))
+    if storage == "pool":
+        page["pool"] = ConnectionPool(URL, kwargs=connection_settings(), open=True)
+        page["pool"].wait(120)
+    else:
+        page["save"] = django_site.save_and_close
+    read_line = sys.stdin.readline
+    if concurrency == "gevent":
+        page["save"] = partial(save_with_timeout, page["save"])
+        read_line = partial(gevent.get_hub().threadpool.apply, read_line)
+
+    with sync.Engine(UNREACHABLE, drain_seconds=0) as engine:
+        for table_id in TABLES:
+            start_turn(engine, table_id, page["apply"])
+        while read_line():
+            click(engine)
+            for _ in TABLES:
+                played.get()
+            report_played()
+
+
+async def run_asyncio(storage: str) -> None:
+    class Game:
+        async def play(self, event: Any, *_: object) -> None:
+            start_turn(engine, event.table_id, page["apply"])
+            played.put_nowait(None)
+
+    async def start_tables() -> None:
+        for table_id in TABLES:
+            start_turn(engine, table_id, page["apply"])
+
+    played = asyncio.Queue[None]()
+    page = load_page(ASYNC_EDITS, asyncio=asyncio, games=dict.fromkeys(TABLES, Game()))
+    async with Engine(UNREACHABLE, drain_seconds=0) as engine:
+        if storage == "pool":
+            page["pool"] = AsyncConnectionPool(URL, kwargs=connection_settings(), open=False)
+            await page["pool"].open(wait=True, timeout=120)
+            save = page["save"]
+            page["save"] = lambda *args: asyncio.wait_for(save(*args), ATTEMPT_SECONDS)
+            await start_tables()
+        else:
+            page["save"] = database_sync_to_async(django_site.save)
+            await django_site.call_from_view(start_tables)
+
+        while await asyncio.to_thread(sys.stdin.readline):
+            click(engine)
+            for _ in TABLES:
+                await played.get()
+            report_played()
+
+
+def main(storage: str, concurrency: str) -> None:
+    if concurrency == "asyncio":
+        asyncio.run(run_asyncio(storage))
+    else:
+        run_blocking(storage, concurrency)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
