@@ -22,7 +22,7 @@ address = conninfo_to_dict(os.environ["DATABASE_URL"])
 database = {
     "ENGINE": "django.db.backends.postgresql",
     "NAME": address.pop("dbname"),
-    "OPTIONS": address | connection_settings(),
+    "OPTIONS": {**address, **connection_settings()},
     "CONN_MAX_AGE": 600,
 }
 settings.configure(ALLOWED_HOSTS=["*"], DATABASES={"default": database}, ROOT_URLCONF=__name__)

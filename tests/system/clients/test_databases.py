@@ -113,6 +113,7 @@ async def test_tables_survive_one_fault_after_another(room: Room, postgres: Post
         database.execute(f"{setting} = on".encode())
         room.link.cut()
         await room.click_until_logged("read-only")
+        await asyncio.sleep(5)  # Time for a pool to replace all its connections.
         database.execute(f"{setting} = off".encode())
     await room.check_that_all_tables_play()
 
