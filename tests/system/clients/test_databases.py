@@ -134,8 +134,12 @@ async def test_django_keeps_no_connection_between_turns(room: Room) -> None:
 
 @pytest.mark.parametrize("backend", ["pool gevent", "pool asyncio"])
 async def test_silent_sockets_are_replaced(room: Room) -> None:
-    room.link.blackhole()
-    await room.link.restore()
-    room.click()
+    """PostgreSQL does not notice either, so the interrupted writes keep their rows locked."""
+    with room.connect() as database, database.transaction():
+        database.execute("LOCK TABLE actions")
+        room.click()
+        await until(lambda: database.execute("SELECT FROM pg_locks WHERE NOT granted").rowcount)
+        room.link.blackhole()
+        await room.link.restore()
     await room.check_that_all_tables_play()
     assert "TimeoutError" in room.log.read_text()
