@@ -16,13 +16,13 @@ from django.urls import path
 from psycopg.conninfo import conninfo_to_dict
 
 from seatwarden_client import BettingTurn, Outcome
-from tests.support.clients import connection_settings
+from tests.system.clients.database_settings import connection_settings
 
 address = conninfo_to_dict(os.environ["DATABASE_URL"])
 database = {
     "ENGINE": "django.db.backends.postgresql",
     "NAME": address.pop("dbname"),
-    "OPTIONS": {**address, **connection_settings()},
+    "OPTIONS": address | connection_settings(),
     "CONN_MAX_AGE": 600,
 }
 settings.configure(ALLOWED_HOSTS=["*"], DATABASES={"default": database}, ROOT_URLCONF=__name__)

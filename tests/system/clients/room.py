@@ -19,7 +19,8 @@ import psycopg
 from psycopg_pool import ConnectionPool
 
 from seatwarden_client import BettingTurn, ClientClosedError, sync
-from tests.support.clients import betting_turn, connection_settings, load_callbacks
+from tests.support.clients import betting_turn, load_callbacks
+from tests.system.clients.database_settings import connection_settings
 
 LOSE_REPLY = Path("lose-reply")
 """If this file exists, the next commit succeeds, but seems to have failed."""

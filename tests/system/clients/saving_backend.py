@@ -9,6 +9,7 @@ import asyncio
 import os
 import sys
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from queue import Queue
 from typing import Any
@@ -19,8 +20,9 @@ from channels.db import database_sync_to_async
 from psycopg_pool import AsyncConnectionPool, ConnectionPool
 
 from seatwarden_client import Engine, sync
-from tests.support.clients import betting_turn, connection_settings, guide_section
+from tests.support.clients import betting_turn, guide_section
 from tests.system.clients import django_site
+from tests.system.clients.database_settings import connection_settings
 
 TABLES = [f"t{number}" for number in range(int(os.environ["TABLES"]))]
 URL = os.environ["DATABASE_URL"]
@@ -98,6 +100,8 @@ def run_blocking(storage: str, concurrency: str) -> None:
 async def run_asyncio(storage: str) -> None:
     class Game:
         async def play(self, event: Any, *_: object) -> None:
+            # This fails in the context of a request that has ended.
+            await database_sync_to_async(lambda: None)()
             start_turn(engine, event.table_id, page["apply"])
             played.put_nowait(None)
 
@@ -115,7 +119,9 @@ async def run_asyncio(storage: str) -> None:
             page["save"] = lambda *args: asyncio.wait_for(save(*args), ATTEMPT_SECONDS)
             await start_tables()
         else:
-            page["save"] = database_sync_to_async(django_site.save)
+            page["save"] = database_sync_to_async(
+                django_site.save, thread_sensitive=False, executor=ThreadPoolExecutor(8)
+            )
             await django_site.call_from_view(start_tables)
 
         while await asyncio.to_thread(sys.stdin.readline):

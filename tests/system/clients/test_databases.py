@@ -30,6 +30,7 @@ BACKENDS = [
     "django gevent",
     "django asyncio",
 ]
+BLOCKED_QUERIES = "SELECT pid FROM pg_locks WHERE NOT granted"
 OTHER_CONNECTIONS = """
 SELECT pid FROM pg_stat_activity
 WHERE datname = current_database() AND backend_type = 'client backend' AND pid <> pg_backend_pid()
@@ -132,13 +133,22 @@ async def test_django_keeps_no_connection_between_turns(room: Room) -> None:
         await until(lambda: not database.execute(OTHER_CONNECTIONS).fetchall())
 
 
+@pytest.mark.parametrize("backend", ["django asyncio"])
+async def test_slow_write_does_not_keep_other_tables_from_the_database(room: Room) -> None:
+    with room.connect() as database, database.transaction():
+        database.execute("LOCK TABLE actions")
+        room.click()
+        await until(lambda: database.execute(BLOCKED_QUERIES).rowcount > 1)
+    await room.check_that_all_tables_play()
+
+
 @pytest.mark.parametrize("backend", ["pool gevent", "pool asyncio"])
 async def test_silent_sockets_are_replaced(room: Room) -> None:
     """PostgreSQL does not notice either, so the interrupted writes keep their rows locked."""
     with room.connect() as database, database.transaction():
         database.execute("LOCK TABLE actions")
         room.click()
-        await until(lambda: database.execute("SELECT FROM pg_locks WHERE NOT granted").rowcount)
+        await until(lambda: database.execute(BLOCKED_QUERIES).rowcount)
         room.link.blackhole()
         await room.link.restore()
     await room.check_that_all_tables_play()

@@ -1,0 +1,15 @@
+"""The database settings that callbacks.md gives."""
+
+import re
+from typing import Any
+
+from psycopg.conninfo import conninfo_to_dict
+
+from tests.support.clients import CLIENTS
+
+
+def connection_settings() -> dict[str, Any]:
+    """Return the page's settings, as psycopg's keyword arguments."""
+    page = (CLIENTS / "callbacks.md").read_text()
+    settings = re.findall(r"`((?:target|connect|tcp)_\w+=.*?)`", page)
+    return conninfo_to_dict(" ".join(settings))
