@@ -6,12 +6,13 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote
 
-from actors.broker.node import LOCALHOST, Installation, free_ports, home
+from actors.broker.node import LOCALHOST, Installation, home
+from tests.support.ports import reserve_port
 from tests.support.rabbitmq.nodes import Node
 
 RABBITMQ = Path(__file__).parents[3] / "deploy" / "rabbitmq"
@@ -84,11 +85,11 @@ def install_files(directory: Path, secrets: Path, metrics_port: int) -> None:
 @contextmanager
 def deploy(installation: Installation) -> Iterator[DeployedBroker]:
     """Run a node with the files in `deploy/rabbitmq`, adapted as the operator's guide describes."""
-    with home(installation) as node_home:
+    with home(installation) as node_home, ExitStack() as stack:
         node = Node(node_home)
         secrets = node.directory / "secrets"
         generate_passwords(secrets)
-        (port,) = free_ports(1)
+        port = reserve_port(stack)
         install_files(node.directory, secrets, port)
         try:
             node.start()
