@@ -139,6 +139,26 @@ async def test_failure_that_looks_like_a_cancellation_does_not_stop_the_table(
         await until(lambda: caplog.text.count("on_event failed") == 3)
 
 
+async def test_handler_that_hides_its_cancellation_does_not_block_closing(
+    url: str, channel: AbstractChannel
+) -> None:
+    started: list[str] = []
+
+    async def handle(event: OutputEvent) -> None:
+        started.append(event.event_id)
+        try:
+            await asyncio.Future()
+        except asyncio.CancelledError:
+            raise ConnectionError from None
+
+    engine = await Engine(url, on_event=handle, drain_seconds=0).start()
+    await send(channel, "a", "b")
+    await send(channel, "other", table="t2")
+    await until(lambda: "other" in started)  # So b is waiting behind a.
+    await asyncio.wait_for(engine.close(), 30)
+    assert started == ["a", "other"]
+
+
 async def test_stuck_table_does_not_block_the_others(
     url: str,
     channel: AbstractChannel,
