@@ -5,6 +5,7 @@ import json
 import sys
 from asyncio.subprocess import PIPE
 from time import monotonic
+from typing import Any
 from urllib.parse import urlsplit
 
 import pytest
@@ -32,6 +33,44 @@ input()
 engine.start_turn(turn.event.validated(seat=2, turn_id="u2")).act("call")
 turn.act("call")
 """
+DEAF_BACKEND = f"""
+import sys, time
+from seatwarden_client import BettingTurn, client, sync
+
+def sit(seat):
+    session = gateway.watch(f"p{{seat}}", lambda: None)
+    session.join("t1", seat)
+    return session
+
+def write_slowly(*_):
+    while staying.is_alive:
+        time.sleep(0.01)
+
+client.FIRST_REPLY_SECONDS = 0  # No worker is running.
+gateway = sync.Gateway(sys.argv[1]).start()
+engine = sync.Engine(sys.argv[1]).start()
+silent = sit(1)
+while silent.is_alive:
+    time.sleep(0.01)
+staying = sit(2)
+engine.start_turn({betting_turn(turn_seconds=600)!r}, on_outcome=write_slowly).act("call")
+staying.pong()
+"""
+"""Exits during a write. Only its main thread would read the pongs."""
+
+
+async def record_events(channel: AbstractChannel, *arguments: str) -> list[dict[str, Any]]:
+    """Run Python with these arguments, and return the events that it has published."""
+    queue = await channel.declare_queue("events", durable=True)
+    for exchange in EVENT_EXCHANGES:
+        await queue.bind(exchange, "#")
+    await asyncio.to_thread(run, sys.executable, *arguments, cwd=CLIENTS.parents[1])
+
+    events = []
+    while message := await queue.get(no_ack=True, fail=False):
+        body = json.loads(message.body)
+        events.extend(body if isinstance(body, list) else [body])
+    return events
 
 
 async def test_start_and_close(seatwarden: Seatwarden) -> None:
@@ -108,22 +147,30 @@ async def test_blocking_clients_close_at_exit(
 async def test_exit_cancels_the_turns_and_resets_the_gateway(
     broker: Broker, channel: AbstractChannel, ending: str
 ) -> None:
-    queue = await channel.declare_queue("events", durable=True)
-    for exchange in EVENT_EXCHANGES:
-        await queue.bind(exchange, "#")
-    command = sys.executable, "-m", f"{__package__}.exiting_backend", broker.url, ending
-    await asyncio.to_thread(run, *command, cwd=CLIENTS.parents[1])
-
-    events = []
-    while message := await queue.get(no_ack=True, fail=False):
-        body = json.loads(message.body)
-        events.extend(body if isinstance(body, list) else [body])
+    events = await record_events(
+        channel, "-m", f"{__package__}.exiting_backend", broker.url, ending
+    )
     times = {event["type"]: event["time"] for event in events}
     assert "seatwarden.turn.cancelled.v1" in times
     assert times["seatwarden.gateway.reset.v1"] > times["seatwarden.player.connected.v1"]
     for event in events:
         if event["type"] == "seatwarden.player.disconnected.v1":
             assert event["data"].get("reason") == "server-restart"
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("patch", ["", GEVENT], ids=["threads", "gevent"])
+async def test_pongs_that_go_unread_at_exit_count_as_the_shutdown(
+    broker: Broker, channel: AbstractChannel, patch: str
+) -> None:
+    """As the player's own disconnect, they would get no cut-off stop, and be charged for it."""
+    events = await record_events(channel, "-c", patch + DEAF_BACKEND, broker.url)
+    reasons = {
+        event["subject"]: event["data"]["reason"]
+        for event in events
+        if event["type"] == "seatwarden.player.disconnected.v1"
+    }
+    assert reasons == {"t1/1": "ping-timeout", "t1/2": "server-restart"}
 
 
 @pytest.mark.extended
