@@ -85,3 +85,20 @@ test('a slow name server is named as the cause, and does not keep a client out',
   const logged = await useClient(url.href, { timeoutMs: 1000, socketOptions: { lookup } });
   assert.match(logged[0], /name servers/);
 });
+
+const BROKEN_LOGGERS = {
+  throws() {
+    throw new Error('no log file');
+  },
+  rejects: () => Promise.reject(new Error('no log file')),
+};
+
+for (const [name, log] of Object.entries(BROKEN_LOGGERS)) {
+  test(`a client whose logger ${name} still reconnects, and logs to the console`, async (t) => {
+    const { mock } = t.mock.method(console, 'error', ignore);
+    const { url, server } = await startProxy({ index: 0, offset: 0, end: ENDINGS.RST });
+    t.after(() => server.close());
+    await useClient(url, { logger: { warn: log, error: log } });
+    assert.match(mock.calls[0].arguments[0], /reconnecting.*no log file/);
+  });
+}
