@@ -89,4 +89,4 @@ async function stop() {
   await seatwarden.close();
   process.exit();
 }
-process.once('SIGTERM', stop).once('SIGINT', stop);
+process.on('SIGTERM', stop).on('SIGINT', stop); // Not `once`, because npm can repeat a signal.

@@ -20,7 +20,7 @@ from psycopg_pool import ConnectionPool
 
 from seatwarden_client import BettingTurn, ClientClosedError, sync
 from tests.support.clients import betting_turn, load_callbacks
-from tests.system.clients.database_settings import connection_settings
+from tests.system.clients.database_settings import pool_settings
 
 LOSE_REPLY = Path("lose-reply")
 """If this file exists, the next commit succeeds, but seems to have failed."""
@@ -58,8 +58,8 @@ outboxes: list[Any] = []
 pool = ConnectionPool(
     os.environ["DATABASE_URL"],
     connection_class=LossyConnection,
-    kwargs=connection_settings(),
     open=True,
+    **pool_settings(),
 )
 page = load_callbacks(
     "For each turn", engine=engine, gateway=gateway, games={"t1": game}, pool=pool

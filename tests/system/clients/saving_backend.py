@@ -22,7 +22,7 @@ from psycopg_pool import AsyncConnectionPool, ConnectionPool
 from seatwarden_client import Engine, sync
 from tests.support.clients import betting_turn, guide_section
 from tests.system.clients import django_site
-from tests.system.clients.database_settings import connection_settings
+from tests.system.clients.database_settings import pool_settings
 
 TABLES = [f"t{number}" for number in range(int(os.environ["TABLES"]))]
 URL = os.environ["DATABASE_URL"]
@@ -78,7 +78,7 @@ def run_blocking(storage: str, concurrency: str) -> None:
     played = Queue[None]()
     page = load_page({}, games=dict.fromkeys(TABLES, Game()))
     if storage == "pool":
-        page["pool"] = ConnectionPool(URL, kwargs=connection_settings(), open=True)
+        page["pool"] = ConnectionPool(URL, open=True, **pool_settings())
         page["pool"].wait(120)
     else:
         page["save"] = django_site.save_and_close
@@ -113,7 +113,7 @@ async def run_asyncio(storage: str) -> None:
     page = load_page(ASYNC_EDITS, asyncio=asyncio, games=dict.fromkeys(TABLES, Game()))
     async with Engine(UNREACHABLE, drain_seconds=0) as engine:
         if storage == "pool":
-            page["pool"] = AsyncConnectionPool(URL, kwargs=connection_settings(), open=False)
+            page["pool"] = AsyncConnectionPool(URL, open=False, **pool_settings())
             await page["pool"].open(wait=True, timeout=120)
             save = page["save"]
             page["save"] = lambda *args: asyncio.wait_for(save(*args), ATTEMPT_SECONDS)

@@ -126,6 +126,23 @@ async def test_tables_survive_one_fault_after_another(room: Room, postgres: Post
     await room.check_that_all_tables_play()
 
 
+@pytest.mark.parametrize("backend", ["pool threads"])
+async def test_pool_keeps_trying_to_connect_during_a_long_outage(room: Room) -> None:
+    """Tables wait for the pool's next attempt, even if the database is back long before it.
+
+    By default, the pool tries after 15 seconds, and then only after 31. With `reconnect_timeout`
+    alone, it gives up after 5 seconds, and tries again only when a table's wait of 30 has ended.
+    """
+    await room.link.refuse()
+    room.click()
+    await asyncio.sleep(19)
+    failures = room.log.read_text().count("error connecting")
+    await asyncio.sleep(8)
+    assert room.log.read_text().count("error connecting") > failures
+    await room.link.restore()
+    await room.check_that_all_tables_play()
+
+
 @pytest.mark.parametrize("backend", ["django threads", "django gevent"])
 async def test_django_keeps_no_connection_between_turns(room: Room) -> None:
     """Each thread would keep its own, and leave none for web requests."""

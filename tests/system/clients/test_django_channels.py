@@ -24,6 +24,9 @@ SETTINGS = """
 import os
 
 AMQP_URL = os.environ["AMQP_URL"]
+ASGI_APPLICATION = "mysite.asgi.application"
+DEBUG = True
+INSTALLED_APPS = ["daphne"]
 """
 MODELS = """
 import sys
@@ -80,12 +83,26 @@ twisted_loop.run_until_complete(start_turn())
 following = twisted_loop.create_task(follow_switch())
 """
 REMOVE_OVERRIDE = "del PlayerConsumer.dispatch"
+BREAK_CLOSE = """
+async def fail():
+    raise OSError("close has failed")
+
+CLIENT.close = fail
+"""
+DEVELOPMENT_SERVER = "django runserver PORT"
 
 
 @pytest.fixture
 def change() -> str:
     """Provide code that alters the documented consumer. A test can override it."""
     return ""
+
+
+@pytest.fixture
+def command() -> str:
+    """Provide the page's command. A test can override it."""
+    *_, command = guide_section("python/README.md", "With Django Channels")
+    return f"{command} --port PORT"
 
 
 @pytest.fixture
@@ -97,9 +114,9 @@ def _handle_sigint() -> Iterator[None]:
 
 
 @pytest.fixture
-def command(change: str, tmp_path: Path) -> list[str]:
-    """Write a Django project with the page's code, and provide the page's command."""
-    consumers, lifetime, command = guide_section("python/README.md", "With Django Channels")
+def _project(change: str, tmp_path: Path) -> None:
+    """Write a Django project with the page's code."""
+    consumers, lifetime, _ = guide_section("python/README.md", "With Django Channels")
     files = {
         "poker/consumers.py": consumers + change,
         "poker/models.py": MODELS,
@@ -110,12 +127,11 @@ def command(change: str, tmp_path: Path) -> list[str]:
         path = tmp_path / name
         path.parent.mkdir(exist_ok=True)
         path.write_text(code)
-    return [sys.executable, "-m", *shlex.split(command)]
 
 
 @pytest.fixture
 async def site(
-    command: list[str], seatwarden: Seatwarden, tmp_path: Path, _handle_sigint: None
+    command: str, seatwarden: Seatwarden, tmp_path: Path, _project: None, _handle_sigint: None
 ) -> AsyncIterator[Site]:
     environment = {
         **os.environ,
@@ -131,13 +147,21 @@ async def site(
             await queue.bind(exchange, "#")
         await queue.consume(site.collect, no_ack=True)
 
-        site.process = await asyncio.create_subprocess_exec(
-            *command, "--port", str(site.port), cwd=tmp_path, env=environment, stdin=PIPE
-        )
+        arguments = shlex.split(command.replace("PORT", str(site.port)))
+        with (tmp_path / "errors").open("w") as errors:
+            site.process = await asyncio.create_subprocess_exec(
+                *(sys.executable, "-m", *arguments),
+                cwd=tmp_path,
+                env=environment,
+                stdin=PIPE,
+                stderr=errors,
+                process_group=0,  # `runserver` serves in a child process.
+            )
         yield site
         if site.process.returncode is None:
-            site.process.kill()
+            os.killpg(site.process.pid, signal.SIGKILL)
         await site.process.communicate()
+    sys.stderr.write((tmp_path / "errors").read_text())
 
 
 async def start_slow_query(site: Site, folder: Path) -> None:
@@ -218,3 +242,23 @@ async def test_players_stay_connected_while_a_shutdown_waits_for_a_write(
     (tmp_path / "slow-write").unlink()
     assert await asyncio.wait_for(site.process.wait(), 60) == 0
     await until(lambda: len(site.named("gateway.reset")) > resets)
+
+
+@pytest.mark.parametrize(
+    "change",
+    [BREAK_CLOSE.replace("CLIENT", client) for client in ("engine", "gateway")],
+    ids=["engine", "gateway"],
+)
+async def test_failed_close_is_logged_and_ends_the_process(site: Site, tmp_path: Path) -> None:
+    await site.sit(0)
+    site.process.terminate()
+    await asyncio.wait_for(site.process.wait(), 60)
+    assert "close has failed" in (tmp_path / "errors").read_text()
+
+
+@pytest.mark.parametrize("command", [DEVELOPMENT_SERVER], ids=["runserver"])
+async def test_development_server_plays_without_an_error(site: Site, tmp_path: Path) -> None:
+    """It runs Daphne outside the main thread, where signal handlers cannot be installed."""
+    player = await site.sit(0)
+    await site.call(player)
+    assert "Traceback" not in (tmp_path / "errors").read_text()

@@ -19,6 +19,7 @@ from tests.support.clients import CLIENTS
 from tests.support.profiles import LONG
 from tests.support.service import Service
 from tests.support.tools import run_tool
+from tests.system.clients.test_node import REPEAT_SIGNALS
 from tests.system.deployment.broker import deploy
 
 ROOT = Path(__file__).parents[3]
@@ -97,7 +98,7 @@ async def test_stopped_engine_leaves_no_turn_open(project: Path, seatwarden: Sea
     config |= {"address": "engine.sock", "directory": "."}
     engine = project / "engine.js"
     code = engine.read_text().replace("TURN_SECONDS = 4", "TURN_SECONDS = 600")
-    engine.write_text(code.replace("process.send(", "console.log("))
+    engine.write_text(code.replace("process.send(", "console.log(") + REPEAT_SIGNALS)
     environment = {**os.environ, "CONFIG": json.dumps(config)}
     process = await asyncio.create_subprocess_exec("node", engine, cwd=project, env=environment)
     async with asyncio.timeout(120), Gateway(seatwarden.amqp_url) as observer:
