@@ -79,7 +79,6 @@ def run_blocking(storage: str, concurrency: str) -> None:
     page = load_page({}, games=dict.fromkeys(TABLES, Game()))
     if storage == "pool":
         page["pool"] = ConnectionPool(URL, open=True, **pool_settings())
-        page["pool"].wait(120)
     else:
         page["save"] = django_site.save_and_close
     read_line = sys.stdin.readline
@@ -114,7 +113,7 @@ async def run_asyncio(storage: str) -> None:
     async with Engine(UNREACHABLE, drain_seconds=0) as engine:
         if storage == "pool":
             page["pool"] = AsyncConnectionPool(URL, open=False, **pool_settings())
-            await page["pool"].open(wait=True, timeout=120)
+            await page["pool"].open()
             save = page["save"]
             page["save"] = lambda *args: asyncio.wait_for(save(*args), ATTEMPT_SECONDS)
             await start_tables()
