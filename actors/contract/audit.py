@@ -89,6 +89,13 @@ class PolicyVersion(_Object):
     """A hash of the policy's rules."""
 
 
+class ReplacedPolicy(PolicyVersion):
+    """The policy that a turn named, or else the default policy, which did not cover the turn."""
+
+    reason: str
+    """What the policy does not cover: the turn's `format`, `kind` or `variant`."""
+
+
 class Publisher(_Object, total=False):
     """The origin of a report."""
 
@@ -190,6 +197,8 @@ class EventPayload(_Object, total=False):
     chosen: str
     protection_left: int
     shadow: bool
+    if_uncovered: str
+    """Recorded only if the turn was not covered after all, or its start was refused."""
 
     # Other events of a turn
     action: str
@@ -516,6 +525,8 @@ class TurnData(TurnIdentity):
     """Present if the player counted as connected when their time ran out."""
     grace_period: NotRequired[GracePeriod]
     """Present if the player got a grace period."""
+    replaced_policy: NotRequired[ReplacedPolicy]
+    """Present if `policy` is the one that the turn's start named in `if_uncovered`."""
     same_ids: NotRequired[list[Timestamp]]
     """The starts of other turns with the same ids. Only `explain` and the console add this."""
     comparison: NotRequired[ComparisonSummary]

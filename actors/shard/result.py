@@ -16,6 +16,7 @@ from statecharts.messages.events import Event
 from statecharts.messages.outputs import Output, TurnUncovered
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
+from statecharts.policies.policy import Policy
 
 
 class Disposition(StrEnum):
@@ -74,6 +75,16 @@ class Abandonment(Struct, frozen=True):
         return self.before.table_id, self.before.number
 
 
+class PolicyReplacement(Struct, frozen=True):
+    """The turn that the previous step opened runs under its `if_uncovered` policy."""
+
+    key: SeatKey
+    replaced: Policy
+    """The turn's own policy."""
+    reason: str
+    """Why that policy does not cover the turn."""
+
+
 class GatewayExpiry(Struct, frozen=True):
     """A gateway has become silent. The steps of the seats that have its sessions come next."""
 
@@ -86,7 +97,16 @@ class Eviction(Struct, frozen=True):
     keys: list[Key]
 
 
-ShardStep = Outcome | TableEvent | Refusal | Abandonment | GatewayExpiry | Eviction | Exception
+ShardStep = (
+    Outcome
+    | TableEvent
+    | Refusal
+    | Abandonment
+    | PolicyReplacement
+    | GatewayExpiry
+    | Eviction
+    | Exception
+)
 """A step of a seat's statechart, something else that the shard did, or an internal error."""
 
 

@@ -23,6 +23,7 @@ from actors.shard.result import (
     Disposition,
     Eviction,
     GatewayExpiry,
+    PolicyReplacement,
     Refusal,
     Result,
     TableEvent,
@@ -302,7 +303,7 @@ class Shard:
         if event.seat is not None:
             result.changed.append((event.table_id, event.seat))
 
-        policy = self._resolve_policy(event)
+        policy, replacement = self._choose_policy(event)
         is_new = self._update_shared_state(event, arrival)
         if not is_new:
             result.steps += (self._ignore(actor.seat, event, arrival) for actor in actors)
@@ -313,6 +314,8 @@ class Shard:
         admissions = [self._step(actor, event, arrival, result, policy) for actor in actors]
         if None in admissions:
             raise internal_failure(event.identity)
+        if replacement and admissions == [Admission.TURN_STARTED]:
+            result.steps.append(replacement)
 
         if event.table_id:
             table = self._store.tables[event.table_id]
@@ -356,11 +359,25 @@ class Shard:
                 detail = f"data.turn_id: already in use at seat {number}; must be unique per table"
                 raise EventRefusedError(RefusalCode.TURN_ID_REUSED, detail, event.identity)
 
-    def _resolve_policy(self, event: Event) -> Policy:
-        """Return the policy for the turn that an event starts, if it starts one."""
+    def _choose_policy(self, event: Event) -> tuple[Policy, PolicyReplacement | None]:
+        """Return the policy for any turn that an event starts, and what that policy replaces."""
         start = event.data
-        if not isinstance(start, TurnStarted):
-            return self.policies.default
+        if not isinstance(start, TurnStarted) or event.seat is None:
+            return self.policies.default, None
+        own = self._resolve_policy(event, start)
+        reason = own.uncovered_reason(start.format, start.kind, start.variant)
+        if reason is None or start.shadow:
+            return own, None
+
+        other = self.policies.find_covering(
+            start.if_uncovered, start.format, start.kind, start.variant
+        )
+        if other is None:
+            return own, None
+        return other, PolicyReplacement((event.table_id, event.seat), own, reason)
+
+    def _resolve_policy(self, event: Event, start: TurnStarted) -> Policy:
+        """Return a turn's own policy: the one that it names, or else the default."""
         if policy := self.policies.get(start.policy):
             return policy
         if any(actor.seat.has_seen(start.turn_id) for actor in self._store.affected_actors(event)):

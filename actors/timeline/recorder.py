@@ -9,7 +9,14 @@ from copy import copy
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from actors.shard.result import Abandonment, Eviction, Refusal, ShardStep, TableEvent
+from actors.shard.result import (
+    Abandonment,
+    Eviction,
+    PolicyReplacement,
+    Refusal,
+    ShardStep,
+    TableEvent,
+)
 from actors.shard.snapshots import Key, SeatKey, ShardSnapshot
 from actors.timeline import turns
 from actors.timeline.gaps import Gap
@@ -70,6 +77,8 @@ class Recorder:
                     self._record_refusal(step.key, step, recorded)
                 case Abandonment() if step.key in self._seats:
                     recorded.records.extend(turns.record_abandonment(self._seats[step.key], step))
+                case PolicyReplacement():
+                    turns.record_replacement(self._seats[step.key], step)
                 case Eviction():
                     self._forget(step.keys)
         return recorded

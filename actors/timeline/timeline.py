@@ -236,6 +236,8 @@ class Timeline(Stored, frozen=True):
     """An `audit.GracePeriod`, once the player has got one."""
     cards: tuple[str, ...] = ()
     """The cards of a discard, against which choices are checked. They are never in the record."""
+    replaced_policy: dict[str, Any] | None = None
+    """An `audit.ReplacedPolicy`, if the turn runs under its `if_uncovered` policy."""
 
     @property
     def id(self) -> str:
@@ -291,6 +293,8 @@ class Timeline(Stored, frozen=True):
             data["connected_timeout"] = cast("audit.ConnectedTimeout", self.connected_timeout)
         if self.grace_period is not None:
             data["grace_period"] = cast("audit.GracePeriod", self.grace_period)
+        if self.replaced_policy is not None:
+            data["replaced_policy"] = cast("audit.ReplacedPolicy", self.replaced_policy)
         return to_cloudevent(TYPE, self.id, self.at, f"{self.table_id}/{self.seat}", dict(data))
 
 

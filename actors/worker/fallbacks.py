@@ -112,7 +112,10 @@ def was_owed_decision(entries: Sequence[Entry], policies: Policies | None) -> bo
     fields = start["payload"]
     if fields.get("shadow"):
         return False
-    policy = policies.get(fields.get("policy")) if policies else None
-    if policy is None or start["verdict"] != "refused":
+    if policies is None or start["verdict"] != "refused":
         return True
-    return policy.uncovered_reason(fields["format"], fields["kind"], fields.get("variant")) is None
+    policy = policies.get(fields.get("policy"))
+    game = fields["format"], fields["kind"], fields.get("variant")
+    if policy is None or policy.uncovered_reason(*game) is None:
+        return True
+    return policies.find_covering(fields.get("if_uncovered"), *game) is not None

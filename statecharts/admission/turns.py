@@ -96,11 +96,13 @@ def start_hashes(event: Event) -> tuple[int, int]:
     The checksum covers the payload. The fingerprint is shorter, and also covers the timestamp.
     Neither hash includes the event id: a retry may have a new id, and an engine whose counters were
     reset repeats old ids. The field `connected` is also left out, because it may change before a
-    retry.
+    retry. So is `if_uncovered`, which an older client does not send and an older worker does not
+    read. A retry across an upgrade of either would otherwise be refused.
     """
     start = event.payload(payloads.TurnStarted)
     fields = non_default_fields(start)
     fields.pop("connected", None)
+    fields.pop("if_uncovered", None)
     # Add `kind` separately. It equals its model's default, so `non_default_fields` omits it.
     checksum = checksum32(start.kind, fields)
     with_time = crc32(b"%d" % event.timestamp, checksum)
@@ -181,7 +183,7 @@ def admit_action(step: Step) -> Admission:
 
     if affects_advice:
         step.store(step.account.without_advice())
-    if is_current and step.turn.policy.consecutive_grace_seconds:
+    if is_current and step.has_disconnected_turns:
         step.store(step.account.after_reconnect())
     if affects_advice and not is_current:
         return Admission.ADVICE_RESET

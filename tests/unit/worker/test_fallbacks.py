@@ -14,6 +14,8 @@ KINDS = [
     ({"shadow": True}, 0),
     ({"format": "tournament"}, 0),
     ({"format": "tournament", "policy": "timer-only"}, 1),
+    ({"format": "tournament", "if_uncovered": "timer-only"}, 1),
+    ({"format": "tournament", "if_uncovered": "misspelt"}, 0),
     ({"policy": "misspelt"}, 1),
 ]
 """Fields of a start, and whether that turn's fallback counts."""
