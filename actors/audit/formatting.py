@@ -266,7 +266,7 @@ def _outage_row(entry: OutageEntry, data: TurnData) -> _Row:
 
 def _event_row(entry: EventEntry, data: TurnData) -> _Row:
     name = entry["type"] or "message"
-    label = "Action applied" if name == "turn.acted" else _humanize(name)
+    label = "Action reported" if name == "turn.acted" else _humanize(name)
     if entry["verdict"] == "refused":
         sender = f" from user {entry['user']}" if "user" in entry else ""
         details = f"{name}{sender} ({entry['code']}): {entry['reason']}"

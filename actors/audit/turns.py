@@ -4,6 +4,9 @@ A turn is recorded when the service decides it or leaves it to the engine. This 
 entry the turn's *verdict*. The turn is recorded again when it closes. The first record is
 authoritative, and a later record can only add the entries that followed the verdict. So nobody can
 change a closed turn by appending a record to the archive.
+
+A fold may not have stood, because its turn was played again. The record of that *replay* names the
+fold (see `actors.timeline.replays`), and the fold's timeline gets a summary of the replay.
 """
 
 from __future__ import annotations
@@ -17,9 +20,9 @@ import sqlalchemy as sa
 from actors.audit import formatting
 from actors.audit.answer import describe_late_disconnect, describe_late_reconnect
 from actors.audit.chain import look_up
-from actors.audit.ending import find_ending
+from actors.audit.ending import How, find_ending
 from actors.audit.entries import entry_time, find_decision, find_uncovered, select_transitions
-from actors.audit.facts import Decision
+from actors.audit.facts import Decision, find_start
 from actors.audit.records import MALFORMED, Row, invalid_record, load_records, skip
 from actors.audit.schema import Kind, records
 from actors.contract.audit import (
@@ -27,18 +30,40 @@ from actors.contract.audit import (
     ComparisonSummary,
     Entry,
     LateRecord,
+    Replay,
     TimelineRecord,
+    TurnData,
 )
 from actors.timeline import late_reports
 from actors.timeline.timeline import entry_count
 from statecharts.base.states import State
 from statecharts.base.time import from_rfc3339, to_rfc3339
+from statecharts.policies.rules import Action, is_name_of
 
 _Stored = tuple[Row, Any]
 """A row and its body, whose type depends on the row's kind."""
 _LATE_KINDS = {Kind.LATE_DISCONNECT, Kind.LATE_RECONNECT}
 _KINDS = {Kind.TURN, Kind.COMPARISON, *_LATE_KINDS}
 _OTHER_COLUMNS = [column for column in records.c if column is not records.c.turn_key]
+_MAX_LATER_RECORDS = 32
+"""How many of a seat's later records in a hand are searched for replays.
+
+An engine that reuses its hand ids could otherwise make each lookup read years of records.
+"""
+_LATER_TURNS = (
+    sa.select(records.c.turn_key)
+    .where(
+        records.c.hand_id == sa.bindparam("hand_id"),
+        records.c.kind == Kind.TURN,
+        records.c.time > sa.bindparam("started_at"),
+        records.c.started_at > sa.bindparam("started_at"),
+        # The expression keeps SQLite from choosing the table's index instead of the hand's.
+        sa.func.coalesce(records.c.table_id, "") == sa.bindparam("table_id"),
+        records.c.seat == sa.bindparam("seat"),
+    )
+    .order_by(records.c.time)
+    .limit(_MAX_LATER_RECORDS)
+)
 
 
 def load_turns(
@@ -49,9 +74,65 @@ def load_turns(
     Returns:
         The timelines by key and then by the turn's start, because an engine may reuse ids. In that
         case, `same_ids` in their data lists the other starts. A late report becomes an entry,
-        and the latest comparison record of a shadow turn becomes the field `comparison`.
-        A record that is invalid, or would make its turn impossible to explain, is skipped.
+        and the latest comparison record of a shadow turn becomes the field `comparison`. A fold
+        that did not stand gets the field `replay`. A record that is invalid, or would make its
+        turn impossible to explain, is skipped.
     """
+    turns = _load_combined(db, keys)
+    for by_start in turns.values():
+        for turn in by_start.values():
+            if replay := _find_replay(db, turn["data"]):
+                turn["data"]["replay"] = _summarize_replay(replay)
+    return turns
+
+
+def _find_replay(db: sa.Connection, data: TurnData) -> TurnData | None:
+    """Return the last turn that was played in place of a fold, or of its replay's fold."""
+    ending = find_ending(data["entries"])
+    is_decided = ending.decision is not None and ending.decision["action"] == Action.FOLD
+    if not is_decided and not is_name_of(ending.action or "", Action.FOLD):
+        return None
+    values = {
+        "hand_id": data["hand_id"],
+        "table_id": data["table_id"],
+        "seat": data["seat"],
+        "started_at": from_rfc3339(data["started_at"]),
+    }
+    keys = set(db.scalars(_LATER_TURNS, values))
+    later = [turn["data"] for each in _load_combined(db, keys).values() for turn in each.values()]
+    later.sort(key=lambda turn: turn["started_at"])
+
+    chain = [data]
+    for turn in later:
+        if turn["player_id"] == data["player_id"] and any(_replays(turn, each) for each in chain):
+            chain.append(turn)
+    return chain[-1] if len(chain) > 1 else None
+
+
+def _replays(turn: TurnData, fold: TurnData) -> bool:
+    link = turn.get("replay_of")
+    if not link:
+        return False
+    return link["turn_id"] == fold["turn_id"] and link["started_at"] == fold["started_at"]
+
+
+def _summarize_replay(data: TurnData) -> Replay:
+    ending = find_ending(data["entries"])
+    action = ending.action
+    if ending.decision and ending.how is How.APPLIED:
+        action = ending.decision["action"]
+    return {
+        "turn_id": data["turn_id"],
+        "started_at": find_start(data),
+        "by": ending.by if ending.is_action else None,
+        "action": action,
+        "ended_at": ending.at or None,
+    }
+
+
+def _load_combined(
+    db: sa.Connection, keys: Collection[str]
+) -> defaultdict[str, dict[int, TimelineRecord]]:
     found = (row._asdict() for row in look_up(db, keys, records.c.turn_key, *_OTHER_COLUMNS))
     # Filter by kind here, because a condition in SQL would make SQLite choose the wrong index.
     rows = [row for row in found if row["kind"] in _KINDS]
@@ -99,6 +180,8 @@ def check_explainable(kind: str, body: Any) -> None:  # noqa: ANN401 - its type 
 
 def _check_timeline(record: TimelineRecord) -> None:
     list(formatting.format_turn(record, verbose=True))
+    if link := record["data"].get("replay_of"):
+        from_rfc3339(link["started_at"])  # `_replays` reads it.
     # Also check the two fields by which the console counts transitions. `format_turn` can
     # succeed even if these fields have the wrong types.
     for entry in select_transitions(record["data"]["entries"]):

@@ -508,6 +508,29 @@ class ComparisonSummary(_Object):
     returned_at: Timestamp | None
 
 
+class TurnLink(_Object):
+    """Another turn of the same hand, seat and player."""
+
+    turn_id: str
+    """That turn's id."""
+    started_at: Timestamp
+    """When that turn started."""
+
+
+class Replay(TurnLink):
+    """The turn in which a folded player played again, and how it ended.
+
+    If that happened more than once, this is the last such turn.
+    """
+
+    by: str | None
+    """Who chose the action, as in `turn.acted`. Null if no action was reported."""
+    action: str | None
+    """The name of the action, if it is known."""
+    ended_at: Timestamp | None
+    """When the turn closed. Null if that was not reported."""
+
+
 class TurnData(TurnIdentity):
     """A turn and what happened in it."""
 
@@ -527,6 +550,10 @@ class TurnData(TurnIdentity):
     """Present if the player got a grace period."""
     replaced_policy: NotRequired[ReplacedPolicy]
     """Present if `policy` is the one that the turn's start named in `if_uncovered`."""
+    replay_of: NotRequired[TurnLink]
+    """An earlier turn whose fold did not stand, because this turn was played in its place."""
+    replay: NotRequired[Replay]
+    """Present if this turn's fold did not stand. Only `explain` and the console add this."""
     same_ids: NotRequired[list[Timestamp]]
     """The starts of other turns with the same ids. Only `explain` and the console add this."""
     comparison: NotRequired[ComparisonSummary]

@@ -238,6 +238,8 @@ class Timeline(Stored, frozen=True):
     """The cards of a discard, against which choices are checked. They are never in the record."""
     replaced_policy: dict[str, Any] | None = None
     """An `audit.ReplacedPolicy`, if the turn runs under its `if_uncovered` policy."""
+    replay_of: dict[str, Any] | None = None
+    """An `audit.TurnLink`, if the turn is played again after its fold (see `replays`)."""
 
     @property
     def id(self) -> str:
@@ -295,6 +297,8 @@ class Timeline(Stored, frozen=True):
             data["grace_period"] = cast("audit.GracePeriod", self.grace_period)
         if self.replaced_policy is not None:
             data["replaced_policy"] = cast("audit.ReplacedPolicy", self.replaced_policy)
+        if self.replay_of is not None:
+            data["replay_of"] = cast("audit.TurnLink", self.replay_of)
         return to_cloudevent(TYPE, self.id, self.at, f"{self.table_id}/{self.seat}", dict(data))
 
 

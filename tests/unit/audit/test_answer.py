@@ -248,7 +248,7 @@ def test_totals_hold_when_entries_were_omitted() -> None:
     assert record["data"]["omitted_entries"]
     assert "disconnected after the last contact at 20:15:33.950" in text
     assert "101 times" in text
-    assert "confirmed the decision" in text
+    assert "had received the decision" in text
     assert (facts["disconnects"], facts["returned"], facts["extra_ms"]) == (101, 0, 28_000)
 
 

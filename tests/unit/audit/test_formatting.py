@@ -54,7 +54,7 @@ def test_answer_precedes_timeline() -> None:
         ["20:15:23.250", "23.0 s", "Grace period"],
         ["20:15:48.250", "48.0 s", "Decision"],
         ["20:15:49.100", "48.9 s", "Player connected"],
-        ["20:15:49.300", "49.0 s", "Action applied"],
+        ["20:15:49.300", "49.0 s", "Action reported"],
     ]
 
 
