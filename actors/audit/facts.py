@@ -18,8 +18,8 @@ from actors.contract.audit import Entry, EventEntry, Facts, LateDisconnectEntry,
 from actors.timeline.timeline import ALREADY_PAUSED, CHOICE_NOT_COUNTED, LEFT_TO_ENGINE
 from statecharts.admission import Admission
 from statecharts.base.formatting import process_name
-from statecharts.base.states import GRACE_STATES, OPEN_STATES, Trigger
-from statecharts.base.time import MILLISECOND, from_rfc3339
+from statecharts.base.states import GRACE_STATES, OPEN_STATES, State, Trigger
+from statecharts.base.time import MILLISECOND, from_rfc3339, from_seconds
 from statecharts.model.presence import Presence
 from statecharts.policies.rules import Action, Rule
 
@@ -72,6 +72,19 @@ class LateChoice(NamedTuple):
     def verdict(self) -> str:
         """The phrase that describes this choice in an explanation, unless `is_discarded`."""
         return "came after the timer had started" if self.is_hidden else "did not count"
+
+
+class BankCharge(NamedTuple):
+    """What a turn took from the player's time bank. Durations are in microseconds."""
+
+    used: int
+    bank: int | None
+    """The time bank at the turn's start, unless the record lacks that start."""
+
+    @property
+    def is_used_up(self) -> bool:
+        """Whether nothing was left of the time bank. A charge is rounded down to milliseconds."""
+        return self.bank is not None and self.bank - self.used < MILLISECOND
 
 
 def elapsed(start: str, end: str) -> int:
@@ -154,6 +167,21 @@ def find_late_choice(data: TurnData, ending: Ending) -> LateChoice | None:
         is_discarded = not is_hidden and card == decision.get("card")
         return LateChoice(event["effective_time"], is_hidden, is_discarded)
     return None
+
+
+def find_bank_charge(data: TurnData, ending: Ending) -> BankCharge | None:
+    """Return the charge to the time bank, if there was one and the turn's action stood."""
+    if not ending.is_action or ending.is_shadow or ending.uncovered or "replay" in data:
+        return None
+    # Read only the closing's figure, because the closing may have refunded the decision's.
+    closings = (entry for entry in select_transitions(data["entries"]) if entry["to"] == State.IDLE)
+    closing = next(closings, None)
+    if closing is None or not closing.get("time_bank_used_ms"):
+        return None
+    bank = None
+    if opening := find_opening(data["entries"]):
+        bank = from_seconds(opening["payload"]["time_bank_seconds"])
+    return BankCharge(closing["time_bank_used_ms"] * MILLISECOND, bank)
 
 
 def is_waived(data: TurnData, ending: Ending) -> bool:

@@ -276,6 +276,11 @@ class TransitionEntry(_Object, _SourceState):
     """The player's presence, as far as it had been reported."""
     budget_left_ms: NotRequired[Count]
     """The player's remaining grace budget, if the policy has one."""
+    time_bank_used_ms: NotRequired[Count]
+    """The charge to the player's time bank, if that had started and the turn is decided or closed.
+
+    The figure at the closing replaces the one at the decision.
+    """
     processed_at: NotRequired[Timestamp]
     """When the timer fired, if a timer caused the change."""
     late_ms: NotRequired[Count]

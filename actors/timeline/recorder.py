@@ -56,7 +56,8 @@ class Recorder:
     """Follows the steps of one shard.
 
     Args:
-        all_turns: Whether to also record the turns that a connected player played in time.
+        all_turns: Whether to also record the turns that a connected player played within the turn
+            timer.
     """
 
     def __init__(self, *, all_turns: bool) -> None:

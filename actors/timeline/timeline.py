@@ -143,6 +143,7 @@ class TransitionEntry(_Entry, frozen=True):
     presence: Presence
     processed_at: int | None
     budget_left_ms: int | None = None
+    time_bank_used_ms: int | None = None
 
     def as_json(self) -> audit.TransitionEntry:
         """Return the entry as JSON types."""
@@ -161,6 +162,8 @@ class TransitionEntry(_Entry, frozen=True):
         }
         if self.budget_left_ms is not None:
             entry["budget_left_ms"] = self.budget_left_ms
+        if self.time_bank_used_ms is not None:
+            entry["time_bank_used_ms"] = self.time_bank_used_ms
         if self.processed_at is not None:
             entry["processed_at"] = to_rfc3339(self.processed_at)
             entry["late_ms"] = lateness_ms(self.at, self.processed_at)

@@ -22,26 +22,32 @@ from tests.support.workload import MixedWorkload
 START = 1_767_225_600 * SECOND
 TURNS_PER_DAY = 235 * 86_400
 """At 1,000 tables."""
-RECORDED_SHARE = 0.07
-DECIDED_SHARE = RECORDED_SHARE / 5
+RECORDED_SHARE = 0.1
+DECIDED_SHARE = 0.014
+BANK_SHARE = 0.03
+"""The turns that are recorded only because they use the time bank."""
+KINDS = {"played in time": (0, 0), "played in the time bank": (0, 1), "decided": (1, 0)}
+"""The `timeout_share` and `bank_share` that produce each kind of turn."""
 STREAM = "audit stream"
 STREAM_BYTES = 64 << 30
 
 
 def sizes(service: Service, turns: int) -> Iterator[Result]:
-    """Store simulated turns of two kinds in the stream and both databases, and project growth."""
+    """Store simulated turns of each kind in the stream and both databases, and project growth."""
     per_turn = defaultdict[str, list[float]](list)
     if (programs := find_postgres()) is None:
         raise BenchmarkError("PostgreSQL is not installed; run `tests/setup.sh postgresql`")
     with tempfile.TemporaryDirectory() as directory, Postgres.running(programs) as server:
-        for kind, share in (("played in time", 0), ("decided", 1)):
-            mix = MixedWorkload(turns, seconds=600, timeout_share=share, table_interval=60)
+        for kind, (timeouts, banks) in KINDS.items():
+            mix = MixedWorkload(
+                turns, seconds=600, timeout_share=timeouts, bank_share=banks, table_interval=60
+            )
             events = simulated_records(mix.events(START))
             growth = asyncio.run(_stream_growth(service, events))
             per_turn[STREAM].append(growth / turns)
             yield Result(f"{STREAM}, turns {kind}", per_turn[STREAM][-1], "bytes/turn")
             records = list(filter(None, map(to_record, events)))
-            urls = {"SQLite": f"{directory}/{share}.db", "PostgreSQL": server.create_database()}
+            urls = {"SQLite": f"{directory}/{kind}.db", "PostgreSQL": server.create_database()}
             for database, url in urls.items():
                 with new_archive(url) as archive:
                     empty = _size(archive)
@@ -51,15 +57,17 @@ def sizes(service: Service, turns: int) -> Iterator[Result]:
                 yield Result(f"{database}, turns {kind}", size / len(records), "bytes/record")
                 yield Result(f"{database}, turns {kind}", size / turns, "bytes/turn")
                 per_turn[database].append(size / turns)
-    for store, (played, decided) in per_turn.items():
-        yield from _project(store, played, decided)
+    for store, (played, banked, decided) in per_turn.items():
+        yield from _project(store, played, banked, decided)
 
 
-def _project(store: str, played: float, decided: float) -> Iterator[Result]:
+def _project(store: str, played: float, banked: float, decided: float) -> Iterator[Result]:
     """Yield the sizing guide's figures, given the bytes of a recorded turn of each kind."""
     for share in (RECORDED_SHARE, 1):
         name = f"{store}, 1,000 tables, {share:.0%} of turns recorded"
-        per_day = TURNS_PER_DAY * ((share - DECIDED_SHARE) * played + DECIDED_SHARE * decided)
+        played_share = share - BANK_SHARE - DECIDED_SHARE
+        per_turn = played_share * played + BANK_SHARE * banked + DECIDED_SHARE * decided
+        per_day = TURNS_PER_DAY * per_turn
         if store == STREAM:
             yield Result(name, STREAM_BYTES / per_day, "days in 64 GiB")
         else:

@@ -26,6 +26,7 @@ GRACE_PERIOD = 18.0
 FREE_CHECK = {"to_call": 0, "contributed": 100}
 NOTHING_IN_POT = {"to_call": 100, "contributed": 0}
 MONEY_IN_POT = {"to_call": 100, "contributed": 50}
+WITH_BANK = {**MONEY_IN_POT, "time_bank_seconds": 30}
 
 
 class TimedEvent(NamedTuple):
@@ -108,6 +109,7 @@ class MixedWorkload:
         seconds: Period over which the turns start, evenly spaced.
         turn_seconds: Time to act.
         timeout_share: Share of the turns that end in a decision.
+        bank_share: Share of the turns in which the player acts in their time bank.
         table_interval: Time between two turns at one table.
 
     """
@@ -117,6 +119,7 @@ class MixedWorkload:
     turn_seconds: float = 15.0
     timeout_share: float = 0.01
     table_interval: float = 12.0
+    bank_share: float = 0
 
     @property
     def duration(self) -> float:
@@ -136,6 +139,9 @@ class MixedWorkload:
             outcome = rng.random()
             if outcome < self.timeout_share:
                 events += self._timeout(turn, rng, next(timeouts))
+            elif outcome >= 1 - self.bank_share:
+                events.append(turn.started(self.turn_seconds, WITH_BANK))
+                events.append(turn.acted(self.turn_seconds + rng.uniform(0.5, 15), "player"))
             elif outcome < self.timeout_share + RECONNECT_SHARE:
                 events += self._reconnect(turn, rng)
             else:

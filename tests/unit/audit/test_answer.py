@@ -59,7 +59,7 @@ def test_fold_with_late_reconnect() -> None:
     assert "20:15:07.000 (reported 40 ms later)" in disconnect
     assert "20:15:49.100, 850 ms after" in reconnect
     assert "20:15:48.100" in gateway_time
-    assert "(fold) at 20:15:49.300" in confirmation
+    assert "at 20:15:49.300 that it had received the decision (fold)" in confirmation
 
 
 @pytest.mark.parametrize(
@@ -505,7 +505,8 @@ def test_reply_states_the_loss_once_and_no_milliseconds(
         events.append(TimedEvent("player.disconnected", 7.123, SESSION))
     applied = {**DECISION_APPLIED, "action": "check" if "to_call" in turn else "fold"}
     reply = write_reply(record_turn(*events, TimedEvent("turn.acted", 48.1, applied))) or ""
-    assert reply.count("contact") == 1
+    assert reply.count("contact") == is_dated
+    assert reply.count("not connected") == (not is_dated)
     assert not re.search(r"\.\d\d| ms", reply)
 
 

@@ -71,6 +71,7 @@ FOLDS = {
     "fallback": [start(0), act(21, FIRST, "fold", "fallback")],
     "uncovered": [start(0, format="tournament"), act(20, FIRST, "FOLD", "fallback")],
     "start was lost": [act(20, FIRST, "fold", "fallback")],
+    "player's own": [start(0, time_bank_seconds=9), act(22, FIRST, "fold")],
     "hand had ended": [start(0), CONFIRMED, HAND_ENDED],
 }
 

@@ -35,9 +35,10 @@ UNEVENTFUL = {
     "played": [FOLDED[0], STARTED, ACTED],
     "duplicate": [STARTED, STARTED, ACTED],
     "discard": [TimedEvent("turn.started", 0, DISCARD), ACTED],
-    "time bank": [TimedEvent("turn.started", -15, {**TURN, "time_bank_seconds": 30}), ACTED],
+    "unused time bank": [TimedEvent("turn.started", 0, {**TURN, "time_bank_seconds": 30}), ACTED],
 }
 EVENTFUL = {
+    "time bank": [TimedEvent("turn.started", -15, {**TURN, "time_bank_seconds": 30}), ACTED],
     "decided": FOLDED,
     "returned": [STARTED, LOST, TimedEvent("player.connected", 3, SESSION), ACTED],
     "earlier disconnect": [LOST, TimedEvent("turn.started", 3, TURN), ACTED],
