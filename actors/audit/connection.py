@@ -20,7 +20,7 @@ from actors.audit.entries import entry_time, find_decision, find_opening, select
 from actors.audit.facts import elapsed, find_earlier_disconnect, find_start, get_facts
 from actors.contract.audit import Entry, EventEntry, LateDisconnectEntry, TurnData
 from actors.timeline.seating import CLOCK_TOLERANCE
-from actors.timeline.timeline import PROTECTED_ENTRIES, session_digest
+from actors.timeline.timeline import ALREADY_CHOSEN, PROTECTED_ENTRIES, session_digest
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
@@ -177,7 +177,9 @@ def with_last_contact(data: TurnData, late: LateDisconnectEntry) -> LateDisconne
 
 
 def _is_choice(event: EventEntry) -> bool:
-    is_new = event["transition_id"] not in (None, Admission.DUPLICATE.id)
+    # A choice from before the turn shows no contact, because a restarted engine publishes the
+    # stored choice again, even if the player is away.
+    is_new = event["transition_id"] not in (None, Admission.DUPLICATE.id, ALREADY_CHOSEN)
     return event["type"] == Trigger.CARD_CHOSEN and is_new
 
 

@@ -13,13 +13,25 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple, cast
 
 from actors.audit.ending import REPLACED, Ending, How, find_ending
-from actors.audit.entries import find_opening, publisher_time, select_events, select_transitions
+from actors.audit.entries import (
+    find_decision,
+    find_opening,
+    publisher_time,
+    select_events,
+    select_transitions,
+)
 from actors.contract.audit import Entry, EventEntry, Facts, LateDisconnectEntry, TurnData
-from actors.timeline.timeline import ALREADY_PAUSED, CHOICE_NOT_COUNTED, LEFT_TO_ENGINE
+from actors.timeline.timeline import (
+    ALREADY_CHOSEN,
+    ALREADY_PAUSED,
+    CHOICE_NOT_COUNTED,
+    LEFT_TO_ENGINE,
+)
 from statecharts.admission import Admission
 from statecharts.base.formatting import process_name
 from statecharts.base.states import GRACE_STATES, OPEN_STATES, State, Trigger
 from statecharts.base.time import MILLISECOND, from_rfc3339, from_seconds
+from statecharts.messages.errors import RefusalCode
 from statecharts.model.presence import Presence
 from statecharts.policies.rules import Action, Rule
 
@@ -167,6 +179,39 @@ def find_late_choice(data: TurnData, ending: Ending) -> LateChoice | None:
         is_discarded = not is_hidden and card == decision.get("card")
         return LateChoice(event["effective_time"], is_hidden, is_discarded)
     return None
+
+
+def find_unmatched_choice(data: TurnData) -> EventEntry | None:
+    """Return the last card choice before a decision, if the player did not hold its card.
+
+    Usually the backend has spelt the card differently in the choice and in the discard.
+    """
+    entries = data["entries"]
+    decision = find_decision(entries)
+    if decision is None or decision["action"] != Action.DISCARD or data["omitted_entries"]:
+        return None  # A later choice may be among the omitted entries.
+    events = select_events(entries[: entries.index(decision)])
+    choices = [event for event in events if _is_choice_for_turn(event)]
+    if not choices:
+        return None
+
+    choice = choices[-1]
+    # A choice's card is recorded only if the player holds it.
+    if choice["verdict"] == "refused" or "card" not in choice["payload"]:
+        return choice
+    # While the cards are hidden, only the rule shows that a choice in advance had no effect.
+    is_hidden = choice["payload"]["card"] == HIDDEN_CARD
+    is_in_advance = choice["transition_id"] == ALREADY_CHOSEN
+    if is_hidden and is_in_advance and decision["rule"] == Rule.RIGHTMOST_CARD:
+        return choice
+    return None
+
+
+def _is_choice_for_turn(event: EventEntry) -> bool:
+    if event["type"] != Trigger.CARD_CHOSEN:
+        return False
+    is_accepted = event["transition_id"] in (ALREADY_CHOSEN, Admission.CARD_CHOSEN.id)
+    return is_accepted or event.get("code") == RefusalCode.UNKNOWN_CARD
 
 
 def find_bank_charge(data: TurnData, ending: Ending) -> BankCharge | None:

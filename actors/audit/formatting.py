@@ -39,6 +39,7 @@ from actors.contract.audit import (
     TurnData,
 )
 from actors.timeline.timeline import (
+    ALREADY_CHOSEN,
     ALREADY_LEFT,
     ALREADY_PAUSED,
     CHOICE_NOT_COUNTED,
@@ -321,11 +322,13 @@ def _describe_payload(event: EventEntry, data: TurnData) -> Iterator[str]:
 
 def _format_choice(event: EventEntry) -> str:
     if event["transition_id"] == Admission.CARD_CHOSEN_IN_ADVANCE.id:
-        # A card that was chosen in advance is never recorded, whether or not the player holds it.
+        # The choice is for a later discard, so its card is not in this turn's record.
         return "in advance"
     text = event["payload"].get("card", "not a card of this discard") or "choice withdrawn"
     if event["transition_id"] == CHOICE_NOT_COUNTED:
         return f"{text}, after the timer had started"
+    if event["transition_id"] == ALREADY_CHOSEN:
+        return f"{text}, in advance"
     return text
 
 

@@ -1,4 +1,4 @@
-"""Record that a card choice did not count (clause D6b).
+"""Record a card choice that preceded its discard, or that did not count (clause D6b).
 
 Under some policies, a disconnected player's choice counts only if it was made before the discard
 timer started. A later choice is called a *late choice* here. Only the decision shows whether that
@@ -7,14 +7,48 @@ rule applies, so the choice's entry is marked when the turn is decided.
 
 from msgspec.structs import replace
 
-from actors.timeline.timeline import CHOICE_NOT_COUNTED, Entry, EventEntry, Timeline
+from actors.timeline.timeline import ALREADY_CHOSEN, CHOICE_NOT_COUNTED, Entry, EventEntry, Timeline
 from statecharts.admission import Admission
-from statecharts.admission.discards import precedes_timer
+from statecharts.admission.discards import find_stored_choice, precedes_timer
 from statecharts.base.states import Trigger
 from statecharts.machine import Outcome
 from statecharts.model.entitlements import needs_early_choice
 from statecharts.model.step import Step
 from statecharts.model.turn import CardChoice, Turn
+
+
+def add_earlier_choice(timeline: Timeline, outcome: Outcome) -> Timeline:
+    """Add an entry if a card had been chosen when a step started a discard.
+
+    If the player does not hold that card, the choice has no effect. Without the entry, the record
+    would then suggest that the player chose nothing.
+    """
+    turn = outcome.seat.turn
+    if turn is None or turn.kind != "discard":
+        return timeline
+    choice = find_stored_choice(outcome.seat, turn)
+    if choice is None or choice.card is None or choice.is_initial:
+        return timeline
+    if choice.source == turn.engine and choice.date > turn.date:
+        return timeline  # It was made during the turn, and has overtaken the start.
+
+    # Add the entry whether or not the player holds the card. Otherwise it would show, during the
+    # hand, which of the two is the case.
+    entry = EventEntry(
+        name=Trigger.CARD_CHOSEN.value,
+        id="?",
+        source=choice.source,
+        timestamp=None,
+        arrival=outcome.at,
+        effective_time=min(choice.date, outcome.at),
+        verdict="applied",
+        transition=ALREADY_CHOSEN,
+        reason=None,
+        code=None,
+        presence=None,
+        payload={"card": choice.card} if choice.card in turn.cards else {},
+    )
+    return timeline.add(entry)
 
 
 def mark_uncounted_choice(timeline: Timeline, outcome: Outcome) -> Timeline:

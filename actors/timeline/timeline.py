@@ -52,6 +52,8 @@ CHOICE_NOT_COUNTED = "choice-not-counted"
 """Replaces the admission's id of a card choice that the decision left out."""
 ALREADY_LEFT = "already-left"
 """The id of a leave that arrived before the turn's start."""
+ALREADY_CHOSEN = "already-chosen"
+"""The id of a card choice that arrived before the discard's start."""
 
 _REASONS = {
     ABANDONED: "the service gave up the turn",
@@ -59,6 +61,7 @@ _REASONS = {
     ALREADY_PAUSED: "the table was already paused when the turn's start arrived",
     CHOICE_NOT_COUNTED: "the discard timer had already started",
     ALREADY_LEFT: "the player had already left the table when the turn's start arrived",
+    ALREADY_CHOSEN: "the card had already been chosen when the turn's start arrived",
     **{admission.id: admission.description for admission in Admission},
     **{transition.id: transition.branches[-1].description for transition in TRANSITIONS},
 }
@@ -73,8 +76,8 @@ class EventEntry(_Entry, frozen=True):
     """An incoming event and how the seat handled it.
 
     `name` and `timestamp` are None for a message that was refused before it reached the shard. The
-    entry for a pause or leave from before the turn is reconstructed. Its `timestamp` is None too,
-    and its `arrival` is that of the turn's start.
+    entry for a pause, leave or card choice from before the turn is reconstructed. Its `timestamp`
+    is None too, and its `arrival` is that of the turn's start.
     """
 
     name: str | None

@@ -28,6 +28,7 @@ from statecharts.messages.errors import RefusalCode
 from statecharts.model.clock import START
 from statecharts.model.seat import (
     MAX_CHOICES,
+    Seat,
 )
 from statecharts.model.step import Step
 from statecharts.model.turn import CardChoice, Turn
@@ -147,6 +148,18 @@ def apply_initial_choice(step: Step, start: payloads.DiscardTurn) -> None:
     turn.early_choice = _find_latest(early)
     # That choice stands, unless the player made a later one while a pause delayed the timer.
     apply_paused_choices(step)
+
+
+def find_stored_choice(seat: Seat, turn: Turn) -> CardChoice | None:
+    """Return the latest choice for a discard, even if the player does not hold its card."""
+    choices = [
+        choice
+        for choice in seat.choices
+        if choice.hand == digest64(turn.hand_id)
+        and choice.turn in (None, digest64(turn.turn_id))
+        and choice.date > seat.choices_from
+    ]
+    return _find_latest(choices)
 
 
 def _find_latest(choices: list[CardChoice]) -> CardChoice | None:
