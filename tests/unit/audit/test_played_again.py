@@ -150,6 +150,12 @@ def test_other_later_turn_is_not_called_a_repeat(
     assert "played again" not in str(pages).lower()
 
 
+def test_replay_is_found_in_either_database(archive_url: str) -> None:
+    with archived(archive_url, play(start(0), CONFIRMED, start(40, "again"), CALLED)) as db:
+        [fold] = find_turns(db, TurnFilter(turn=str(FIRST)), 10).turns
+    assert fold["data"]["replay"]["action"] == "call"
+
+
 def test_duplicate_start_is_no_repeat(tmp_path: Path) -> None:
     pages = look_up(tmp_path, start(0), CONFIRMED, replace(start(0), arrives=30))
     assert pages[FIRST]["explanation"][0].startswith("Folded")
