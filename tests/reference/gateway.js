@@ -85,7 +85,7 @@ setInterval(() => {
 server.on('listening', () => process.send(`ws://127.0.0.1:${server.address().port}`));
 
 async function stop() {
-  server.close(); // This leaves the sockets open. Closed first, they would count as the players' own disconnects.
+  server.close();
   await seatwarden.close();
   process.exit();
 }

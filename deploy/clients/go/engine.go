@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log"
+	"math"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -20,6 +21,7 @@ const (
 	maxCatchUp      = 15 * time.Second
 	maxDecisionWait = 15 * time.Second
 	maxFallbackWait = time.Minute
+	timerOnly       = "timer-only" // The policy for the turns that their own policy does not cover.
 )
 
 // output holds the fields of the service's messages that this example uses.
@@ -181,6 +183,7 @@ func (e *engine) start(t *turn) {
 		}
 		t.data = normalize(t.data)
 		t.data["turn_seconds"], t.data["time_bank_seconds"] = t.seconds, t.bank
+		t.data["if_uncovered"] = timerOnly // Otherwise a tournament's turns would get no decision.
 		t.startID = e.publish(event{name: "turn.started", subject: t.seat, data: t.data})
 		t.noticeDue = time.Now().Add(noticeDelay)
 		t.ends = time.Now().Add(duration(t.seconds))
@@ -313,12 +316,18 @@ func (e *engine) allowance(t *turn) time.Duration {
 		return 0
 	}
 	policy, _ := t.data["policy"].(string)
-	for _, a := range e.policies.Data.Allowances {
-		if a.Policy == policy || policy == "" && a.Policy == e.policies.Data.DefaultPolicy {
-			return duration(a.Seconds + a.Factor*t.seconds)
-		}
+	if policy == "" {
+		policy = e.policies.Data.DefaultPolicy
 	}
-	return 300 * time.Second
+	seconds := map[string]float64{}
+	for _, a := range e.policies.Data.Allowances {
+		seconds[a.Policy] = a.Seconds + a.Factor*t.seconds
+	}
+	if _, isListed := seconds[policy]; !isListed {
+		return 300 * time.Second
+	}
+	// Only the service knows under which of the two policies the turn runs.
+	return duration(math.Max(seconds[policy], seconds[timerOnly]))
 }
 
 func (e *engine) observe(o output) {

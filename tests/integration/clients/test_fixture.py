@@ -39,6 +39,52 @@ def test_between(seatwarden): pass
 @pytest.mark.seatwarden(time_scale=0)
 def test_time_scale(seatwarden): pass
 """
+ASSERTIONS_IN_CALLBACKS = """
+import asyncio
+import logging
+import threading
+
+import pytest
+
+from seatwarden_client import DrawTurn, Engine, sync
+
+logging.disable()
+TURN = DrawTurn(
+    table_id="t1", seat=1, hand_id="h1", turn_id="u1", player_id="p1", format="cash", turn_seconds=9
+)
+
+def expect_call(turn, outcome):
+    assert outcome.action == "call"
+
+def play(engine, action):
+    engine.start_turn(TURN, on_outcome=expect_call).act(action)
+
+@pytest.fixture
+def engine(seatwarden):
+    with sync.Engine(seatwarden.amqp_url) as engine:
+        yield engine
+
+def test_blocking(seatwarden):
+    with sync.Engine(seatwarden.amqp_url) as engine:
+        play(engine, "fold")
+
+def test_asyncio(seatwarden):
+    async def main():
+        async with Engine(seatwarden.amqp_url) as engine:
+            engine.start_turn(TURN, on_outcome=lambda *_: pytest.fail("wrong")).cancel()
+    asyncio.run(main())
+
+def test_during_teardown(engine):
+    def loop(table_id, stopping):
+        is_running.set()
+        assert not stopping.wait()
+    is_running = threading.Event()
+    engine.run_table("t1", loop)
+    is_running.wait()
+
+def test_true_assertion(engine):
+    play(engine, "call")
+"""
 
 
 @pytest.fixture
@@ -82,6 +128,17 @@ def test_failure_names_the_cause(run_pytest: Pytest, option: str, hint: str) -> 
     result = run_pytest(EXAMPLE, "-o", f"seatwarden_{option}")
     assert result.returncode == 1
     assert hint in result.stdout
+
+
+@pytest.mark.extended
+def test_failed_assertion_in_a_callback_fails_its_test(run_pytest: Pytest) -> None:
+    result = run_pytest(ASSERTIONS_IN_CALLBACKS)
+    failures = re.findall(r"^(FAILED|ERROR) test_backend.py::(\w+)", result.stdout, re.MULTILINE)
+    assert failures == [
+        ("FAILED", "test_blocking"),
+        ("FAILED", "test_asyncio"),
+        ("ERROR", "test_during_teardown"),
+    ], result.stdout
 
 
 @pytest.mark.extended

@@ -13,6 +13,7 @@ from seatwarden_client import (
     ClientClosedError,
     ClientError,
     Decision,
+    DiscardTurn,
     Engine,
     OutputEvent,
     TableClosed,
@@ -58,9 +59,15 @@ def test_turns_from_many_threads(seatwarden: Seatwarden) -> None:
         assert accepted.count(True) == 1
         assert waiting.result(30).data == accepted.index(True)
 
-        uncovered = engine.start_turn(
-            betting_turn(turn_id="u2", format="tournament", turn_seconds=1)
-        )
+        tournament = betting_turn(turn_id="u0", format="tournament", turn_seconds=1)
+        decision = engine.start_turn(tournament).wait().decision
+        assert decision
+        assert decision.policy.name == "timer-only"
+        discard = DiscardTurn(
+            table_id="t1", seat=1, hand_id="h1", turn_id="u2", player_id="p1", format="cash",
+            turn_seconds=1, variant="Irish", cards=["As", "Kd"],
+        )  # fmt: skip
+        uncovered = engine.start_turn(discard)
         assert (uncovered.wait().by, uncovered.wait().reason) == ("fallback", "uncovered")
         refused = engine.start_turn(betting_turn(turn_id="u3", policy="misspelt", turn_seconds=1))
         assert (refused.wait().by, refused.wait().reason) == ("fallback", "refused")

@@ -11,7 +11,6 @@ from contextlib import suppress
 from datetime import datetime
 from functools import partial
 from pathlib import Path
-from threading import Thread
 from typing import Any
 from uuid import uuid4
 
@@ -74,13 +73,7 @@ def broadcast(message: str) -> None:
 def start() -> None:
     engine.start()
     gateway.start()
-    Thread(target=open_table).start()
-
-
-def open_table() -> None:
-    with suppress(ClientClosedError):  # The server is stopping.
-        engine.open_table("t1")
-        game.start_turn()
+    engine.run_table("t1", lambda *_: game.start_turn())
 
 
 def stop_timers() -> None:

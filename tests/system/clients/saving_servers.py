@@ -22,6 +22,14 @@ async def save(turn):
     pathlib.Path("FOLDER/saved").write_text(outcome.action)
     return outcome
 """
+NODE_LIMIT = """
+import { TableLoops } from './src/table-loops.js';
+
+const { close } = TableLoops.prototype;
+TableLoops.prototype.close = function () {
+  return close.call(this, SECONDS * 1000);
+};
+"""
 NODE_SAVE = """
 import fs from 'node:fs';
 
@@ -41,14 +49,16 @@ def write_saving_server(server: str, wait_seconds: int, package: Path, folder: P
     if server == "fastapi":
         script = folder / "saving.py"
         code = (CLIENTS / "python" / "fastapi_backend.py").read_text()
-        code = code.replace("STOP_SECONDS = 30", f"STOP_SECONDS = {wait_seconds}")
-        code = PYTHON_SAVE + code.replace("await turn\n", "await save(turn)\n")
+        limit = (
+            f"import seatwarden_client\nseatwarden_client.engine.OUTCOME_SECONDS = {wait_seconds}\n"
+        )
+        code = limit + PYTHON_SAVE + code.replace("await turn\n", "await save(turn)\n")
     else:
         script = package / "saving.js"
         code = (package / "socket.io.js").read_text()
-        code = code.replace("sleep(30_000", f"sleep({wait_seconds}_000")
+        limit = NODE_LIMIT.replace("SECONDS", str(wait_seconds))
         # A test withholds pongs for a while, which must not make socket.io close the socket.
         code = code.replace("pingTimeout: 3000", "pingTimeout: 600_000")
-        code = NODE_SAVE + code.replace("await turn.outcome", "await save(turn)")
+        code = limit + NODE_SAVE + code.replace("await turn.outcome", "await save(turn)")
     script.write_text(code.replace("FOLDER", str(folder)))
     return script

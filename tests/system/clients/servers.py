@@ -125,7 +125,7 @@ def serve_readme(url: str, port: int) -> None:
     # The example has one player, and ends with their turn.
     example = example.replace('"p9"', 'f"t1-{websocket.request.path[-1]}"')
     example = example.replace('"t1", 4', '"t1", int(websocket.request.path[-1])')
-    example += "            await asyncio.Event().wait()\n"
+    example = example.replace("        finished.set()\n", "")
     names: dict[str, Any] = {}
     exec(limits + example, names)  # noqa: S102 - the project's own guide
     asyncio.run(names["main"](url, "127.0.0.1", port, EVENT))

@@ -5,6 +5,7 @@ import inspect
 from collections.abc import AsyncIterator, Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -78,6 +79,7 @@ AWAITED_CALLS: dict[str, Call] = {
     **CLOSING_CALLS,
     **FLUSHING_CALLS,
     "Engine.query": lambda backend: backend.engine.query("t1"),
+    "Engine.run_table": lambda backend: backend.engine.run_table("t1", AsyncMock()),
     "Engine.open_table": lambda backend: backend.engine.open_table("t1"),
     "Engine.refresh_pauses": lambda backend: backend.engine.refresh_pauses(),
     "Engine.release_table": lambda backend: backend.engine.release_table("t1"),

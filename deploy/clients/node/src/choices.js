@@ -21,12 +21,26 @@ export class CardChoices {
       const isForTurn = !fields.turn_id || fields.turn_id === openTurn.turn_id;
       if (!isForTurn || !fits(fields, openTurn)) return;
     }
-    const choice = { ...fields, confirmedAt: Infinity };
+    // Once a discard has been open, it may have removed the chosen card from the hand.
+    const choice = { ...fields, confirmedAt: Infinity, hasMetDiscard: openTurn?.kind === 'discard' };
     this.#bySeat.set(fields.seat, choice);
     const confirm = () => {
       choice.confirmedAt = now();
     };
     confirmed.then(confirm, () => {}); // A dropped event has been logged.
+  }
+
+  /** Log an error if the card that was chosen in advance of a discard is not in the hand. */
+  check(turn, log) {
+    const choice = this.#bySeat.get(turn.seat);
+    if (!choice || choice.hasMetDiscard || choice.hand_id !== turn.hand_id) return;
+    choice.hasMetDiscard = true;
+    if (fits(choice, turn)) return;
+    log(
+      `The card ${JSON.stringify(choice.card)} that was chosen for turn ${turn.turn_id} at table ${turn.table_id} ` +
+        `is not one of the turn's cards ${JSON.stringify(turn.cards)}, so the choice does not count: ` +
+        'spell a card in the same way in every event',
+    );
   }
 
   forgetHand(handId) {

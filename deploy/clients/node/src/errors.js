@@ -1,4 +1,10 @@
+import { channel } from 'node:diagnostics_channel';
+
 const TIMEOUT_STEP_MS = 100;
+
+/** Gets every error of a callback. The client only logs those errors, so testing.js needs this to fail a test. */
+export const failures = channel('seatwarden-client:callback-failure');
+export const reportFailure = (error) => failures.publish(error);
 
 /** An error with a stable `code`. index.d.ts lists the codes. */
 export class ClientError extends Error {

@@ -1,5 +1,8 @@
 // How long the client waits for a decision, and what it does if no decision comes.
 
+/** The policy under which a turn runs if its own policy does not cover it. */
+export const TIMER_ONLY = 'timer-only';
+
 /** Each policy's allowance: the most time that it can add after the turn timer and time bank. */
 export class Allowances {
   #defaultMs;
@@ -30,7 +33,10 @@ export class Allowances {
     if (!allowance && isRefused) allowance = this.#find(this.#reply.default_policy);
 
     if (!allowance) return this.#defaultMs;
-    return (allowance.seconds + allowance.turn_time_factor * turn.turn_seconds) * 1000;
+
+    // Only the service knows under which of the two policies the turn runs.
+    const possible = [allowance, this.#find(TIMER_ONLY) ?? allowance];
+    return 1000 * Math.max(...possible.map((each) => each.seconds + each.turn_time_factor * turn.turn_seconds));
   }
 
   #find(policy) {

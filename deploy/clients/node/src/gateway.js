@@ -1,5 +1,6 @@
 import { Client } from './client.js';
 import { Session } from './session.js';
+import { Shutdown } from './shutdown.js';
 import { checkCall } from './validation.js';
 
 // The time between heartbeats and between pings, and the number of those intervals for which a heartbeat is valid.
@@ -25,6 +26,7 @@ const NO_PONGS =
 export class Gateway extends Client {
   #sessions = new Set(); // The open sessions, and those that closed within about SYNC_MS.
   #isFirstPing = true;
+  _shutdown = new Shutdown();
 
   constructor(url, options) {
     super('gateway', url, options);
@@ -92,8 +94,13 @@ export class Gateway extends Client {
     }
   }
 
+  _onStart() {
+    if (!this._isClosing) this._shutdown.listen();
+  }
+
   /** Report the shutdown with a reset. Disconnects, unlike a reset, would be charged to the players. */
   _onClose() {
+    this._shutdown.stopListening();
     // This reports no disconnects, because the gateway is closing.
     for (const session of this.#sessions) session.close();
     this.#reset();

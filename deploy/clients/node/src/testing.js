@@ -1,11 +1,16 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
-import { ClientError } from './errors.js';
+import { ClientError, failures } from './errors.js';
 import { checkCall } from './validation.js';
 
 // A stall on a busy machine must not count as an outage, which would move deadlines.
 const SETTINGS = { SEATWARDEN_OUTAGE_THRESHOLD_SECONDS: '60', SEATWARDEN_LOG_LEVEL: 'warning' };
+
+/** Throw a failed assertion of Node.js, Chai or Jest. It becomes an uncaught exception, which fails the test. */
+function throwAssertion(error) {
+  if (error?.name === 'AssertionError' || error?.matcherResult) throw error;
+}
 
 /** Run `seatwarden dev` for a backend's tests. `testing.d.ts` documents the options. */
 export async function startSeatwarden(options) {
@@ -31,6 +36,7 @@ export async function startSeatwarden(options) {
   }
 
   await readReply();
+  failures.subscribe(throwAssertion);
   return {
     async newService(overrides) {
       const { policy, timeScale = 20 } = { ...defaults, ...checkCall('newService', {}, overrides) };
@@ -40,6 +46,7 @@ export async function startSeatwarden(options) {
       return { amqpUrl: reply.amqp_url, consoleUrl: reply.console_url, archiveUrl: reply.archive_url, timeScale };
     },
     async close() {
+      failures.unsubscribe(throwAssertion);
       child.stdin.end();
       await exited;
     },

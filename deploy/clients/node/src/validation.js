@@ -41,7 +41,7 @@ const amount = z.custom(isAmount, AMOUNT);
 const table = { table_id: text(64).regex(/^[^/\p{Cc}]*$/u, 'must not contain "/" or control characters') };
 const seat = { ...table, seat: z.int().min(0).max(10) };
 const own = z.never('the engine sets it: use the option shadow of new Engine');
-const setByEngine = { shadow: own, batch_decision: own };
+const setByEngine = { shadow: own, batch_decision: own, if_uncovered: z.never('the engine sets it') };
 const turn = (kind, required, optional) =>
   payload(
     { ...seat, hand_id: id, turn_id: id, player_id: id, turn_seconds: seconds, ...required },
@@ -103,6 +103,7 @@ const CALLS = {
   publish: fields({}, { time: z.date() }),
   query: fields(table, { timeoutMs: positive }),
   openTable: fields(table, { isNew: flag }),
+  runTable: fields({ ...table, loop: callback }, { isNew: flag }),
   releaseTable: fields(table),
   startTurn: fields({}, { onDeadline: callback, traceparent: z.string().regex(TRACEPARENT) }),
   act: fields({ action: id }, { by: z.enum(['player', 'engine']), data: z.unknown(), card }),

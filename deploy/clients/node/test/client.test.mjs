@@ -75,6 +75,12 @@ const turn = (fields) => ({
   turn_seconds: 1, to_call: '0.10', contributed: '0', pots: ['0.15'], big_blind: '0.10', ...fields,
 });
 
+/** Return a discard in a game that no bundled policy covers. */
+const uncoveredTurn = (fields) => ({
+  table_id, seat: 0, hand_id: 'h1', player_id: 'p1', format: 'cash', turn_seconds: 1,
+  kind: 'discard', variant: 'Irish', cards: ['As', 'Kd'], ...fields,
+});
+
 /** Start a TCP proxy to the broker or another server. */
 async function startProxy(target) {
   const url = new URL(target);
@@ -132,11 +138,13 @@ test('a turn ends once, with the action, the decision or a fallback', async () =
 
   const { by, decision } = await engine.startTurn(turn({ turn_id: 't2', connected: false })).outcome;
   assert.deepEqual([by, decision.to_call, engine.isAnswering], ['decision', '0.10', true]);
-  const uncovered = engine.startTurn(turn({ turn_id: 't3', format: 'tournament' }));
-  assert.deepEqual(await uncovered.outcome, { by: 'fallback', action: 'fold', reason: 'uncovered' });
+  const tournament = await engine.startTurn(turn({ turn_id: 'mtt', format: 'tournament' })).outcome;
+  assert.equal(tournament.decision.policy.name, 'timer-only');
+  const uncovered = engine.startTurn(uncoveredTurn({ turn_id: 't3' }));
+  assert.deepEqual(await uncovered.outcome, { by: 'fallback', action: 'discard', card: 'Kd', reason: 'uncovered' });
   assert.equal((await engine.query(table_id)).seats[0].state, 'idle');
-  await until(() => sent('turn.acted').length === 3 && states.includes('auto_action'));
-  assert.deepEqual(sent('turn.acted').map(({ data }) => data.by), ['player', 'decision', 'fallback']);
+  await until(() => sent('turn.acted').length === 4 && states.includes('auto_action'));
+  assert.deepEqual(sent('turn.acted').map(({ data }) => data.by), ['player', 'decision', 'decision', 'fallback']);
   assert.ok(sent('turn.started').every(({ data }) => data.batch_decision));
 });
 
@@ -211,7 +219,7 @@ test('a planned stop cancels the open turns, and a successor honours the pause',
   const second = await startEngine({ findPaused: () => paused });
   assert.equal((await second.query(table_id)).seats[0].state, 'idle');
   await second.openTable(table_id);
-  const uncovered = second.startTurn(turn({ turn_id: 't2', turn_seconds: 0.1, format: 'tournament' }));
+  const uncovered = second.startTurn(uncoveredTurn({ turn_id: 't2', turn_seconds: 0.1 }));
   assert.deepEqual([await Promise.race([uncovered.outcome, sleep(1000, 'open')]), uncovered.deadline], ['open', null]);
   paused.clear();
   await second.refreshPauses();

@@ -1,5 +1,6 @@
 // tests/system/clients/test_node.py runs this with `seatwarden` on PATH.
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { Engine } from 'seatwarden-client';
 import { startSeatwarden } from 'seatwarden-client/testing';
@@ -21,4 +22,19 @@ test('each service is empty and has its own policy', async (t) => {
 
 test('a missing command is an error', async () => {
   await assert.rejects(startSeatwarden({ command: 'no-such-command' }), { code: 'invalid' });
+});
+
+test('a failed assertion in a callback fails the test run', () => {
+  const script = `
+    import assert from 'node:assert/strict';
+    import { Engine } from 'seatwarden-client';
+    import { startSeatwarden } from 'seatwarden-client/testing';
+    const seatwarden = await startSeatwarden();
+    const engine = await new Engine((await seatwarden.newService()).amqpUrl).start();
+    process.on('uncaughtException', (error) => console.log(error.code));
+    await new Promise((resolve) => engine.runTable('t1', () => assert.ok(resolve())));
+    await engine.close();
+    await seatwarden.close();
+  `;
+  assert.equal(String(execFileSync(process.execPath, ['--input-type=module', '--eval', script])), 'ERR_ASSERTION\n');
 });

@@ -3,6 +3,16 @@
 from collections.abc import Callable
 from inspect import isawaitable
 
+failure_listeners: list[Callable[[BaseException], None]] = []
+"""Functions that get every error of a callback. The client only logs most of those errors, so the
+pytest fixture needs this to fail a test."""
+
+
+def report_failure(error: BaseException) -> None:
+    """Pass a callback's error to the `failure_listeners`."""
+    for listener in failure_listeners.copy():
+        listener(error)
+
 
 class Backend:
     """Runs the backend's callbacks on the client's event loop.
@@ -19,9 +29,13 @@ class Backend:
 
     async def call(self, function: Callable[..., object], *args: object) -> object:
         """Run a callback, and return its result."""
-        result = function(*args)
-        if isawaitable(result):
-            return await result
+        try:
+            result = function(*args)
+            if isawaitable(result):
+                result = await result
+        except BaseException as error:
+            report_failure(error)
+            raise
         return result
 
     async def wait_until_running(self) -> None:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from time import monotonic
 
 from seatwarden_client import events
+from seatwarden_client._connection import log
 
 
 @dataclass
@@ -18,6 +19,8 @@ class _Choice:
 
     event: events.CardChosen
     confirmed_at: float = math.inf
+    has_met_discard: bool = False
+    """Whether a discard has been open since the choice, and may have removed its card."""
 
     def confirm(self, confirmation: asyncio.Future[str]) -> None:
         if not confirmation.cancelled() and not confirmation.exception():
@@ -48,9 +51,25 @@ class CardChoices:
             is_for_turn = event.turn_id in (None, open_turn.turn_id)
             if not (is_for_turn and _fits(event, open_turn)):
                 return
-        choice = _Choice(event)
+        choice = _Choice(event, has_met_discard=isinstance(open_turn, events.DiscardTurn))
         self._by_seat[event.seat] = choice
         confirmation.add_done_callback(choice.confirm)
+
+    def check(self, turn: events.DiscardTurn) -> None:
+        """Log an error if the card that was chosen in advance of a discard is not in the hand."""
+        choice = self._by_seat.get(turn.seat)
+        if choice is None or choice.has_met_discard or choice.event.hand_id != turn.hand_id:
+            return
+        choice.has_met_discard = True
+        if not _fits(choice.event, turn):
+            log.error(
+                "the card %r that was chosen for turn %s at table %s is not one of the turn's cards"
+                " %r, so the choice does not count; spell a card in the same way in every event",
+                choice.event.card,
+                turn.turn_id,
+                turn.table_id,
+                list(turn.cards),
+            )
 
     def forget_hand(self, hand_id: str) -> None:
         """Forget the choices of a hand that has ended."""

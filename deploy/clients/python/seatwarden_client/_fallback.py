@@ -4,6 +4,9 @@ from seatwarden_client import events, outputs
 from seatwarden_client._choices import CardChoices
 from seatwarden_client._outcome import Outcome, Reason
 
+TIMER_ONLY = "timer-only"
+"""The policy under which a turn runs if its own policy does not cover it."""
+
 
 class Allowances:
     """Each policy's allowance: the most time that it can add after the turn timer and time bank."""
@@ -34,9 +37,12 @@ class Allowances:
         if is_refused and policy not in by_policy:
             policy = self._reply.default_policy
 
-        if allowance := by_policy.get(policy):
-            return allowance.seconds + allowance.turn_time_factor * turn.turn_seconds
-        return self._default_seconds
+        if policy not in by_policy:
+            return self._default_seconds
+
+        # Only the service knows under which of the two policies the turn runs.
+        possible = [by_policy[name] for name in (policy, TIMER_ONLY) if name in by_policy]
+        return max(each.seconds + each.turn_time_factor * turn.turn_seconds for each in possible)
 
 
 def fallback_outcome(turn: events.TurnStarted, choices: CardChoices, reason: Reason) -> Outcome:

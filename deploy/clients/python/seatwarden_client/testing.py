@@ -23,6 +23,9 @@ from uuid import uuid4
 
 import pytest
 
+from seatwarden_client._backend import failure_listeners
+
+_FAILED_ASSERTIONS = pytest.StashKey[list[BaseException]]()
 _TIMEOUT_SECONDS = 150
 _EXIT_INVALID_INPUT = 2
 # A stall on a busy machine must not count as an outage, which would move deadlines.
@@ -90,14 +93,46 @@ def _seatwarden_process(
 def seatwarden(
     request: pytest.FixtureRequest, _seatwarden_process: _DevProcess
 ) -> Iterator[Seatwarden]:
-    """Provide a running service on an empty virtual host. Its log appears in failure reports."""
+    """Provide a running service on an empty virtual host. Its log appears in failure reports.
+
+    An assertion that fails in a callback, such as `on_outcome` or a table's loop, fails the test.
+    """
     options: dict[str, object] = {}
     for marker in request.node.iter_markers("seatwarden"):
         if marker.args or marker.kwargs.keys() - {"policy", "time_scale"}:
             pytest.fail("the seatwarden marker takes only policy= and time_scale=", pytrace=False)
         options = {**marker.kwargs, **options}  # The closest marker comes first.
-    yield _seatwarden_process.new_service(options)
+    service = _seatwarden_process.new_service(options)
+
+    failed_assertions: list[BaseException] = []
+    request.node.stash[_FAILED_ASSERTIONS] = failed_assertions
+
+    def collect(error: BaseException) -> None:
+        if isinstance(error, BaseExceptionGroup):
+            for each in error.exceptions:
+                collect(each)
+        elif isinstance(error, AssertionError | pytest.fail.Exception):
+            failed_assertions.append(error)
+
+    failure_listeners.append(collect)
+    yield service
+    failure_listeners.remove(collect)
     sys.stderr.write(_seatwarden_process.read_log())
+    _raise_failed_assertion(request.node)  # A callback may have run while a fixture was closing.
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_call(item: pytest.Item) -> None:
+    """Fail a test whose own code has passed, if an assertion has failed in a callback."""
+    _raise_failed_assertion(item)
+
+
+def _raise_failed_assertion(item: pytest.Item) -> None:
+    __tracebackhide__ = True
+    if failed_assertions := item.stash.get(_FAILED_ASSERTIONS, None):
+        first = failed_assertions[0]
+        failed_assertions.clear()
+        raise first
 
 
 class _DevProcess:

@@ -1,0 +1,171 @@
+// `runTable`, and the stops that wait for a table's loop, with a stand-in for the connection to the broker.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Engine } from 'seatwarden-client';
+import { deferred } from '../src/errors.js';
+
+const TURN = { kind: 'draw', seat: 1, hand_id: 'h1', player_id: 'p1', format: 'cash', turn_seconds: 600 };
+const NEW = { isNew: true };
+const STOPS = {
+  close: (engine) => engine.close(),
+  releaseTable: (engine) => engine.releaseTable('t1'),
+  'table.closed': (engine) => engine.publish('table.closed', { table_id: 't1' }),
+};
+
+async function until(condition) {
+  for (let attempt = 0; !condition(); attempt++) {
+    assert.ok(attempt < 6000, 'timed out');
+    await sleep(5);
+  }
+}
+
+async function start(t, options) {
+  const errors = [];
+  const logger = { warn() {}, error: (line) => errors.push(line) };
+  const engine = await new Engine('amqp://127.0.0.1:1', { logger, ...options }).start();
+  engine._connected = async () => ({ send() {} });
+  engine._probe = async () => {};
+  t.after(async () => {
+    await engine.close();
+    delete engine._connected;
+  });
+  return { engine, errors };
+}
+
+const startTurn = (engine, table_id) => engine.startTurn({ ...TURN, table_id, turn_id: crypto.randomUUID() });
+
+/** Return a loop that is written the obvious way, with a database that starts unavailable. */
+function newGame(engine) {
+  const game = { database: deferred(), saved: [], turns: new Map() };
+  game.play = async (table_id) => {
+    while (true) {
+      game.turns.set(table_id, startTurn(engine, table_id));
+      const { action } = await game.turns.get(table_id).outcome;
+      await game.database.promise;
+      game.saved.push(action);
+      engine.publish('hand.ended', { table_id, hand_id: 'h1' });
+    }
+  };
+  game.click = async (tableId = 't1') => {
+    await until(() => game.turns.has(tableId));
+    assert.ok(game.turns.get(tableId).act('call'));
+  };
+  return game;
+}
+
+for (const [name, stop] of Object.entries(STOPS)) {
+  test(`${name} waits for a slow save`, async (t) => {
+    const { engine, errors } = await start(t);
+    const game = newGame(engine);
+    engine.runTable('t1', game.play, NEW);
+    await game.click();
+    const stopped = stop(engine);
+    assert.equal(await Promise.race([stopped, sleep(50, 'waiting')]), 'waiting');
+    game.database.resolve();
+    await stopped;
+    assert.deepEqual([game.saved, errors], [['call'], []]);
+  });
+
+  test(`an idle loop learns of ${name}`, async (t) => {
+    const { engine, errors } = await start(t);
+    const running = deferred();
+    const waitForPlayers = (_, signal) => {
+      running.resolve(signal);
+      return sleep(600_000, null, { signal });
+    };
+    engine.runTable('t1', waitForPlayers, NEW);
+    const signal = await running.promise;
+    await stop(engine);
+    assert.deepEqual([signal.aborted, errors], [true, []]);
+  });
+
+  test(`a loop that calls ${name} does not wait for itself`, async (t) => {
+    const { engine, errors } = await start(t);
+    const returned = deferred();
+    engine.runTable('t1', () => sleep(1).then(() => stop(engine)).then(returned.resolve), NEW);
+    await returned.promise;
+    assert.deepEqual(errors, []);
+  });
+}
+
+test("two loops may release each other's tables", async (t) => {
+  const { engine } = await start(t);
+  const running = [];
+  const ended = [];
+  async function play(tableId) {
+    running.push(tableId);
+    await until(() => running.length === 2);
+    await Promise.all(running.map((each) => engine.releaseTable(each)));
+    ended.push(tableId);
+  }
+  engine.runTable('t1', play, NEW);
+  engine.runTable('t2', play, NEW);
+  await until(() => ended.length === 2);
+});
+
+test("a new loop starts only after the closed table's loop", async (t) => {
+  const { engine } = await start(t);
+  const game = newGame(engine);
+  engine.runTable('t1', game.play, NEW);
+  assert.throws(() => engine.runTable('t1', game.play), { code: 'invalid' });
+  await game.click();
+  engine.publish('table.closed', { table_id: 't1' });
+  const following = deferred();
+  engine.runTable('t1', () => following.resolve(Array.from(game.saved)), NEW);
+  await sleep(50);
+  game.database.resolve();
+  assert.deepEqual(await following.promise, ['call']);
+});
+
+test('a failed loop is logged, and only its own table stops', async (t) => {
+  const { engine, errors } = await start(t);
+  const game = newGame(engine);
+  let turn;
+  function fail(tableId) {
+    turn = startTurn(engine, tableId);
+    throw new RangeError('the database is down');
+  }
+  engine.runTable('t1', game.play, NEW);
+  engine.runTable('failing', fail, NEW);
+  await until(() => errors.length);
+  assert.match(errors[0], /table failing.*the database is down/s);
+  assert.equal(turn.act('call'), false);
+  game.database.resolve();
+  await game.click();
+  await until(() => game.saved.length);
+});
+
+test('opening is repeated until the database answers', async (t) => {
+  const results = [null, null, ['t1']];
+  const { engine, errors } = await start(t, { findPaused: () => results.shift() });
+  const game = newGame(engine);
+  engine.runTable('t1', game.play, NEW);
+  await until(() => game.turns.size);
+  assert.deepEqual([game.turns.get('t1').deadline, errors.length], [null, 1]);
+});
+
+test('close neither waits for a table that is opening nor starts another', async (t) => {
+  const { engine, errors } = await start(t, { findPaused: () => deferred().promise });
+  const loop = t.mock.fn();
+  engine.runTable('t1', loop);
+  const closed = engine.close();
+  engine.runTable('t2', loop);
+  await closed;
+  assert.deepEqual([loop.mock.callCount(), errors], [0, []]);
+});
+
+test('a card that was selected in advance, but is not in the hand, is logged once', async (t) => {
+  const { engine, errors } = await start(t);
+  const ids = { table_id: 't1', seat: 1, hand_id: 'h1' };
+  const discard = (...cards) => engine.startTurn({ ...TURN, ...ids, kind: 'discard', turn_id: cards.join(), cards });
+  engine.publish('card.chosen', { ...ids, card: 'Td' });
+  discard('As', 'Td', '2c', '9h').act('discard', { card: 'Td' });
+  discard('As', '2c', '9h').cancel();
+  assert.deepEqual(errors, []);
+
+  engine.publish('card.chosen', { ...ids, card: 'TD' });
+  discard('As', 'Td', '2c');
+  assert.equal(errors.length, 1);
+  assert.match(errors[0], /"TD".*"Td"/);
+});

@@ -1,0 +1,102 @@
+"""Checks `run_table` in the blocking engine, and then exits during a save without closing it.
+
+This is a program, because gevent must patch a whole process.
+"""
+
+import asyncio
+import sys
+import time
+from collections.abc import Iterator
+from queue import Queue
+from threading import Event, Thread
+from unittest.mock import AsyncMock, patch
+
+import pytest
+
+from seatwarden_client import TableClosed, sync
+from tests.support.clients import betting_turn
+from tests.unit.client.outcome_backend import WAIT_SECONDS, Stop, close_and_reopen, release
+
+
+def find_paused(_: object) -> Iterator[str]:
+    """Yield nothing, like a lazy query, which must not run in the client's own thread."""
+    with pytest.raises(RuntimeError):
+        asyncio.get_running_loop()
+    yield from ()
+
+
+def open_engine() -> sync.Engine:
+    return sync.Engine("amqp://127.0.0.1:1", find_paused=find_paused, drain_seconds=0)
+
+
+def close_table(engine: sync.Engine) -> None:
+    engine.publish(TableClosed(table_id="t1"))
+
+
+def stop_during_a_slow_save(stop: Stop) -> None:
+    def play(_: str, stopping: Event) -> None:
+        turn = engine.start_turn(betting_turn(turn_seconds=600))
+        turns.put(turn)
+        action = turn.wait().action
+        assert stopping.wait(WAIT_SECONDS)
+        time.sleep(0.1)
+        saved.append(action)
+        engine.start_turn(betting_turn(turn_id="u2", turn_seconds=600)).wait()
+
+    turns = Queue[sync.Turn]()
+    saved: list[str | None] = []
+    with open_engine() as engine:
+        engine.run_table("t1", play, is_new=True)
+        assert turns.get(timeout=WAIT_SECONDS).act("call")
+        stop(engine)
+        assert saved == ["call"]
+
+
+def stop_from_the_loop(stop: Stop) -> None:
+    def play(*_: object) -> None:
+        stop(engine)
+        has_returned.set()
+
+    has_returned = Event()
+    with open_engine() as engine, patch("seatwarden_client.engine.OUTCOME_SECONDS", 600):
+        engine.run_table("t1", play, is_new=True)
+        assert has_returned.wait(WAIT_SECONDS)
+
+
+def release_from_a_thread_that_the_loop_started() -> None:
+    def play(_: str, stopping: Event) -> None:
+        thread.start()
+        assert stopping.wait(WAIT_SECONDS)
+        time.sleep(0.1)
+        was_waiting.put(thread.is_alive())
+
+    was_waiting = Queue[bool]()
+    with open_engine() as engine:
+        thread = Thread(target=release, args=[engine])
+        engine.run_table("t1", play, is_new=True)
+        assert was_waiting.get(timeout=WAIT_SECONDS)
+        thread.join()
+
+
+def exit_during_a_save() -> None:
+    def play(_: str, stopping: Event) -> None:
+        is_running.set()
+        stopping.wait()
+        time.sleep(0.1)
+        sys.stdout.write("saved\n")
+
+    is_running = Event()
+    engine = open_engine().start()
+    with pytest.raises(TypeError):
+        engine.run_table("t1", AsyncMock())
+    engine.run_table("t1", play, is_new=True)
+    assert is_running.wait(WAIT_SECONDS)
+    sys.stdout.write("exiting\n")
+
+
+if __name__ == "__main__":
+    for each in (sync.Engine.close, release, close_table, close_and_reopen):
+        stop_during_a_slow_save(each)
+        stop_from_the_loop(each)
+    release_from_a_thread_that_the_loop_started()
+    exit_during_a_save()
