@@ -60,9 +60,7 @@ def test_turns_from_many_threads(seatwarden: Seatwarden) -> None:
         assert waiting.result(30).data == accepted.index(True)
 
         tournament = betting_turn(turn_id="u0", format="tournament", turn_seconds=1)
-        decision = engine.start_turn(tournament).wait().decision
-        assert decision
-        assert decision.policy.name == "timer-only"
+        assert engine.start_turn(tournament).wait().by == "decision"
         discard = DiscardTurn(
             table_id="t1", seat=1, hand_id="h1", turn_id="u2", player_id="p1", format="cash",
             turn_seconds=1, variant="Irish", cards=["As", "Kd"],

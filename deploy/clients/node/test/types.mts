@@ -14,6 +14,7 @@ gateway.watch('p', () => {}).pong();
 new Server().on('connection', (socket) => gateway.watch('p', socket));
 new Engine(amqpUrl, { findPaused: async (tableIds) => new Set(tableIds) });
 await engine.openTable('t1', { isNew: true });
+engine.runTable('t2', async (tableId, signal) => signal.aborted || tableId.length, { isNew: true });
 await engine.refreshPauses(['t1']);
 await engine.releaseTable('t1');
 const outcome = await engine.startTurn(
