@@ -5,7 +5,7 @@ the format (statecharts/policies/README.md, "Test a policy").
 """
 
 import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Any
@@ -23,7 +23,7 @@ from pydantic import (
 from actors.policy import documents, registry
 from actors.policy.documents import Document, PolicyError, Problem
 from actors.policy.simulate import END_OF_TIME
-from actors.policy.validation import validate
+from actors.policy.validation import describe_unknown_key, find_misread_numbers, validate
 from actors.shard.result import Result
 from actors.shard.shard import Shard, build_refusal_notice
 from statecharts.base.states import Trigger
@@ -39,7 +39,7 @@ from statecharts.messages.outputs import (
     TurnUncovered,
     to_cloudevent,
 )
-from statecharts.messages.payloads import EVENT_TYPES, Scope, full_type
+from statecharts.messages.payloads import EVENT_TYPES, TURN_MODELS, Payload, Scope, full_type
 from statecharts.policies.policy import Policies, Policy
 
 START = from_rfc3339("2026-01-01T00:00:00Z")
@@ -62,10 +62,15 @@ Expectation = Annotated[tuple[Any, ...], Field(min_length=1)]
 _ARRIVAL = TypeAdapter(Seconds)
 _KINDS = ("decisions", "states", "uncovered", "refused", "time_bank_used", "advice")
 _DEFAULT_SEAT = {"seat": 1, "table": "t1"}
+_ENVELOPE_KEYS = ("table", "seat", "source", "arrives")
+"""The keys that an event's data may have in a scenario, besides the fields of its payload."""
 
 
 class Scenario(BaseModel):
-    """Input events and expected outputs. Omitted expectations are not checked."""
+    """Input events and expected outputs.
+
+    Omitted expectations are not checked, except that omitting `refused` expects no refusal.
+    """
 
     model_config = ConfigDict(extra="forbid")
 
@@ -200,7 +205,41 @@ def read(
     policy = file.policy
     if not isinstance(policy, str):
         policy = validate(document, ("policy",))
+    problems = [*find_misread_numbers(document), *_find_unknown_keys(document, file.scenarios)]
+    if problems:
+        raise PolicyError(*sorted(problems)[:_MAX_REPORTED_ERRORS])
     return select_policy(policy), file.scenarios
+
+
+def _find_unknown_keys(document: Document, scenarios: Iterable[Scenario]) -> Iterator[Problem]:
+    """Yield the keys of events that the service would ignore, each only once.
+
+    The service ignores unknown fields, because a publisher may be newer than it. In a scenario,
+    such a field is a mistake, and the scenario would test another turn than its author meant.
+    """
+    reported: set[str] = set()
+    for number, scenario in enumerate(scenarios):
+        for index, (_, name, data) in enumerate(scenario.events):
+            model = _find_payload_model(name, data)
+            if model is None:  # The service refuses the event.
+                continue
+            valid = [*model.model_fields, *_ENVELOPE_KEYS]
+            for key in data:
+                if key in valid or key in reported:
+                    continue
+                reported.add(key)
+                line = document.line_of(("scenarios", number, "events", index, 2, key))
+                yield Problem(document.file, line, key, describe_unknown_key(key, valid))
+                if len(reported) == _MAX_REPORTED_ERRORS:
+                    return
+
+
+def _find_payload_model(name: str, data: Mapping[str, Any]) -> type[Payload] | None:
+    if name == Trigger.TURN_STARTED:
+        return TURN_MODELS.get(str(data.get("kind") or "betting"))
+    if name in EVENT_TYPES:
+        return EVENT_TYPES[name].model
+    return None
 
 
 def run_scenario(scenario: Scenario, policies: Policies) -> list[Mismatch]:
@@ -214,7 +253,8 @@ def run_scenario(scenario: Scenario, policies: Policies) -> list[Mismatch]:
 def find_mismatches(scenario: Scenario, outputs: list[Output]) -> list[Mismatch]:
     """Compare outputs with a scenario's expectations.
 
-    If anything differs, refused events are listed too, because they are often the cause.
+    A refusal that the scenario does not expect is a mismatch. If anything differs, the refusals'
+    reasons are listed too, because they are often the cause.
     """
     mismatches = []
     for kind, actual in _collect(outputs).items():
@@ -224,7 +264,8 @@ def find_mismatches(scenario: Scenario, outputs: list[Output]) -> list[Mismatch]
         if len(expected) != len(actual) or not all(map(_matches, expected, actual)):
             mismatches.append(Mismatch(kind, [list(entry) for entry in expected], actual))
     refusals = [output for output in outputs if isinstance(output, EventRefused)]
-    if mismatches and refusals:
+    is_unexpected = scenario.has_expectations and scenario.refused is None
+    if refusals and (mismatches or is_unexpected):
         details = [[_elapsed(output.at), output.code.value, output.detail] for output in refusals]
         mismatches.append(Mismatch("refusals", [], details))
     return mismatches

@@ -3,13 +3,13 @@
 A policy's `assumed` list names the keys whose values the poker room has not published.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Any
 
 from pydantic import ValidationError
 
-from actors.policy.documents import Document, KeyPath, PolicyError, Problem
+from actors.policy.documents import Document, KeyPath, PolicyError, Problem, Scalar
 from actors.policy.reference import describe_values, find_schema
 from statecharts.policies.fields import GraceTier, NestedValueError, find_tier_problems
 from statecharts.policies.policy import Policy, find_conflicts, is_set
@@ -33,6 +33,25 @@ def validate(document: Document, within: KeyPath = ()) -> Policy:
         reason = "must be a mapping with at least the keys name and grace"
         raise PolicyError(Problem(document.file, document.line_of(within), "policy", reason))
     return _Validator(document, within, _drop_non_string_keys(keys)).validate()
+
+
+def find_misread_numbers(document: Document) -> Iterator[Problem]:
+    """Yield a problem for each number that YAML reads in another base, such as 0500."""
+    for number in document.non_decimal_numbers():
+        yield _number_problem(document, number)
+
+
+def describe_unknown_key(key: str, valid: Sequence[str]) -> str:
+    """Return the reason for refusing a key, with the nearest valid key or else all of them."""
+    similar = get_close_matches(key, valid, 1)
+    if similar:
+        return f"unknown key; did you mean {similar[0]}?"
+    return f"unknown key; valid keys: {', '.join(valid)}"
+
+
+def _number_problem(document: Document, number: Scalar) -> Problem:
+    reason = f"YAML reads {number.text} as {number.value}; write a plain decimal number"
+    return Problem(document.file, number.line, _format_path(number.path), reason)
 
 
 class _Validator:
@@ -66,10 +85,9 @@ class _Validator:
         """Yield keys and numbers that YAML interprets in a surprising way."""
         for path, line, text, _ in self._document.non_string_keys(self._within):
             yield self._problem((*path, text), "unknown key; keys must be strings", line)
-        for path, line, text, value in self._document.non_decimal_numbers(self._within):
-            self._invalid.add(path)
-            reason = f"YAML reads {text} as {value}; write a plain decimal number"
-            yield self._problem(path, reason, line)
+        for number in self._document.non_decimal_numbers(self._within):
+            self._invalid.add(number.path)
+            yield _number_problem(self._document, number)
 
     def _convert_errors(self, error: ValidationError) -> Iterator[Problem]:
         count = 0
@@ -149,10 +167,7 @@ def _describe_error(error: Mapping[str, Any], path: KeyPath) -> str:
     match error["type"]:
         case "extra_forbidden":
             keys = list(find_schema(path[:-1]).get("properties", {}))
-            similar = get_close_matches(str(path[-1]), keys, 1)
-            if similar:
-                return f"unknown key; did you mean {similar[0]}?"
-            return f"unknown key; valid keys: {', '.join(keys)}"
+            return describe_unknown_key(str(path[-1]), keys)
         case "missing":
             hint = "; use [] for no grace period" if path == ("grace",) else ""
             return f"is required and must be {allowed}{hint}"

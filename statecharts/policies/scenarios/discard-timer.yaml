@@ -45,7 +45,7 @@ scenarios:
     events: [*online, *start, *late, [15, gateway.reset, {gateway: /scenario}]]
     decisions: [[38, discard, {card: Kd}]]
   - name: a player whose gateway is silent keeps the latest choice
-    events: [*online, *start, [11, gateway.heartbeat, {gateway: /scenario, ttl_seconds: 4}], *late]
+    events: [*online, *start, [11, gateway.heartbeat, {ttl_seconds: 4}], *late]
     decisions: [[38, discard, {card: Kd}]]
 
   # What counts as before the timer

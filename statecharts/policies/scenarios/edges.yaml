@@ -88,6 +88,7 @@ scenarios:
       - [4, turn.started, {to_call: 100, contributed: 50, pots: [150], arrives: 6}]
     states: []
     decisions: []
+    refused: [[6, out-of-order]]
   - name: turn that arrives more than ten minutes late is refused
     events:
       - [0, turn.started, {turn_id: a, to_call: 0, arrives: 600}]

@@ -196,3 +196,41 @@ def test_a_disconnected_players_discard_follows_the_published_rule(
     *_, last = scenarios.run_events(scenario, Shard(load_bundled()))
     decisions = [item for item in last.outputs if isinstance(item, DecisionMade)]
     assert [(item.card, item.basis) for item in decisions] == [(card, basis)]
+
+
+def write_scenario(folder: Path, data: str, expectation: str = "decisions: []") -> Path:
+    file = folder / "case.yaml"
+    file.write_text(
+        f"scenarios:\n- name: x\n  events:\n  - [0, turn.started, {{{data}}}]\n  {expectation}\n"
+    )
+    return file
+
+
+@pytest.mark.parametrize(
+    ("data", "expectation", "line", "hint"),
+    [
+        ("time_bank: 30", "decisions: []", 4, "did you mean time_bank_seconds?"),
+        ("big_blind:10 ", "decisions: []", 4, "did you mean big_blind?"),
+        ("kind: discard, cards: [As, Kd, 7c], to_call: 5", "decisions: []", 4, "unknown key"),
+        ("pots: [0500]", "decisions: []", 4, "0500 as 320"),
+        ("pots: [500]", "decisions: [[1:30, fold]]", 5, "1:30 as 90"),
+    ],
+)
+def test_what_would_be_misread_is_refused_with_its_line(
+    tmp_path: Path, data: str, expectation: str, line: int, hint: str
+) -> None:
+    with pytest.raises(PolicyError) as error:
+        scenarios.load(write_scenario(tmp_path, data, expectation))
+    [problem] = error.value.problems
+    assert problem.line == line
+    assert hint in problem.reason
+
+
+@pytest.mark.parametrize(
+    ("expectation", "kinds"), [("decisions: []", ["refusals"]), ("refused: [[0, invalid]]", [])]
+)
+def test_refusal_fails_a_scenario_unless_it_is_expected(
+    tmp_path: Path, expectation: str, kinds: list[str]
+) -> None:
+    policies, [case] = scenarios.load(write_scenario(tmp_path, "to_call: 1.00", expectation))
+    assert [mismatch.kind for mismatch in scenarios.run_scenario(case, policies)] == kinds
