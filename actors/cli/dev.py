@@ -37,6 +37,7 @@ from actors.cli.console import (
     temporary_console,
 )
 from actors.cli.errors import FAILURES, INVALID_INPUT
+from actors.cli.run import warn_skipped
 from actors.cli.settings import Settings, SettingsError, load_settings
 from actors.policy import PolicyError, load_for_service
 from actors.policy.scaling import scale_policies
@@ -128,6 +129,7 @@ def dev(
     for number in _SIGNALS:
         signal.signal(number, lambda *_: sys.exit())
     log.info("starting", broker=redact_url(amqp_url) if amqp_url else "private")
+    warn_skipped(settings.policies, log)
     with ExitStack() as stack:
         console = None
         if console_port:  # A busy port is reported before the slow start of the broker.

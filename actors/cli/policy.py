@@ -15,7 +15,7 @@ from actors.cli.simulate import run_scenarios
 from actors.policy import PolicyError, reference
 from actors.policy.descriptions import describe_changes, describe_policy
 from actors.policy.diff import tabulate_impacts
-from actors.policy.registry import SUFFIXES, read_file, read_folder
+from actors.policy.registry import SKIP_REASON, SUFFIXES, find_skipped, read_file, read_folder
 from statecharts.diagrams.graph import Table, tabulate_keys
 from statecharts.policies.policy import Policy
 
@@ -97,6 +97,9 @@ def check(
         overrides = is_folder and name in policies.load_bundled().by_name
         note = _OVERRIDE_NOTE if overrides else ""
         typer.echo(f"{file.path}: valid; policy {name}, digest {digest}{note}")
+    if is_folder:
+        for skipped in find_skipped(Path(path)):
+            typer.echo(f"{skipped}: skipped, because {SKIP_REASON}")
     if not files and not problems:
         typer.echo(f"{path}: no policy files (*{', *'.join(SUFFIXES)})")
     if problems or not files:

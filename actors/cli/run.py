@@ -31,6 +31,7 @@ from actors.cli.connection import AmqpOption, require_policies
 from actors.cli.settings import Settings, describe_unknown_variables, load_settings
 from actors.cli.watchdog import feed_watchdog
 from actors.policy import PolicyError
+from actors.policy.registry import SKIP_REASON, find_skipped
 from actors.worker.garbage_collector import garbage_collector
 from actors.worker.telemetry.endpoint import can_serve_http, listen, parse_address
 from actors.worker.telemetry.logs import StructlogHandler, create_logger
@@ -133,13 +134,14 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
     for warning in describe_unknown_variables(os.environ):
         log.warning("unknown_environment_variable", detail=warning)
     _warn_overridden(active, log)
+    warn_skipped(settings.policies, log)
     name = f"{socket.gethostname()}-{os.getpid()}"
     transport = with_failover(
         node_transports(settings.amqp_url, f"seatwarden {name}", settings.heartbeat_seconds)
     )
     async with AsyncExitStack() as stack:
         worker = Worker(transport, active, SystemClock(), settings.options, log, name, ready)
-        load = partial(policies.load_for_service, settings.policy, settings.policies)
+        load = partial(_load_policies, settings, log)
         on_failure = partial(worker.metrics.reload_failed.set, 1)
         reload_task = asyncio.create_task(
             reload_policies(_on_sighup(), active, load, worker.set_policies, log, on_failure)
@@ -236,6 +238,17 @@ async def reload_policies(
             default = active.default
             log.info("policies_reloaded", policy=default.name, digest=default.digest, **changes)
             _warn_overridden(active, log)
+
+
+def _load_policies(settings: Settings, log: FilteringBoundLogger) -> Policies:
+    warn_skipped(settings.policies, log)
+    return policies.load_for_service(settings.policy, settings.policies)
+
+
+def warn_skipped(folder: Path | None, log: FilteringBoundLogger) -> None:
+    """Log each visible file in the policy folder that is not read, such as `house.yaml.txt`."""
+    for file in find_skipped(folder):
+        log.warning("policy_file_skipped", file=str(file), reason=SKIP_REASON)
 
 
 def _policy_changes(before: Policies, after: Policies) -> dict[str, dict[str, str]]:

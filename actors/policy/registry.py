@@ -16,6 +16,7 @@ from statecharts.policies.policy import Policies, Policy
 DEFAULT = "adda52"
 MAX_POLICY_SIZE = 256 * 1024
 SUFFIXES = (".yaml", ".yml")
+SKIP_REASON = f"its name does not end in {' or '.join(SUFFIXES)}"
 
 
 class PolicyFile(NamedTuple):
@@ -119,7 +120,7 @@ def read_folder(folder: Path) -> tuple[list[PolicyFile], list[Problem]]:
     files: dict[str, PolicyFile] = {}
     problems: list[Problem] = []
     try:
-        paths = sorted(path for path in folder.iterdir() if _is_policy_file(path))
+        paths = [path for path in _list_files(folder) if _has_policy_suffix(path)]
     except (OSError, ValueError) as error:
         return [], list(documents.unreadable(folder, error).problems)
     for path in paths:
@@ -133,6 +134,19 @@ def read_folder(folder: Path) -> tuple[list[PolicyFile], list[Problem]]:
         else:
             files[file.policy.name] = file
     return list(files.values()), problems
+
+
+def find_skipped(folder: Path | None) -> list[Path]:
+    """Return the visible files in a folder that are not read as policies, in name order.
+
+    A folder that cannot be read has none. `read_folder` reports that problem.
+    """
+    if folder is None:
+        return []
+    try:
+        return [path for path in _list_files(folder) if not _has_policy_suffix(path)]
+    except (OSError, ValueError):
+        return []
 
 
 def _resolve(
@@ -162,5 +176,10 @@ def _available(custom: Mapping[str, PolicyFile]) -> Mapping[str, Policy]:
     return load_bundled().by_name | overrides
 
 
-def _is_policy_file(path: Path) -> bool:
-    return path.suffix in SUFFIXES and not path.name.startswith(".") and not path.is_dir()
+def _list_files(folder: Path) -> list[Path]:
+    visible = [path for path in folder.iterdir() if not path.name.startswith(".")]
+    return sorted(path for path in visible if not path.is_dir())
+
+
+def _has_policy_suffix(path: Path) -> bool:
+    return path.suffix.lower() in SUFFIXES

@@ -1,0 +1,33 @@
+"""Which files of a policy folder are read, and how the others are reported."""
+
+from pathlib import Path
+
+import pytest
+
+from actors import policy as policies
+from tests.support.cli import invoke
+from tests.support.service import Service
+
+
+@pytest.mark.parametrize("suffix", [".YAML", ".Yml"])
+def test_suffix_is_read_in_any_case(tmp_path: Path, suffix: str) -> None:
+    (tmp_path / f"adda52{suffix}").write_text("name: adda52\ngrace: [{seconds: 77}]\n")
+    [tier] = policies.load_for_service("adda52", tmp_path).default.grace
+    assert tier.seconds == 77
+
+
+def test_check_names_visible_files_that_it_skips(tmp_path: Path) -> None:
+    for name in ("house.yaml", "club.yaml.txt", ".gitkeep"):
+        (tmp_path / name).write_text("name: house\ngrace: []\n")
+    result = invoke("policy", "check", str(tmp_path))
+    assert result.exit_code == 0
+    assert "club.yaml.txt: skipped" in result.stdout
+    assert ".gitkeep" not in result.stdout
+
+
+@pytest.mark.extended
+async def test_worker_logs_files_that_it_skips(tmp_path: Path) -> None:
+    file = tmp_path / "house.yaml.txt"
+    file.touch()
+    async with Service("amqp://127.0.0.1:1/", {"SEATWARDEN_POLICIES": str(tmp_path)}) as worker:
+        assert (await worker.wait_for("policy_file_skipped"))["file"] == str(file)
