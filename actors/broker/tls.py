@@ -8,7 +8,9 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from actors.broker.address import tls_files
+from actors.files import MIB, FileError, read_bytes, read_secret
 
+MAX_FILE_SIZE = 4 * MIB
 SETTINGS: Mapping[str, str] = {
     "cafile": "amqp_ca_file",
     "certfile": "amqp_cert_file",
@@ -36,11 +38,9 @@ def create_context(url: str) -> ssl.SSLContext:
     files = tls_files(url)
     for option, file in files.items():
         try:
-            Path(file).open("rb").close()
-        except OSError as error:
-            raise TlsError(f"{SETTINGS[option]}: {file} cannot be read: {error.strerror}") from None
-        except ValueError:
-            raise TlsError(f"{SETTINGS[option]}: {file} cannot be read: invalid path") from None
+            read_bytes(Path(file), MAX_FILE_SIZE)
+        except FileError as error:
+            raise TlsError(f"{SETTINGS[option]}: {file} {error}") from None
     context = _create_verifying_context(files.get("cafile"), "amqp_ca_file")
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     if "certfile" in files:
@@ -92,16 +92,3 @@ def _load_client_certificate(context: ssl.SSLContext, files: Mapping[str, str]) 
             _create_verifying_context(certificate, "amqp_cert_file")
             detail = f"{setting}: {key_path} contains no valid PEM private key"
         raise TlsError(detail) from None
-
-
-def read_secret(file: Path, content: str = "password") -> str:
-    """Read a one-line file, or raise a `ValueError` that never includes its content."""
-    try:
-        lines = file.read_text("utf-8").splitlines()
-    except OSError as error:
-        raise ValueError(f"{file} cannot be read: {error.strerror}") from None
-    except UnicodeDecodeError:
-        raise ValueError(f"{file} is not a text file") from None
-    if len(lines) != 1 or not lines[0]:
-        raise ValueError(f"{file} must contain only the {content}, on one line")
-    return lines[0]

@@ -19,7 +19,6 @@ from actors.audit.archiver import Archiver
 from actors.audit.database import Archive
 from actors.broker.clock import Clock, SystemClock
 from actors.broker.failover import check_subscribes
-from actors.broker.tls import read_secret
 from actors.broker.transport import Transport
 from actors.cli.archive import ArchiveOption
 from actors.cli.common import exit_with_error, stop_on_signal
@@ -28,6 +27,7 @@ from actors.cli.settings import PREFIX, Settings, checked_by, describe_errors, l
 from actors.cli.watchdog import feed_watchdog
 from actors.console.access import Access, Proxy, is_loopback
 from actors.console.projections.monitor import Monitor
+from actors.files import read_secret
 from actors.worker.telemetry.endpoint import ListenError, can_serve_http, listen, parse_address
 from actors.worker.telemetry.logs import StructlogHandler, create_logger
 from statecharts.policies.policy import Policies

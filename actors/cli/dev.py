@@ -1,6 +1,7 @@
 """The `dev` command: a broker, a worker, an archive and the console for local development."""
 
 import asyncio
+import codecs
 import json
 import os
 import signal
@@ -39,6 +40,7 @@ from actors.cli.console import (
 from actors.cli.errors import FAILURES, INVALID_INPUT
 from actors.cli.run import warn_skipped
 from actors.cli.settings import Settings, SettingsError, load_settings
+from actors.files import MAX_LINE_SIZE, describe_limit
 from actors.policy import PolicyError, load_for_service
 from actors.policy.scaling import scale_policies
 from actors.worker import layout
@@ -159,7 +161,7 @@ class DevServer:
     async def run(self, first: Request, *, stdin: bool) -> None:
         """Serve until a signal arrives or, with `stdin`, the input ends."""
         loop = asyncio.get_running_loop()
-        lines = asyncio.StreamReader()
+        lines = asyncio.StreamReader(MAX_LINE_SIZE)
         for number in _SIGNALS:
             loop.add_signal_handler(number, lines.feed_eof)
         if stdin:
@@ -172,7 +174,7 @@ class DevServer:
                 while True:
                     stop = asyncio.Event()
                     tasks.create_task(self._serve_vhost(request, policies, stop))
-                    line = await lines.readline()
+                    line = await _read_request(lines)
                     # Stop this worker. The next one starts without waiting for its clean-up.
                     stop.set()
                     if not line:
@@ -257,6 +259,14 @@ class DevServer:
             policy += f", {time_scale:g} times faster (turn_seconds still comes from your engine)"
         typer.echo(f"Broker   {url}\nConsole  {console}\nArchive  {archive_url}")
         typer.echo(f"Policy   {policy}\nPress Ctrl-C to stop.")
+
+
+async def _read_request(lines: asyncio.StreamReader) -> bytes:
+    try:
+        line = await lines.readline()
+    except ValueError:
+        raise SettingsError(f"--stdin: a line {describe_limit(MAX_LINE_SIZE)}") from None
+    return line.removeprefix(codecs.BOM_UTF8)
 
 
 def _parse_request(line: bytes, first: Request) -> Request:

@@ -30,8 +30,9 @@ from actors.broker.address import (
     with_user,
 )
 from actors.broker.slots import SLOTS
-from actors.broker.tls import SETTINGS, create_context, read_secret
+from actors.broker.tls import SETTINGS, create_context
 from actors.broker.topology import DEFAULT_RETENTION, Retention
+from actors.files import read_secret
 from actors.policy import DEFAULT
 from actors.worker.options import COMMIT_INTERVAL_SECONDS, Options
 from actors.worker.telemetry.endpoint import parse_address

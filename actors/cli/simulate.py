@@ -8,10 +8,13 @@ import typer
 
 from actors import policy as policies
 from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, PolicyOption, exit_with_error
+from actors.files import FileError, read_lines
 from actors.policy import scenarios
-from actors.policy.simulate import InputCounts, run_outputs
+from actors.policy.simulate import run_outputs
 from actors.shard.shard import Shard
+from statecharts.base.formatting import escape_unprintable, pluralize
 from statecharts.base.time import SECOND, from_seconds
+from statecharts.messages.outputs import EventRefused
 from statecharts.model.context import MAX_CLOCK_LAG
 
 
@@ -31,20 +34,34 @@ def simulate(
         ),
     ] = MAX_CLOCK_LAG / SECOND,
 ) -> None:
-    """Run events in virtual time and print the output events."""
+    """Run events in virtual time and print the output events.
+
+    Each line that is refused is named on standard error, and the exit status is then 2. A line may
+    have up to 1 MiB.
+    """
     stdout = typer.get_binary_stream("stdout")
     available = policies.find(policies.DEFAULT if policy is None else policy, folder)
-    lag = from_seconds(max_clock_lag)
-    counts = InputCounts()
+    shard = Shard(available, max_clock_lag=from_seconds(max_clock_lag))
+    name = "standard input" if file == "-" else file or "input file"
+    refused = 0
+
+    def report(line: int, refusal: EventRefused) -> None:
+        nonlocal refused
+        refused += 1
+        message = f"{name}:{line}: refused as {refusal.code}: {refusal.detail}"
+        typer.echo(escape_unprintable(message), err=True)
+
     try:
-        with _open_input(file) as lines:
-            for output in run_outputs(lines, Shard(available, max_clock_lag=lag), counts):
+        with _open_input(file) as stream:
+            for output in run_outputs(read_lines(stream), shard, report):
                 stdout.write(output.encode() + b"\n")
     except OSError as error:
-        exit_with_error(f"{file or 'input file'}: {error.strerror}")
+        exit_with_error(f"{name}: {error.strerror}")
+    except FileError as error:
+        exit_with_error(f"{name}: {error}")
     stdout.flush()
-    if counts.messages and counts.messages == counts.malformed:
-        exit_with_error(f"{file}: no line is a valid event; see the output for details")
+    if refused:
+        exit_with_error(f"{name}: {pluralize(refused, 'event')} refused")
 
 
 def _open_input(file: str) -> BinaryIO:

@@ -10,11 +10,13 @@ from typing import Any, NamedTuple
 
 import yaml
 
+from actors import files
+from actors.files import FileError
+
 KeyPath = tuple[str | int, ...]
 """The path to a value: mapping keys and list indexes."""
 
 MAX_DEPTH = 50
-_READ_FLAGS = os.O_RDONLY | os.O_NONBLOCK
 
 # The C parser is several times faster, but PyYAML can be built without it.
 _LOADER = yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader
@@ -123,27 +125,26 @@ def read(path: Path, max_size: int) -> Document:
         PolicyError: If the path is anything else or cannot be read, or as for `load`.
     """
     try:
-        with open(path, "rb", opener=lambda name, _: os.open(name, _READ_FLAGS)) as file:
-            if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
-                raise unreadable(path, OSError("not a regular file"))
-            content = file.read(max_size + 1)
-        if len(content) > max_size:
-            raise _error(path, 0, _exceeds(max_size))
-        text = content.decode()
-    except (OSError, ValueError) as error:  # ValueError: also a path that contains a NUL.
-        raise unreadable(path, error) from None
+        text = files.read_text(path, max_size, _open_regular_file)
+    except FileError as error:
+        raise _error(path, 0, str(error)) from None
     return load(text, str(path), max_size)
+
+
+def _open_regular_file(name: str, flags: int) -> int:
+    descriptor = os.open(name, flags | os.O_NONBLOCK)
+    mode = os.fstat(descriptor).st_mode
+    if stat.S_ISREG(mode):
+        return descriptor
+    os.close(descriptor)
+    if stat.S_ISDIR(mode):
+        raise IsADirectoryError
+    raise OSError("not a regular file")
 
 
 def unreadable(path: Path, error: OSError | ValueError) -> PolicyError:
     """Return the error for a file or folder that cannot be read."""
-    if isinstance(error, UnicodeDecodeError):
-        reason = f"it is not UTF-8: {error.reason}"
-    elif isinstance(error, IsADirectoryError):
-        reason = "it is a folder"
-    else:
-        reason = getattr(error, "strerror", None) or str(error)
-    return _error(path, 0, f"cannot be read: {reason}")
+    return _error(path, 0, files.describe_unreadable(error))
 
 
 def load(text: str, file: str, max_size: int) -> Document:
@@ -227,11 +228,7 @@ def _check_limits(events: Iterable[yaml.Event], file: str, max_size: int) -> Non
             parent.size += node.size
             parent.depth = max(parent.depth, node.depth + 1)
         if parent.size > max_size:
-            raise _error(file, line, f"{_exceeds(max_size)} after expanding aliases")
-
-
-def _exceeds(max_size: int) -> str:
-    return f"exceeds the size limit of {max_size // 1024} KiB"
+            raise _error(file, line, f"{files.describe_limit(max_size)} after expanding aliases")
 
 
 def _find_duplicate_keys(root: yaml.Node | None, file: str) -> Iterator[Problem]:

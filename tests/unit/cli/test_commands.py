@@ -93,8 +93,29 @@ def test_simulate_rejects_a_file_without_events(tmp_path: Path) -> None:
     file.write_bytes(b"\x89PNG\r\n\x1a\n\x00\n")
     result = invoke("simulate", str(file))
     assert result.exit_code == 2
-    assert f"{file}: no line is a valid event" in result.stderr
+    assert f"{file}: 3 events refused" in result.stderr
     assert len(result.stdout.splitlines()) == 3
+
+
+def test_simulate_accepts_a_byte_order_mark_and_crlf(tmp_path: Path) -> None:
+    file = tmp_path / "events.jsonl"
+    file.write_text(f"{TURN}\r\n\r\n", "utf-8-sig")
+    result = invoke("simulate", str(file))
+    assert (result.exit_code, result.stdout) == (0, invoke("simulate", stdin=TURN).stdout)
+
+
+def test_simulate_names_each_refused_line_and_fails() -> None:
+    reused = event("turn.started", 1, **json.loads(TURN)["data"] | {"turn_seconds": 7})
+    result = invoke("simulate", stdin=f"{TURN}\n\nnonsense\n{reused}\n")
+    assert result.exit_code == 2
+    assert "standard input:3: refused as malformed" in result.stderr
+    assert "standard input:4: refused as turn-id-reused" in result.stderr
+
+
+def test_simulate_refuses_an_endless_line() -> None:
+    result = invoke("simulate", "/dev/zero")
+    assert result.exit_code == 2
+    assert "line 1 exceeds the size limit of 1 MiB" in result.stderr
 
 
 def test_scenario_errors_have_line_numbers(tmp_path: Path) -> None:

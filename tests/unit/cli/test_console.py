@@ -49,7 +49,7 @@ def test_token_file_errors(tmp_path: Path) -> None:
     environment = {"SEATWARDEN_CONSOLE_TOKEN_FILE": str(file)}
     assert "cannot be read" in startup_error(**environment)
     file.write_bytes(b"\xff" * 30)
-    assert "not a text file" in startup_error(**environment)
+    assert "not UTF-8" in startup_error(**environment)
     file.write_text(TOKEN)
     error = startup_error(**environment, SEATWARDEN_CONSOLE_TOKEN=TOKEN)
     assert "not both" in error

@@ -101,7 +101,7 @@ def test_encrypted_key_needs_its_password(encrypted: KeyPair, tmp_path: Path) ->
     assert "wrong password" in message
     assert "another password" not in message
     password.write_bytes(b"\xff\xfe")
-    assert settings_error(**files, amqp_key_password_file=password).endswith("not a text file")
+    assert "not UTF-8" in settings_error(**files, amqp_key_password_file=password)
     password.write_text("one\ntwo\n")
     assert settings_error(**files, amqp_key_password_file=password).endswith("on one line")
     password.write_text(KEY_PASSWORD + "\n")

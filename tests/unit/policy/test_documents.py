@@ -59,7 +59,7 @@ def test_file_size_limits(tmp_path: Path) -> None:
     file.write_text(text + "#" * (registry.MAX_POLICY_SIZE - len(text) + 1))
     assert read_errors(file) == [f"{file}: exceeds the size limit of 256 KiB"]
     os.truncate(file, scenarios.MAX_SCENARIO_FILE_SIZE + 1)
-    with pytest.raises(PolicyError, match="8192 KiB"):
+    with pytest.raises(PolicyError, match="8 MiB"):
         scenarios.load(file)
 
 

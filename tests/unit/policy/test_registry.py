@@ -84,7 +84,7 @@ def test_unreadable_files_are_reported(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe.yaml")
     assert load_errors(tmp_path) == [
         f"{tmp_path}/dangling.yaml: cannot be read: No such file or directory",
-        f"{tmp_path}/latin.yaml: cannot be read: it is not UTF-8: invalid continuation byte",
+        f"{tmp_path}/latin.yaml: cannot be read: it is not UTF-8; save it with that encoding",
         f"{tmp_path}/pipe.yaml: cannot be read: not a regular file",
     ]
     assert load_errors(tmp_path / "gone") == [
