@@ -37,6 +37,9 @@ _ROLES = (
 )
 _NULL_HANDLER = logging.NullHandler()
 _EXPECTED = "expected a file path or postgresql://user:password@host/database"
+_SEVERAL_HOSTS = "postgresql://user:password@/database?host=db-1:5432&host=db-2:5432"
+_CONNECTION_STRING = re.compile(r"^[\w\s'\"]+=|password\s*=", re.IGNORECASE)
+"""libpq's `keyword=value` form. To name a file such as `room=1.db`, write `./room=1.db`."""
 
 
 class ArchiveError(Exception):
@@ -204,23 +207,40 @@ def start_thread(function: Callable[[], T]) -> asyncio.Future[T]:
 
 
 def _parse_url(text: str) -> sa.URL:
-    # A mistyped URL or a libpq connection string must not become the name of a file.
-    if text and not re.search(r":/|:.*@|password=", text):
+    # A mistyped URL or a connection string must not become the name of a file.
+    is_path = not re.search(r":/|:.*@", text) and not _CONNECTION_STRING.search(text)
+    if text and is_path:
         return sa.URL.create("sqlite", database=text)
-    with suppress(sa.exc.ArgumentError, ValueError):
-        url = sa.make_url(text)
-        if url.drivername == "sqlite" and url.database:
-            return url
-        # With an unescaped @, part of the password would be logged as the host.
-        if url.get_backend_name() in {"postgres", "postgresql"} and text.count("@") <= 1:
-            for host in (url.host or "").split(","):
-                # Reject a host such as `db..example` here. The driver would raise a bare
-                # `UnicodeError` for it, and not a database error.
-                host.encode("idna")
-            return url
-    raise ArchiveError(
-        "archive_url", f"invalid archive URL; {_EXPECTED}, with special characters percent-encoded"
-    )
+    problem = None if text.startswith("sqlite:") else _find_url_error(text)
+    if problem is None:
+        with suppress(sa.exc.ArgumentError, ValueError):
+            url = sa.make_url(text)
+            if url.drivername == "sqlite" and url.database:
+                return url
+            if url.get_backend_name() in {"postgres", "postgresql"}:
+                for host in (url.host or "").split(","):
+                    # Reject a host such as `db..example` here. The driver would raise a bare
+                    # `UnicodeError` for it, and not a database error.
+                    host.encode("idna")
+                return url
+        problem = f"{_EXPECTED}, with special characters percent-encoded"
+    raise ArchiveError("archive_url", f"invalid archive URL; {problem}")
+
+
+def _find_url_error(text: str) -> str | None:
+    """Return a common mistake in a PostgreSQL URL, without quoting any of it."""
+    if "://" not in text and _CONNECTION_STRING.search(text):
+        return (
+            "a connection string with keywords is not supported; write it as"
+            " postgresql://user:password@host/database, or as postgresql://?service=NAME"
+        )
+    if re.search(r"[\s,;]postgres(ql)?://", text):
+        return f"it has several URLs; list the servers in one, as in {_SEVERAL_HOSTS}"
+    if text.count("@") > 1:  # Part of the password would be logged as the host.
+        return "an @ in its user or password must be written as %40"
+    if re.match(r"\w+://([^@]*@)?[^/?@]*:\d+,[^@]*$", text):
+        return f"it has several hosts with ports; write them as in {_SEVERAL_HOSTS}"
+    return None
 
 
 def _sqlite_engine(path: Path, *, writable: bool) -> sa.Engine:

@@ -247,8 +247,8 @@ class Settings(BaseSettings):
         values = self.model_dump()
         values["amqp_url"] = redact_url(self.amqp_url)
         if self.archive_url:
-            password = r"(?<=password=).*|(?<=:)(?!//).*(?=@)"  # noqa: S105 - a pattern
-            values["archive_url"] = re.sub(password, "***", self.archive_url)
+            password = r"(?is)(password\s*=).*|(?<=:)(?!//).*(?=@)"  # noqa: S105 - a pattern
+            values["archive_url"] = re.sub(password, r"\1***", self.archive_url)
         return values
 
 
