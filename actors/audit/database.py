@@ -16,7 +16,7 @@ from typing import Self, TypeVar
 
 import sqlalchemy as sa
 
-from actors.audit.schema import REVISION
+from actors.audit.schema import REVISION, unreadable
 
 T = TypeVar("T")
 
@@ -147,8 +147,16 @@ class Archive:
             # cannot read.
             raise self._unavailable(str(error)) from error
         with self.read() as connection:
-            if not sa.inspect(connection).has_table("alembic_version"):
+            tables = sa.inspect(connection)
+            if not tables.has_table("alembic_version"):
                 return ""
+            # The revision cannot show whose table this is: another application may use "0001" too.
+            if not tables.has_table(unreadable.name):
+                raise ArchiveError(
+                    "archive_version",
+                    f"{self.name} has another application's Alembic table (alembic_version); give"
+                    " the archive a database of its own",
+                )
             revision = str(connection.scalar(sa.text("SELECT version_num FROM alembic_version")))
         if revision > REVISION:
             raise ArchiveError(

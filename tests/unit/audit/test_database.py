@@ -83,3 +83,18 @@ def test_passwords_are_never_shown(url: str, code: str, tmp_path: Path) -> None:
     ):
         db.check()
     assert "s3cret" not in f"{caught.value} {settings} {settings.without_secrets()}"
+
+
+@pytest.mark.parametrize("revision", [None, "0001", "000075ea83b7", "ae1027a6acf0"])
+def test_another_applications_migrations_are_refused(
+    archive_url: str, revision: str | None
+) -> None:
+    with Archive(archive_url, writable=True) as archive:
+        with archive.write() as db:
+            db.exec_driver_sql("CREATE TABLE alembic_version (version_num VARCHAR(32))")
+            db.exec_driver_sql("CREATE TABLE players (name TEXT)")
+            if revision:
+                db.exec_driver_sql(f"INSERT INTO alembic_version VALUES ('{revision}')")  # noqa: S608
+        for operation in (archive.migrate, archive.check):
+            with pytest.raises(ArchiveError, match="another application"):
+                operation()
