@@ -48,7 +48,8 @@ def demo(
     hands: Annotated[
         list[Path] | None,
         typer.Option(
-            metavar="FILE", help="Poker Hand History (PHH) file to play. May be repeated."
+            metavar="FILE",
+            help="Poker Hand History (PHH) file to play, of up to 2 MiB. May be repeated.",
         ),
     ] = None,
     every_turn: Annotated[

@@ -11,7 +11,7 @@ PokerKit differs from card room rules in two ways, which this module corrects:
 
 import random
 import warnings
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Sequence
 from dataclasses import dataclass
 from decimal import Decimal
@@ -19,7 +19,13 @@ from itertools import pairwise
 from operator import itemgetter
 from typing import cast
 
-from actors.demo.hand_history import CRAZY_PINEAPPLE, RecordedHand, nominal_big_blind
+from actors.demo.hand_history import (
+    CRAZY_PINEAPPLE,
+    Bet,
+    RecordedHand,
+    has_no_opponent_to_act,
+    nominal_big_blind,
+)
 
 FLOP = 1
 TURN = 2
@@ -69,7 +75,10 @@ class Game:
         self.big_blind = Decimal(nominal_big_blind(history))
         self._state = history.create_state()
         self._highest_post = Decimal(max(abs(post) for post in history.blinds_or_straddles or ()))
-        self._recorded_actions = {key: deque(bets) for key, bets in record.bets.items()}
+        # Group the bets by player and street, because an automatic action can change their order.
+        self._recorded_actions: dict[tuple[int, int], deque[Bet]] = defaultdict(deque)
+        for bet in record.bets:
+            self._recorded_actions[bet.player, bet.street].append(bet)
         self._has_diverged = False
         self._has_discarded = record.variant != CRAZY_PINEAPPLE
 
@@ -79,10 +88,10 @@ class Game:
         The list is empty once the betting has ended.
         """
         state = self._state
-        while state.status and not self._is_replay_complete():
+        while state.status and not self.is_replay_complete():
             actor = state.actor_index
             if actor is not None:
-                if self._has_no_opponent_to_act(actor):
+                if has_no_opponent_to_act(state, actor):
                     state.check_or_call()
                     continue
                 return [self._betting_turn(actor)]
@@ -117,19 +126,9 @@ class Game:
         flop = _BOARD_STREETS[FLOP]
         return [DiscardTurn(player, flop, self.record.cards[player]) for player in players]
 
-    def _is_replay_complete(self) -> bool:
+    def is_replay_complete(self) -> bool:
         """Return whether every recorded action has been played without diverging."""
         return not self._has_diverged and not any(self._recorded_actions.values())
-
-    def _has_no_opponent_to_act(self, player: int) -> bool:
-        """Return whether every opponent has folded or is all-in for at most this player's bet."""
-        state = self._state
-        return all(
-            not state.statuses[other]
-            or (not state.stacks[other] and state.bets[other] <= state.bets[player])
-            for other in state.player_indices
-            if other != player
-        )
 
     def amount_to_call(self, player: int) -> Decimal:
         """Return the amount to call, capped at the player's stack."""
@@ -176,7 +175,9 @@ class Game:
             return "raise" if turn.to_call else "bet"
         if verb == "cc":
             return self._call(turn)
-        return self._check_or_fold(verb, folds=bool(turn.to_call))
+        # After a divergence, the bet to which the player folded may not have been made.
+        folds_as_recorded = verb == "f" and not self._has_diverged
+        return self._check_or_fold(verb, folds=folds_as_recorded or bool(turn.to_call))
 
     def apply_decision(self, turn: Turn, action: str) -> str:
         """Apply an automatic action and return it. An illegal check becomes a fold."""
@@ -217,8 +218,8 @@ class Game:
         actions = self._recorded_actions.get((turn.player, self._state.street_index or 0))
         if not actions:
             return "", 0
-        verb, amount = actions.popleft()
-        return verb, _to_pokerkit(amount)
+        bet = actions.popleft()
+        return bet.verb, _to_pokerkit(bet.amount)
 
     @property
     def street(self) -> str:

@@ -1,17 +1,21 @@
 """Loading of Poker Hand History (PHH) files. `hands/README.md` describes the custom fields."""
 
+import re
 import tomllib
 import warnings
-from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from pathlib import Path
+from typing import Any, NamedTuple
 
-from pokerkit import HandHistory
+from pokerkit import Card, HandHistory, State, parse_action, parse_value
 
+from actors.files import MIB, FileError, read_text
 from statecharts.policies.fields import normalize_variant
 
+MAX_FILE_SIZE = 2 * MIB
+MAX_DEPTH = 4
 MAX_SEATS = 10
 CRAZY_PINEAPPLE = normalize_variant("Crazy Pineapple")
 
@@ -30,13 +34,33 @@ VARIANTS = {
 INVALID_HAND = (ValueError, TypeError, LookupError, ArithmeticError, AttributeError)
 """What reading or playing an invalid hand raises. PokerKit has no error class of its own."""
 
+# Each closing quote is optional, so that the search does not start again at every later quote.
+_STRING_OR_COMMENT = re.compile(
+    r'"""(?:\\.|[^\\])*?(?:"{3,5}|\\?\Z)'
+    r"|'''.*?(?:'{3,5}|\Z)"
+    r'|"(?:\\.|[^"\\\n])*+"?'
+    r"|'[^'\n]*+'?"
+    r"|#[^\n]*+",
+    re.DOTALL,
+)
+_DEEP_KEY = re.compile(rf"(?:\.[\w \t-]*+){{{MAX_DEPTH}}}")
 
-Bets = Mapping[tuple[int, int], Sequence[tuple[str, Decimal]]]
-"""Betting actions and their amounts by (player, street), both numbered from 0.
 
-The actions are PHH's `f` (fold), `cc` (check or call) and `cbr` (complete, bet or raise). They are
-grouped by player because an automatic action can change the order of play.
-"""
+class Bet(NamedTuple):
+    """A betting action. Players and streets are numbered from 0."""
+
+    player: int
+    street: int
+    verb: str
+    """PHH's `f` (fold), `cc` (check or call) or `cbr` (complete, bet or raise)."""
+    amount: Decimal
+
+
+class SkippedHand(NamedTuple):
+    """A hand that cannot be played as it was recorded."""
+
+    name: str
+    reason: str
 
 
 class HandHistoryError(Exception):
@@ -48,12 +72,12 @@ class RecordedHand:
     """One hand as it was played."""
 
     name: str
-    """The file's name and the hand's position in it, such as `real 12`."""
+    """The file and the hand's heading in it, such as `real 12`."""
     variant: str
     history: HandHistory
     seats: tuple[int, ...]
     """The seat of each player, in the order of the record."""
-    bets: Bets
+    bets: tuple[Bet, ...]
     board: str
     """The recorded community cards."""
     cards: tuple[tuple[str, ...], ...] = ()
@@ -62,74 +86,121 @@ class RecordedHand:
     """Crazy Pineapple: the card that each player discarded."""
 
 
+Check = Callable[[RecordedHand], object]
+"""A further test of a hand, which raises one of `INVALID_HAND` to have the hand skipped."""
+
+
 def load_bundled_hands() -> list[RecordedHand]:
     """Return the bundled hands that have blinds."""
-    files = sorted(Path(__file__).with_name("hands").glob("*.phhs"))
-    return [record for file in files for record in read_hands(file)]
-
-
-def read_hands(path: Path) -> list[RecordedHand]:
-    """Return the hands with blinds in a PHH file, which may contain one hand or several.
-
-    Raises:
-        HandHistoryError: If the file is unreadable or invalid.
-    """
-    try:
-        hands = parse_hands(path.read_text("utf-8"), path.stem)
-    except OSError as error:
-        raise HandHistoryError(f"{path}: cannot be read: {error.strerror}") from None
-    except UnicodeDecodeError as error:
-        raise HandHistoryError(f"{path}: cannot be read: it is not UTF-8: {error.reason}") from None
-    except INVALID_HAND as error:
-        raise HandHistoryError(f"{path}: not a valid PHH file: {error}") from None
+    hands = []
+    for file in sorted(Path(__file__).with_name("hands").glob("*.phhs")):
+        playable, _ = parse_hands(file.read_text("utf-8"), file.stem)
+        hands += playable
     return hands
 
 
-def parse_hands(text: str, name: str) -> list[RecordedHand]:
-    """Parse PHH text, skipping hands without blinds. `name` is the prefix of each hand's name."""
+def read_hands(
+    path: Path, check: Check | None = None
+) -> tuple[list[RecordedHand], list[SkippedHand]]:
+    """Read a PHH file with one hand or several, and return the playable and the skipped hands.
+
+    Raises:
+        HandHistoryError: If the file is unreadable, exceeds a limit or is not TOML.
+    """
+    try:
+        return parse_hands(read_text(path, MAX_FILE_SIZE), str(path), check)
+    except FileError as error:
+        raise HandHistoryError(f"{path}: {error}") from None
+    except INVALID_HAND as error:
+        raise HandHistoryError(f"{path}: not a valid PHH file: {error}") from None
+
+
+def parse_hands(
+    text: str, file: str, check: Check | None = None
+) -> tuple[list[RecordedHand], list[SkippedHand]]:
+    """Parse PHH text as `read_hands` does. `file` is the prefix of each hand's name."""
+    _check_depth(text)
+    tables = tomllib.loads(text, parse_float=parse_value)
+    if not all(isinstance(fields, dict) for fields in tables.values()):
+        tables = {"1": tables}  # A file with a single hand has no heading.
+    hands = []
+    skipped = []
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # PokerKit warns about unknown fields.
-        is_single_hand = "variant" in tomllib.loads(text)
-        if is_single_hand:
-            histories = [HandHistory.loads(text)]
-        else:
-            histories = list(HandHistory.loads_all(text))
-    return [
-        _convert(history, f"{name} {number}")
-        for number, history in enumerate(histories, 1)
-        if any(history.blinds_or_straddles or ()) and history.variant in VARIANTS
-    ]
+        warnings.simplefilter("ignore")  # PokerKit warns about unknown fields and needless folds.
+        for heading, fields in tables.items():
+            name = f"{file} {heading}"
+            try:
+                hand = _convert(fields, name)
+                if check:
+                    check(hand)
+            except INVALID_HAND as error:
+                skipped.append(SkippedHand(name, describe_invalid(error)))
+            else:
+                hands.append(hand)
+    return hands, skipped
 
 
-def _convert(history: HandHistory, name: str) -> RecordedHand:
-    fields = history.user_defined_fields
+def describe_invalid(error: Exception) -> str:
+    """Return the reason for one of `INVALID_HAND`, in the terms of a hand history."""
+    if isinstance(error, ArithmeticError):
+        return "an amount is not a usable number"
+    if isinstance(error, ValueError):
+        return str(error)
+    return f"a field is missing or has the wrong type ({error})"
+
+
+def _check_depth(text: str) -> None:
+    """Raise `FileError` for deep nesting, on which `tomllib` runs out of stack or of memory."""
+    too_deep = FileError(f"nested too deeply (more than {MAX_DEPTH} levels)")
+    structure = _STRING_OR_COMMENT.sub("", text)
+    if _DEEP_KEY.search(structure):
+        raise too_deep
+    depth = 0
+    for bracket in re.findall(r"[][{}]", structure):
+        depth += 1 if bracket in "[{" else -1
+        if depth > MAX_DEPTH:
+            raise too_deep
+
+
+def _convert(fields: Mapping[str, Any], name: str) -> RecordedHand:
+    if problem := _find_problem(fields):
+        raise ValueError(problem)
+    history = HandHistory.loads("", **fields)
+    if nominal_big_blind(history) <= 0:
+        raise ValueError("blinds_or_straddles needs a positive blind")
+    history = _separate_dead_blinds(history)
+    bets, board = _read_actions(history)
+    if not bets:
+        raise ValueError("it has no betting action")
     game = fields.get("_game")
     record = RecordedHand(
         name=name,
         variant=normalize_variant(game) if game else VARIANTS[history.variant],
-        history=_separate_dead_blinds(history),
+        history=history,
         seats=_assign_seats(history),
-        bets=_parse_bets(history.actions),
-        board="".join(action.split()[2] for action in history.actions if action[:4] == "d db"),
+        bets=bets,
+        board=board,
         cards=tuple(map(_split_cards, fields.get("_cards", ()))),
         discards=tuple(fields.get("_discards", ())),
     )
-    if problem := _find_problem(record):
-        raise ValueError(f"hand {name.rpartition(' ')[2]}: {problem}")
+    players = len(record.seats)
+    is_complete = len(record.cards) == len(record.discards) == players and all(record.cards)
+    if record.variant == CRAZY_PINEAPPLE and not is_complete:
+        raise ValueError("Crazy Pineapple needs _cards and _discards for every player")
     return record
 
 
-def _find_problem(record: RecordedHand) -> str | None:
-    players = record.history.create_state().player_count
-    if players > MAX_SEATS:
-        return f"it has {players} players, and a table has {MAX_SEATS} seats"
-    if nominal_big_blind(record.history) <= 0:
-        return "blinds_or_straddles needs a positive blind"
-    if any(not 0 <= player < players for player, _ in record.bets):
-        return f"its actions must be those of the players p1 to p{players}"
-    is_complete = len(record.cards) == len(record.discards) == players and all(record.cards)
-    if record.variant == CRAZY_PINEAPPLE and not is_complete:
-        return "Crazy Pineapple needs _cards and _discards for every player"
+def _find_problem(fields: Mapping[str, Any]) -> str | None:
+    for name in ("variant", "antes", "starting_stacks", "actions"):
+        if name not in fields:
+            return f"the field {name} is missing"
+    if fields["variant"] not in VARIANTS:
+        return f"its variant is {fields['variant']}, and the demo plays {', '.join(VARIANTS)}"
+    players = len(fields["starting_stacks"])
+    if not 1 < players <= MAX_SEATS:
+        return f"it needs 2 to {MAX_SEATS} players, and has {players}"
+    if len(fields.get("blinds_or_straddles", ())) <= 1:
+        return "blinds_or_straddles needs an entry for each player"
     return None
 
 
@@ -172,23 +243,69 @@ def _split_cards(text: str) -> tuple[str, ...]:
     return tuple(text[index : index + 2] for index in range(0, len(text), 2))
 
 
-def _parse_bets(actions: Sequence[str]) -> Bets:
-    bets: dict[tuple[int, int], list[tuple[str, Decimal]]] = defaultdict(list)
-    street = 0
-    is_drawing = False
-    for action in actions:
-        match action.partition("#")[0].split():
-            case ["d", "db", _]:
-                street += 1
-            case [_, "sd", *_]:
-                if not is_drawing:
-                    street += 1
-                is_drawing = True
-            case [player, "f" | "cc" | "cbr" as verb, *amounts]:
-                is_drawing = False
-                amount = Decimal(amounts[0] if amounts else 0)
-                index = int(player[1:]) - 1  # PHH calls the first player p1.
-                bets[index, street].append((verb, amount))
-            case _:
-                pass  # Dealing hole cards and showing them do not affect the betting.
-    return dict(bets)
+def _read_actions(history: HandHistory) -> tuple[tuple[Bet, ...], str]:
+    """Apply the actions with PokerKit, and return the bets and the board.
+
+    PokerKit's own iteration is not used, because it invents checks and folds to repair a record.
+    """
+    state = history.create_state()
+    bets = []
+    board = ""
+    for action in history.actions:
+        try:
+            words = _split_action(action)
+            if words[:2] == ["d", "db"]:
+                board += "".join(repr(card) for card in Card.parse(words[2]))
+            if bet := _apply_action(state, words):
+                bets.append(bet)
+        except INVALID_HAND as error:
+            raise ValueError(f"the action {action!r}: {describe_invalid(error)}") from None
+    return tuple(bets), board
+
+
+def _split_action(action: str) -> list[str]:
+    """Return an action's words without its comment, joining cards that are written apart."""
+    match action.partition("#")[0].split():
+        case ["d", "db", *cards]:
+            return ["d", "db", "".join(cards)]
+        case ["d", "dh", player, *cards]:
+            return ["d", "dh", player, "".join(cards)]
+        case [player, "sd", *cards] if cards:
+            return [player, "sd", "".join(cards)]
+        case words:
+            return words
+
+
+def _apply_action(state: State, words: list[str]) -> Bet | None:
+    """Apply an action, and return it if it is a bet."""
+    if not words or words[1:2] == ["sm"]:  # Showing cards does not affect the betting.
+        return None
+    if state.can_burn_card():
+        state.burn_card("??")
+    if words[:2] != ["d", "dh"]:
+        while state.can_deal_hole():  # A record may leave out the cards that nobody saw.
+            state.deal_hole("??")
+    player = state.actor_index
+    if player is not None and has_no_opponent_to_act(state, player):
+        state.check_or_call()
+        if words == [f"p{player + 1}", "cc"]:
+            return None
+    is_betting_over = not state.status or state.all_in_status or state.showdown_index is not None
+    if is_betting_over and words[0] == "d":
+        return None
+    street = state.street_index or 0
+    parse_action(state, " ".join(words))
+    if player is None or words[1] not in ("f", "cc", "cbr"):
+        return None
+    amount = parse_value(words[2]) if words[1] == "cbr" else 0
+    return Bet(player, street, words[1], Decimal(amount))
+
+
+def has_no_opponent_to_act(state: State, player: int) -> bool:
+    """Return whether every opponent has folded or is all-in for at most this player's bet."""
+    return all(
+        not state.statuses[other]
+        or (not state.stacks[other] and state.bets[other] <= state.bets[player])
+        for other in state.player_indices
+        if other != player
+    )

@@ -1,10 +1,11 @@
 """A complete demo run: deal, play, compare with `simulate` and print the summary."""
 
 import asyncio
+import json
 import random
 import time
-from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO
@@ -18,10 +19,10 @@ from actors.broker.rabbitmq import node_transports
 from actors.broker.transport import Connection
 from actors.demo import game, hand_history, script
 from actors.demo.engine import Engine, run_in_virtual_time
-from actors.demo.events import InputEvent
+from actors.demo.events import InputEvent, game_fields
 from actors.demo.examples import find_examples
 from actors.demo.game import Deals
-from actors.demo.hand_history import HandHistoryError
+from actors.demo.hand_history import HandHistoryError, RecordedHand
 from actors.demo.live import (
     Listener,
     LiveRun,
@@ -33,8 +34,13 @@ from actors.demo.live import (
 from actors.demo.view import LiveView, PlainView, print_examples, print_summary
 from actors.policy import load_bundled
 from actors.shard.shard import Shard
+from statecharts.base.formatting import escape_unprintable, pluralize
+from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
 from statecharts.messages.errors import EventRefusedError
+from statecharts.messages.events import decode
+from statecharts.messages.outputs import to_cloudevent
+from statecharts.messages.payloads import full_type
 from statecharts.policies.policy import Policies
 
 START = from_rfc3339("2026-01-01T20:00:00Z")
@@ -82,10 +88,9 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
     """
     is_terminal = console.is_terminal and not console.is_dumb_terminal
     policies = load_bundled()
-    with _blame_files(options.hands):
-        deals = _deal(options)
-        console.out(f"Preparing the demo (seed {options.seed}, tables: {len(deals)})")
-        event_count, seconds = _measure(options, deals, policies)
+    deals = _deal(options, _load_hands(options.hands))
+    console.out(f"Preparing the demo (seed {options.seed}, tables: {len(deals)})")
+    event_count, seconds = _measure(options, deals, policies)
 
     is_real_time = bool(options.amqp or observer)
     if is_real_time:
@@ -137,25 +142,43 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
     return succeeded
 
 
-@contextmanager
-def _blame_files(paths: Sequence[Path]) -> Iterator[None]:
-    """Turn a failure to play the user's own hands into a `HandHistoryError` that names the files.
-
-    Some mistakes in a file show only when a hand is played, and not when the file is read.
-    """
-    try:
-        yield
-    except (*hand_history.INVALID_HAND, EventRefusedError) as error:
-        if not paths:
-            raise
-        if isinstance(error, EventRefusedError):
-            reason = error.detail
-        elif isinstance(error, ArithmeticError):
-            reason = "an amount is not a usable number"
-        else:
-            reason = str(error)
+def _load_hands(paths: Sequence[Path]) -> list[RecordedHand]:
+    """Return the hands to play, and name the skipped ones on standard error."""
+    if not paths:
+        return hand_history.load_bundled_hands()
+    hands = []
+    skipped = []
+    for path in paths:
+        playable, unplayable = hand_history.read_hands(path, _check_playable)
+        hands += playable
+        skipped += unplayable
+    errors = Console(stderr=True, highlight=False)
+    for hand in skipped:
+        errors.out(escape_unprintable(f"Skipped the hand {hand.name}: {hand.reason}"))
+    if skipped:
+        errors.out(f"Skipped {len(skipped)} of {pluralize(len(hands) + len(skipped), 'hand')}.")
+    if not hands:
         files = ", ".join(map(str, paths))
-        raise HandHistoryError(f"{files}: a hand cannot be played: {reason}") from None
+        raise HandHistoryError(f"no hand can be played in {files}")
+    return hands
+
+
+def _check_playable(record: RecordedHand) -> None:
+    """Raise `ValueError` unless a hand replays as recorded, in turns that the service accepts."""
+    replay = game.Game(record)
+    ids = {"hand_id": "h", "turn_id": "t", "player_id": "p"}
+    common = {**ids, "format": "cash", "variant": record.variant, "turn_seconds": 1}
+    while turns := replay.next_turns():
+        for turn in turns:
+            data = common | game_fields(turn)
+            event = to_cloudevent(full_type(Trigger.TURN_STARTED), "e", START, "t/1", data)
+            try:
+                decode(json.dumps(event).encode())
+            except EventRefusedError as error:
+                raise ValueError(f"the service would refuse a turn: {error.detail}") from None
+            replay.play_recorded_action(turn)
+    if not replay.is_replay_complete():
+        raise ValueError("its actions are not legal under card room rules")
 
 
 def _real_start_time() -> int:
@@ -163,13 +186,7 @@ def _real_start_time() -> int:
     return time.time_ns() // 1_000_000 * MILLISECOND + _START_DELAY
 
 
-def _deal(options: DemoOptions) -> Deals:
-    hands = [record for path in options.hands for record in hand_history.read_hands(path)]
-    if options.hands and not any(map(game.count_turns, hands)):
-        files = ", ".join(map(str, options.hands))
-        raise HandHistoryError(f"no hand with blinds and a betting action in {files}")
-    if not hands:
-        hands = hand_history.load_bundled_hands()
+def _deal(options: DemoOptions, hands: Sequence[RecordedHand]) -> Deals:
     if options.every_turn:
         return game.deal_single_turns(hands)
     if options.amqp:

@@ -142,7 +142,7 @@ def test_calling_a_short_blind_costs_the_full_blind() -> None:
         starting_stacks = [200, 1.20, 200, 1.50]
         actions = ["p3 cc", "p4 cc", "p1 cc", "d db 2c7dTh", "p1 cc", "p3 cc"]
     """
-    (record,) = hand_history.parse_hands(short_blind, "short")
+    (record,), _ = hand_history.parse_hands(short_blind, "short")
     turns = betting_turns(record)
     assert [turn.to_call for turn in turns] == [2, Decimal("1.50"), 1, 0, 0]
     assert [turn.contributed for turn in turns] == [0, 0, 1, 2, 2]
@@ -186,7 +186,7 @@ def test_crazy_pineapple_discards_follow_the_flop() -> None:
 
 def test_single_hand_file() -> None:
     text = HANDS["edge_cases 4"].history.dumps()
-    (record,) = hand_history.parse_hands(text, "one")
+    (record,), _ = hand_history.parse_hands(text, "one")
     assert (record.name, record.bets) == ("one 1", HANDS["edge_cases 4"].bets)
 
 

@@ -186,12 +186,12 @@ def test_custom_hand_file(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("", "no hand with blinds"),
+        ("", "no hand can be played"),
         ("Dear diary", "not a valid PHH file"),
-        ('variant = "NT"\nantes = [0]', "not a valid PHH file"),
+        ('variant = "NT"\nantes = [0]', "starting_stacks is missing"),
         (
             'variant="NT"\nantes=[0]\nblinds_or_straddles=[1,2]\nmin_bet=2\nstarting_stacks=[5]',
-            "not a valid PHH file",
+            "actions is missing",
         ),
     ],
 )  # fmt: skip
