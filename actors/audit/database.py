@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 import re
 import sqlite3
 import threading
@@ -30,6 +31,7 @@ _INSUFFICIENT_PRIVILEGE = "42501"
 # The size to which SQLite shrinks its write-ahead log. It is twice the size at which SQLite starts
 # a checkpoint.
 _LOG_BYTES = 8_000_000
+_PRIVATE_MODE = 0o600
 _MIGRATION_LOCK = threading.Lock()  # Alembic keeps its context in global variables.
 _ROLES = (
     f"the archiver needs the role {WRITER_ROLE}, and the tables that `seatwarden archive migrate`"
@@ -255,6 +257,10 @@ def _sqlite_engine(path: Path, *, writable: bool) -> sa.Engine:
     def connect() -> sqlite3.Connection:
         mode = "rwc" if writable else "ro"
         uri = f"{path.as_uri()}?mode={mode}"
+        if writable:
+            # The records have cards and player ids. SQLite gives its side files the same mode.
+            with suppress(OSError, ValueError):  # The file exists, or SQLite reports the problem.
+                Path(os.path.realpath(path)).touch(_PRIVATE_MODE, exist_ok=False)
         connection = sqlite3.connect(
             uri, timeout=TIMEOUT_SECONDS, uri=True, isolation_level=None, check_same_thread=False
         )

@@ -3,7 +3,9 @@
 import asyncio
 import logging
 import re
+import secrets
 import socket
+import sys
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
 from pathlib import Path
@@ -25,7 +27,7 @@ from actors.cli.common import exit_with_error, stop_on_signal
 from actors.cli.connection import AmqpOption, create_transport, require_policies
 from actors.cli.settings import PREFIX, Settings, checked_by, describe_errors, load_settings
 from actors.cli.watchdog import feed_watchdog
-from actors.console.access import Access, Proxy, is_loopback
+from actors.console.access import WILDCARD_HOSTS, Access, Proxy
 from actors.console.projections.monitor import Monitor
 from actors.files import read_secret
 from actors.worker.telemetry.endpoint import ListenError, can_serve_http, listen, parse_address
@@ -100,7 +102,7 @@ class ConsoleSettings(BaseSettings):
     console_token: Annotated[str, AfterValidator(_parse_token)] | None = Field(None, repr=False)
     """The console's access token, of 16 or more characters.
 
-    Required unless the console listens on a loopback address.
+    Required unless you start the console on a terminal, where it generates and prints a token.
     """
     console_token_file: Annotated[Path, checked_by(_read_token)] | None = None
     """A file that contains the console's access token."""
@@ -131,12 +133,6 @@ class ConsoleSettings(BaseSettings):
     def _validate_authentication(self) -> Self:
         if self.console_token is not None and self.console_token_file is not None:
             raise ValueError(f"console_token: set either {TOKEN_VARIABLES}, not both")
-        host, _ = parse_address(self.console)
-        if self.token is None and not is_loopback(host):
-            raise ValueError(
-                f"console: {self.console} is reachable from other hosts, so it needs a token:"
-                f" set {TOKEN_VARIABLES}, or listen on 127.0.0.1"
-            )
         return self
 
     @property
@@ -146,14 +142,13 @@ class ConsoleSettings(BaseSettings):
             return _read_token(self.console_token_file)
         return self.console_token
 
-    @property
-    def access(self) -> Access:
-        """The access rules that these settings describe."""
+    def create_access(self, token: str) -> Access:
+        """Return the access rules that these settings describe, with this token."""
         proxy = None
         if self.console_user_header:
             proxy = Proxy(self.console_user_header, frozenset(_split(self.console_viewers)))
         host, _ = parse_address(self.console)
-        return Access(host, self.token, _split(self.console_origin.lower()), proxy)
+        return Access(host, token, _split(self.console_origin.lower()), proxy)
 
 
 def console(
@@ -168,6 +163,9 @@ def console(
 
     Live pages need the broker. Past turns, statistics and the report need the archive. Given only
     an archive, the console does not connect to a broker.
+
+    Users sign in with the token in SEATWARDEN_CONSOLE_TOKEN or SEATWARDEN_CONSOLE_TOKEN_FILE. On a
+    terminal you can leave both unset, and the console prints a token for this run.
     """
     require_console_packages()
     try:
@@ -175,6 +173,13 @@ def console(
     except ValidationError as error:
         exit_with_error(describe_errors(error))
     settings = load_settings(amqp_url, archive_url=archive_url)
+    # Even a loopback address is open to the machine's other users, and to any proxy on it. A
+    # generated token is shown only on a terminal, because other output ends up in logs.
+    if options.token is None and not sys.stdout.isatty():
+        exit_with_error(
+            f"the console shows players' records, so it needs a token: set {TOKEN_VARIABLES}."
+            " Generate one with `openssl rand -hex 32`"
+        )
     with ExitStack() as stack:
         archive = None
         if settings.archive_url:
@@ -203,7 +208,7 @@ def listen_locally(port: int | None = None) -> tuple[socket.socket, str]:
         if port:
             raise
         listener = listen(DEFAULT_HOST, 0)
-    return listener, f"http://{DEFAULT_HOST}:{listener.getsockname()[1]}"
+    return listener, _format_url(DEFAULT_HOST, listener)
 
 
 @asynccontextmanager
@@ -252,5 +257,17 @@ async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive 
     monitor = Monitor(transport, archive, require_policies(settings), SystemClock(), log)
     host, port = parse_address(options.console)
     listener = listen(host, port, f"{PREFIX}CONSOLE")
-    async with serve_console(listener, options.access, monitor):
+    token = options.token
+    if token is None:
+        token = secrets.token_urlsafe(32)
+        typer.echo(f"Open {_format_url(host, listener)} and sign in with this token:\n{token}")
+    async with serve_console(listener, options.create_access(token), monitor):
         await stopping.wait()
+
+
+def _format_url(host: str, listener: socket.socket) -> str:
+    if host in WILDCARD_HOSTS:
+        host = "::1" if ":" in host else DEFAULT_HOST
+    if ":" in host:
+        host = f"[{host}]"
+    return f"http://{host}:{listener.getsockname()[1]}"

@@ -31,7 +31,7 @@ MAX_ADDRESSES = 1_000
 WILDCARD_HOSTS = ("0.0.0.0", "::")  # noqa: S104 - compared with, not bound to
 EVERYONE = "*"
 ANONYMOUS = "[anonymous]"
-"""The user of a console that has no token."""
+"""The user of the console of `demo` or `dev`, which has no token and no real records."""
 TOKEN_HOLDER = "[token]"  # noqa: S105 - a user's name
 """The user of a request that has the token or a session, if there is no authenticating proxy."""
 

@@ -13,6 +13,7 @@ import pytest
 from actors.broker.node import free_ports
 from tests.conftest import Broker
 from tests.integration.test_health import poll, publish
+from tests.support.console.client import TOKEN
 from tests.support.service import ROOT, TIMEOUT_SECONDS
 from tests.support.telemetry import http_request
 from tests.support.tools import require_linux
@@ -84,6 +85,7 @@ async def test_archiver_carries_on_and_counts(redirection: str, tmp_path: Path) 
 
 @pytest.mark.parametrize("redirection", ["full disk"], indirect=True)
 async def test_console_carries_on(redirection: str) -> None:
-    async with serving(redirection, "console", "--amqp", "amqp://127.0.0.1:1") as port:
+    options = "--amqp", "amqp://127.0.0.1:1"
+    async with serving(redirection, "console", *options, SEATWARDEN_CONSOLE_TOKEN=TOKEN) as port:
         with await asyncio.to_thread(urlopen, f"http://127.0.0.1:{port}/") as response:
             assert response.status == 200

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.console.client import TOKEN
 from tests.support.service import TIMEOUT_SECONDS, Service
 from tests.support.tools import require_linux
 
@@ -20,6 +21,7 @@ async def test_keep_alives_are_repeated(command: str, tmp_path: Path) -> None:
         "NOTIFY_SOCKET": f"@{name}",
         "WATCHDOG_USEC": "300000",
         "SEATWARDEN_CONSOLE": "127.0.0.1:0",
+        "SEATWARDEN_CONSOLE_TOKEN": TOKEN,
     }
     if command == "archive run":
         environment["SEATWARDEN_ARCHIVE_URL"] = str(tmp_path / "archive.db")

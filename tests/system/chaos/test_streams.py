@@ -19,6 +19,7 @@ from actors.broker.topology import AUDIT, HEARTBEATS, ROSTER, Layout
 from tests.conftest import Broker
 from tests.support.archiver import archiver_process
 from tests.support.clients import betting_turn
+from tests.support.console.client import TOKEN
 from tests.support.rabbitmq.cluster import Cluster
 from tests.support.rabbitmq.streams import Stream
 from tests.support.service import Service
@@ -99,11 +100,12 @@ async def expect_console(urls: Sequence[str]) -> None:
 
     def shows_every_shard(port: int) -> bool:
         with closing(HTTPConnection("127.0.0.1", port)) as connection:
-            connection.request("GET", "/api/overview")
+            connection.request("GET", "/api/overview", headers={"Authorization": f"Bearer {TOKEN}"})
             overview = json.load(connection.getresponse())
         return bool(overview["shards"]) and not overview["errors"] and not overview["loading"]
 
-    console = Service(",".join(urls), args=("--listen", "127.0.0.1:0"), command="console")
+    settings = {"SEATWARDEN_CONSOLE": "127.0.0.1:0", "SEATWARDEN_CONSOLE_TOKEN": TOKEN}
+    console = Service(",".join(urls), settings, command="console")
     async with console:
         listening = await console.wait_for("console_listening")
         await asyncio.to_thread(wait_until, lambda: shows_every_shard(listening["port"]), "shards")

@@ -23,6 +23,7 @@ from actors.broker.topology import AUDIT, DEAD_LETTERS, WORKERS, Layout
 from seatwarden_client import Engine, Gateway
 from tests.support.archiver import archiver_process
 from tests.support.clients import betting_turn, watch
+from tests.support.console.client import TOKEN
 from tests.support.service import Service
 from tests.system.deployment.broker import DEFINITIONS, RABBITMQ, DeployedBroker
 from tests.system.deployment.test_platforms import get
@@ -108,7 +109,7 @@ async def view_console(console: Service) -> None:
     port = (await console.wait_for("console_listening"))["port"]
 
     async def request(page: str) -> Any:
-        status, body = await asyncio.to_thread(get, f"http://{LOCALHOST}:{port}/api/{page}")
+        status, body = await asyncio.to_thread(get, f"http://{LOCALHOST}:{port}/api/{page}", TOKEN)
         assert status == 200
         return body
 
@@ -131,7 +132,8 @@ async def test_users_have_a_permission_on_what_their_programs_look_up(
         worker = await programs.enter_async_context(Service(url("seatwarden")))
         archiver = archiver_process(url("archiver"), f"sqlite:///{tmp_path / 'archive.db'}")
         await programs.enter_async_context(archiver)
-        console = Service(url("console"), args=("--listen", f"{LOCALHOST}:0"), command="console")
+        settings = {"SEATWARDEN_CONSOLE": f"{LOCALHOST}:0", "SEATWARDEN_CONSOLE_TOKEN": TOKEN}
+        console = Service(url("console"), settings, command="console")
         await programs.enter_async_context(console)
         await worker.wait_for("ready")
         await archiver.wait_for("archive_ready")

@@ -1,5 +1,6 @@
 """Opening and migrating an archive, and appending to it."""
 
+import os
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -98,3 +99,14 @@ def test_another_applications_migrations_are_refused(
         for operation in (archive.migrate, archive.check):
             with pytest.raises(ArchiveError, match="another application"):
                 operation()
+
+
+def test_sqlite_files_are_private(tmp_path: Path) -> None:
+    previous = os.umask(0)
+    try:
+        with new_archive(str(tmp_path / "archive.db")):
+            modes = {file.name: file.stat().st_mode & 0o777 for file in tmp_path.iterdir()}
+    finally:
+        os.umask(previous)
+    assert {"archive.db", "archive.db-wal", "archive.db-shm"} <= modes.keys()
+    assert set(modes.values()) == {0o600}

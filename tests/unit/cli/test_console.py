@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import pty
 import socket
 import subprocess
 import sys
@@ -12,6 +14,7 @@ import pytest
 from actors.cli.console import ConsoleSettings
 from tests.support.cli import invoke
 from tests.support.console.client import TOKEN
+from tests.system.deployment.test_platforms import get
 
 
 def startup_error(*arguments: str, **environment: str) -> str:
@@ -20,8 +23,8 @@ def startup_error(*arguments: str, **environment: str) -> str:
     return result.stderr
 
 
-@pytest.mark.parametrize("address", ["0.0.0.0:8642", "[::]:8642", "10.0.0.1:8642", "host-1:8642"])
-def test_public_address_needs_a_token(address: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("address", ["127.0.0.1:0", "localhost:0", "0.0.0.0:8642", "[::]:8642"])
+def test_without_a_terminal_every_address_needs_a_token(address: str, tmp_path: Path) -> None:
     assert "SEATWARDEN_CONSOLE_TOKEN" in startup_error("--listen", address)
     assert "needs a token" in startup_error(SEATWARDEN_CONSOLE=address, SEATWARDEN_CONSOLE_TOKEN="")
     file = tmp_path / "token"
@@ -29,9 +32,20 @@ def test_public_address_needs_a_token(address: str, tmp_path: Path) -> None:
     assert ConsoleSettings(console=address, console_token_file=file).token == TOKEN
 
 
-@pytest.mark.parametrize("address", ["127.0.0.1:0", "localhost:8642", "[::1]:8642", "127.9.9.9:1"])
-def test_loopback_needs_no_token(address: str) -> None:
-    assert ConsoleSettings(console=address).token is None
+@pytest.mark.extended
+def test_terminal_gets_an_address_and_a_token_that_is_required() -> None:
+    terminal, device = pty.openpty()
+    options = "--listen", "127.0.0.1:0", "--amqp", "amqp://127.0.0.1:1/"
+    argv = [sys.executable, "-m", "actors", "console", *options]
+    with os.fdopen(terminal) as screen, subprocess.Popen(argv, stdout=device) as process:
+        os.close(device)
+        try:
+            _, url, *_ = screen.readline().split()
+            token = screen.readline().strip()
+            assert get(f"{url}/api/overview")[0] == 401
+            assert get(f"{url}/api/overview", token)[0] == 200
+        finally:
+            process.kill()
 
 
 @pytest.mark.parametrize("token", ["short", f"{TOKEN} x", "t" * 15 + " ", "ü" * 20])
@@ -84,7 +98,7 @@ def test_unusable_address() -> None:
     assert "host:port" in startup_error("--listen", "here")
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
-        result = invoke("console", "--listen", address)
+        result = invoke("console", "--listen", address, SEATWARDEN_CONSOLE_TOKEN=TOKEN)
     assert result.exit_code == 1
     assert address in result.stderr
 
