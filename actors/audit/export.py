@@ -15,6 +15,7 @@ from actors.audit import chain
 from actors.audit.queries import hide_cards
 from actors.audit.records import MALFORMED, Row, invalid_record, load_records, skip
 from actors.audit.schema import records
+from statecharts.base.formatting import escape_unprintable
 from statecharts.base.time import to_rfc3339
 
 _COLUMNS = [column.name for column in records.c if column.name not in {"turn_key", "prev_hash"}]
@@ -48,6 +49,9 @@ def export(
     # in the middle of a value.
     writer = csv.writer(out, quoting=csv.QUOTE_NONNUMERIC)
 
+    # A file holds the ids exactly. On a terminal, their control characters would be commands.
+    to_cell = _to_visible_cell if file.isatty() else _to_cell
+
     count = 0
     with chain.scan(db, *where) as rows:
         # Write the header only after the query has started the transaction's snapshot. Any output
@@ -57,7 +61,7 @@ def export(
         for batch in rows.partitions():
             for fields in _read_batch(db, batch):
                 if format_ is Format.CSV:
-                    writer.writerow(_to_cell(value) for value in fields.values())
+                    writer.writerow(to_cell(value) for value in fields.values())
                 else:
                     out.write(json.dumps(fields) + "\n")
                 count += 1
@@ -95,6 +99,11 @@ def _to_cell(value: object) -> object:
     if isinstance(value, str) and _resembles_formula(value):
         return f"'{value}"
     return value
+
+
+def _to_visible_cell(value: object) -> object:
+    cell = _to_cell(value)
+    return escape_unprintable(cell) if isinstance(cell, str) else cell
 
 
 def _resembles_formula(text: str) -> bool:

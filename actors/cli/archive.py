@@ -47,6 +47,7 @@ from actors.cli.common import (
     option_group,
     parse_range,
     parse_time,
+    print_line,
     stop_on_signal,
 )
 from actors.cli.connection import AmqpOption, JsonOption, create_transport
@@ -258,7 +259,7 @@ def _print_report(result: Report) -> None:
 def _print_shadow(shadow: ShadowReport) -> None:
     typer.echo("Shadow mode:")
     for sentence in shadow.summary:
-        typer.echo(f"- {sentence}")
+        print_line(f"- {sentence}")
     typer.echo()
     examples = [
         {
@@ -384,7 +385,7 @@ def migrate(*, url: ArchiveOption = None) -> None:
     url = load_settings(archive_url=url).archive_url or DEFAULT_ARCHIVE
     with Archive(url, writable=True) as archive:
         archive.migrate()
-    typer.echo(
+    print_line(
         f"The tables of {archive.name} are up to date for seatwarden {version('seatwarden')}."
     )
 

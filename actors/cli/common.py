@@ -62,9 +62,15 @@ def option_group(build: Callable[..., object]) -> Callable[[Command], Command]:
     return add_options
 
 
+def print_line(text: object, *, err: bool = False) -> None:
+    """Print one line that may contain users' text, which then cannot control the terminal."""
+    typer.echo(escape_unprintable(text), err=err)
+
+
 def exit_with_error(message: str, status: int = EXIT_USAGE) -> NoReturn:
     """Print a message to standard error and exit with `status`."""
-    typer.echo(f"seatwarden: {message}", err=True)
+    for line in f"seatwarden: {message}".split("\n"):
+        print_line(line, err=True)
     raise typer.Exit(status)
 
 

@@ -16,7 +16,7 @@ from actors.audit.queries import TurnFilter
 from actors.audit.records import MALFORMED
 from actors.audit.reply import write_reply
 from actors.cli.archive import ArchiveOption, read_archive, with_turn_filter
-from actors.cli.common import EXIT_FAILURE, exit_with_error, flag
+from actors.cli.common import EXIT_FAILURE, exit_with_error, flag, print_line
 from actors.cli.connection import AmqpOption
 from actors.contract.audit import TimelineRecord
 from statecharts.base.formatting import escape_unprintable
@@ -160,7 +160,7 @@ def _print_policies(db: sa.Connection, found: list[TimelineRecord], *, as_json: 
             typer.echo(json.dumps({"digest": digest, "text": text}))
         else:
             for line in (f"--- # digest {digest}", *text.splitlines()):
-                typer.echo(escape_unprintable(line))
+                print_line(line)
 
 
 def _print_explanations(found: Sequence[TimelineRecord], *, verbose: bool, as_json: bool) -> None:

@@ -10,12 +10,13 @@ import typer
 import yaml
 
 from actors import policy as policies
-from actors.cli.common import EXIT_USAGE, PolicyDirectoryOption, exit_with_error
+from actors.cli.common import EXIT_USAGE, PolicyDirectoryOption, exit_with_error, print_line
 from actors.cli.simulate import run_scenarios
 from actors.policy import PolicyError, reference
 from actors.policy.descriptions import describe_changes, describe_policy
 from actors.policy.diff import tabulate_impacts
 from actors.policy.registry import SKIP_REASON, SUFFIXES, find_skipped, read_file, read_folder
+from statecharts.base.formatting import escape_unprintable
 from statecharts.diagrams.graph import Table, tabulate_keys
 from statecharts.policies.policy import Policy
 
@@ -43,7 +44,7 @@ def list_(folder: PolicyDirectoryOption = None) -> None:
             source = str(custom[name].path)
             if name in bundled:
                 source += _OVERRIDE_NOTE
-        typer.echo(f"{name:<{width}}  {', '.join(policy.covers_formats):<16}  {source}")
+        print_line(f"{name:<{width}}  {', '.join(policy.covers_formats):<16}  {source}")
 
 
 def show(policy: Name, folder: PolicyDirectoryOption = None) -> None:
@@ -90,18 +91,18 @@ def check(
         files = []
         problems = list(error.problems)
     for problem in problems:
-        typer.echo(str(problem))
+        print_line(problem)
     for file in files:
         name = file.policy.name
         digest = file.policy.digest
         overrides = is_folder and name in policies.load_bundled().by_name
         note = _OVERRIDE_NOTE if overrides else ""
-        typer.echo(f"{file.path}: valid; policy {name}, digest {digest}{note}")
+        print_line(f"{file.path}: valid; policy {name}, digest {digest}{note}")
     if is_folder:
         for skipped in find_skipped(Path(path)):
-            typer.echo(f"{skipped}: skipped, because {SKIP_REASON}")
+            print_line(f"{skipped}: skipped, because {SKIP_REASON}")
     if not files and not problems:
-        typer.echo(f"{path}: no policy files (*{', *'.join(SUFFIXES)})")
+        print_line(f"{path}: no policy files (*{', *'.join(SUFFIXES)})")
     if problems or not files:
         raise typer.Exit(EXIT_USAGE)
 
@@ -112,7 +113,8 @@ def diff(a: Name, b: Name, folder: PolicyDirectoryOption = None) -> None:
     new = policies.find(b, folder).default
     keys = tabulate_keys(old, new)
     if not keys.rows:
-        typer.echo("\n".join((f"{a} and {b} have the same rules.", *keys.notes)))
+        for line in (f"{a} and {b} have the same rules.", *keys.notes):
+            print_line(line)
         return
     _print_table(tabulate_impacts(old, new), f" from {a} to {b}")
     typer.echo()
@@ -128,7 +130,7 @@ def diff(a: Name, b: Name, folder: PolicyDirectoryOption = None) -> None:
 
 
 def _print_table(table: Table, subtitle: str = "") -> None:
-    typer.echo(table.title + subtitle)
+    print_line(table.title + subtitle)
     for row in table.rows:
         *subject, before, after = row.cells
         typer.echo(_indent(": ".join(subject), 2))
@@ -138,7 +140,7 @@ def _print_table(table: Table, subtitle: str = "") -> None:
 
 
 def _indent(text: str, spaces: int) -> str:
-    return textwrap.indent(textwrap.fill(text, _WIDTH - spaces), " " * spaces)
+    return textwrap.indent(textwrap.fill(escape_unprintable(text), _WIDTH - spaces), " " * spaces)
 
 
 def print_keys() -> None:
@@ -167,7 +169,11 @@ def _parse_number(text: str) -> float:
 def _wrap(heading: str, text: str) -> str:
     head = f"{heading:<{_INDENT - 1}} "
     return textwrap.fill(
-        text, _WIDTH, initial_indent=head, subsequent_indent=" " * _INDENT, break_on_hyphens=False
+        escape_unprintable(text),
+        _WIDTH,
+        initial_indent=head,
+        subsequent_indent=" " * _INDENT,
+        break_on_hyphens=False,
     )
 
 

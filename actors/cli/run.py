@@ -25,6 +25,7 @@ from actors.cli.common import (
     PolicyOption,
     exit_with_error,
     flag,
+    print_line,
     stop_on_signal,
 )
 from actors.cli.connection import AmqpOption, require_policies
@@ -86,9 +87,9 @@ def config() -> None:
     settings = require_service_settings()
     require_policies(settings)
     for name, value in settings.without_secrets().items():
-        typer.echo(f"SEATWARDEN_{name.upper()}={_format_setting(value)}")
+        print_line(f"SEATWARDEN_{name.upper()}={_format_setting(value)}")
     for warning in describe_unknown_variables(os.environ):
-        typer.echo(f"seatwarden: {warning}", err=True)
+        print_line(f"seatwarden: {warning}", err=True)
 
 
 def _format_setting(value: object) -> str:

@@ -7,7 +7,13 @@ from typing import Annotated, BinaryIO
 import typer
 
 from actors import policy as policies
-from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, PolicyOption, exit_with_error
+from actors.cli.common import (
+    EXIT_FAILURE,
+    PolicyDirectoryOption,
+    PolicyOption,
+    exit_with_error,
+    print_line,
+)
 from actors.files import FileError, read_lines
 from actors.policy import scenarios
 from actors.policy.simulate import run_outputs
@@ -43,18 +49,21 @@ def simulate(
     available = policies.find(policies.DEFAULT if policy is None else policy, folder)
     shard = Shard(available, max_clock_lag=from_seconds(max_clock_lag))
     name = "standard input" if file == "-" else file or "input file"
+    is_terminal = stdout.isatty()
     refused = 0
 
     def report(line: int, refusal: EventRefused) -> None:
         nonlocal refused
         refused += 1
-        message = f"{name}:{line}: refused as {refusal.code}: {refusal.detail}"
-        typer.echo(escape_unprintable(message), err=True)
+        print_line(f"{name}:{line}: refused as {refusal.code}: {refusal.detail}", err=True)
 
     try:
         with _open_input(file) as stream:
             for output in run_outputs(read_lines(stream), shard, report):
-                stdout.write(output.encode() + b"\n")
+                line = output.encode()
+                if is_terminal:  # JSON leaves some control characters unescaped.
+                    line = escape_unprintable(line.decode()).encode()
+                stdout.write(line + b"\n")
     except OSError as error:
         exit_with_error(f"{name}: {error.strerror}")
     except FileError as error:
@@ -90,7 +99,7 @@ def run_scenarios(
                 passed += 1
                 continue
             failed += 1
-            typer.echo(f"FAIL {file}: {case.name}")
+            print_line(f"FAIL {file}: {case.name}")
             for mismatch in mismatches:
                 if mismatch.expected != mismatch.actual:
                     typer.echo(f"  {mismatch.kind} expected: {mismatch.expected}")

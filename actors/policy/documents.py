@@ -12,6 +12,7 @@ import yaml
 
 from actors import files
 from actors.files import FileError
+from statecharts.base.formatting import escape_unprintable
 
 KeyPath = tuple[str | int, ...]
 """The path to a value: mapping keys and list indexes."""
@@ -41,7 +42,7 @@ class Problem(NamedTuple):
 
     def __str__(self) -> str:
         location = f"{self.file}:{self.line}" if self.line else self.file
-        return ": ".join(filter(None, (location, self.key, self.reason)))
+        return escape_unprintable(": ".join(filter(None, (location, self.key, self.reason))))
 
 
 class PolicyError(Exception):

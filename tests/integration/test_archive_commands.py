@@ -17,6 +17,7 @@ import zstandard
 
 from actors.audit import chain, database, retention, verification
 from actors.audit.database import Archive, ArchiveError
+from actors.audit.export import Format, export
 from actors.audit.records import VerificationError, check_record, notice_id, to_record
 from actors.audit.schema import Kind, players, records, state, unreadable
 from actors.audit.verification import Head, verify
@@ -447,6 +448,17 @@ def test_erase_reports_a_reader_that_holds_the_log(
                 retention.erase(archive, "secret", NOW, BY)
         retention.erase(archive, "secret", NOW, BY)
         assert not any(b"secret" in path.read_bytes() for path in tmp_path.iterdir())
+
+
+@pytest.mark.parametrize(("is_terminal", "cell"), [(False, "p\x1b[2J"), (True, r"p\x1b[2J")])
+def test_csv_is_escaped_only_on_a_terminal(archive: Archive, is_terminal: bool, cell: str) -> None:
+    append(archive, turn(100, "p\x1b[2J"))
+    file = io.BytesIO()
+    with archive.read() as db:
+        output = Mock(write=file.write, isatty=lambda: is_terminal)
+        export(db, output, Format.CSV, records.c.time == 100)
+    [row] = csv.DictReader(io.StringIO(file.getvalue().decode()))
+    assert row["player_id"] == cell
 
 
 def test_csv_escapes_formulas_and_json_is_exact(archive: Archive) -> None:
