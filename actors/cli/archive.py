@@ -85,7 +85,10 @@ ArchiveOption = Annotated[
 ]
 SinceOption = Annotated[
     str | None,
-    typer.Option(metavar="TIME", help="Start of the time range, such as 2026-01-31T20:15:00Z."),
+    typer.Option(
+        metavar="TIME",
+        help="Start of the time range, such as 2026-01-31T20:15. The default zone is UTC.",
+    ),
 ]
 UntilOption = Annotated[
     str | None, typer.Option(metavar="TIME", help="End of the time range (exclusive).")

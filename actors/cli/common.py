@@ -3,6 +3,7 @@
 import asyncio
 import signal
 from collections.abc import Callable
+from datetime import UTC, datetime
 from functools import partial, wraps
 from inspect import Signature, signature
 from pathlib import Path
@@ -93,13 +94,31 @@ def format_cell(value: object) -> str:
 
 
 def parse_time(option: str, value: str | None) -> int | None:
-    """Convert an RFC 3339 option to microseconds since 1970, or exit if it is invalid."""
+    """Convert an ISO 8601 option to microseconds since 1970, or exit if it is invalid.
+
+    A time without a zone is UTC, and a note on standard error says so.
+    """
     if value is None:
         return None
     try:
-        return from_rfc3339(value)
+        moment = datetime.fromisoformat(value.strip().upper().replace(" UTC", "Z"))
+    except ValueError:
+        exit_with_error(
+            f"{option}: must be a date or a time in ISO 8601, such as 2026-01-31,"
+            " '2026-01-31 20:15' or 2026-01-31T20:15:00+05:30"
+        )
+    has_zone = moment.tzinfo is not None
+    if not has_zone:
+        moment = moment.replace(tzinfo=UTC)
+    try:
+        instant = from_rfc3339(moment.isoformat())
     except ValueError as error:
         exit_with_error(f"{option}: {error}")
+    if not has_zone:
+        print_line(
+            f"{option} has no time zone, so it is read as UTC: {moment.isoformat()}", err=True
+        )
+    return instant
 
 
 def parse_range(since: str | None, until: str | None) -> tuple[int | None, int | None]:
