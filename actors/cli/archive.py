@@ -458,11 +458,15 @@ def verify(
 def export_records(
     turns: TurnFilter,
     *,
-    format_: Annotated[Format, typer.Option("--format", help="Output format.")] = Format.JSONL,
+    format_: Annotated[
+        Format, typer.Option("--format", case_sensitive=False, help="Output format.")
+    ] = Format.JSONL,
     kind: Annotated[
         list[Kind] | None,
         typer.Option(
-            metavar="KIND", help=f"Select this kind of record: {', '.join(Kind)}. May be repeated."
+            metavar="KIND",
+            case_sensitive=False,
+            help=f"Select this kind of record: {', '.join(Kind)}. May be repeated.",
         ),
     ] = None,
     url: ArchiveOption = None,

@@ -61,6 +61,7 @@ def diagram(
         Format | None,
         typer.Option(
             "--format",
+            case_sensitive=False,
             help="Default: the suffix of --output, or mermaid. svg and png need Graphviz.",
         ),
     ] = None,

@@ -11,6 +11,7 @@ from urllib.parse import unquote, urlsplit
 
 from pydantic import (
     AfterValidator,
+    BeforeValidator,
     Field,
     ValidationError,
     ValidationInfo,
@@ -42,6 +43,7 @@ T = TypeVar("T")
 PREFIX = "SEATWARDEN_"
 CONSOLE_PREFIX = f"{PREFIX}CONSOLE"
 """Variables with this prefix are read only by `seatwarden console`."""
+_ANY_CASE = BeforeValidator(str.lower)
 
 
 class SettingsError(Exception):
@@ -171,9 +173,9 @@ class Settings(BaseSettings):
     """A file that exists while the worker is ready."""
     health: Annotated[str, checked_by(parse_address)] | None = None
     """The host:port that serves /live, /ready and /metrics. Requires the `http` extra."""
-    log_format: Literal["auto", "console", "json"] = "auto"
+    log_format: Annotated[Literal["auto", "console", "json"], _ANY_CASE] = "auto"
     """`auto` selects `console` on a terminal and `json` otherwise."""
-    log_level: Literal["debug", "info", "warning", "error"] = "info"
+    log_level: Annotated[Literal["debug", "info", "warning", "error"], _ANY_CASE] = "info"
     """`debug`, `info`, `warning` or `error`. Logs go to standard error."""
 
     @field_validator("*", mode="before")

@@ -67,8 +67,9 @@ class Access:
         """
         self.proxy = proxy
         self._host = host.lower()
-        self._origins = frozenset(origins)
-        self._origin_hosts = {urlsplit(origin).netloc for origin in origins}
+        # Browsers omit a default port, but a proxy may add it to the header `Host`.
+        self._origins = frozenset(origins) | {_omit_default_port(origin) for origin in origins}
+        self._origin_hosts = {urlsplit(origin).netloc for origin in self._origins}
         self._token = token
         self._sessions: OrderedDict[bytes, float] = OrderedDict()
         """The expiry of each session by the digest of its cookie, oldest first."""
@@ -177,6 +178,10 @@ def is_loopback(host: str) -> bool:
     (True, True, True, False)
     """
     return host.lower() == "localhost" or (_is_ip_address(host) and ip_address(host).is_loopback)
+
+
+def _omit_default_port(origin: str) -> str:
+    return origin.removesuffix(":443" if origin.startswith("https:") else ":80")
 
 
 def _is_ip_address(host: str) -> bool:
