@@ -13,6 +13,8 @@ _DEFAULT_USER = "guest"
 TLS_FILES = ("cafile", "certfile", "keyfile", "keypasswordfile")
 """The URL options that name files for TLS."""
 _INVALID_URL = "(invalid URL)"
+_SECOND_URL = re.compile(r"\S[\s;]+amqps?://", re.IGNORECASE)
+_UNESCAPED_PASSWORD = re.compile(r"[^/]*//[^/?#]*[/?#].*@", re.DOTALL)
 
 
 def split_urls(text: str) -> list[str]:
@@ -21,7 +23,7 @@ def split_urls(text: str) -> list[str]:
     >>> split_urls("amqp://worker:a,b@one/poker, amqp://worker:a,b@two/poker")
     ['amqp://worker:a,b@one/poker', 'amqp://worker:a,b@two/poker']
     """
-    return re.split(r",\s*(?=amqps?://)", text)
+    return re.split(r",\s*(?=amqps?://)", text, flags=re.IGNORECASE)
 
 
 def redact_url(url: str) -> str:
@@ -60,6 +62,12 @@ def find_url_error(url: str) -> str | None:
     """
     if any("\ud800" <= character <= "\udfff" for character in url):
         return "it contains bytes that are not UTF-8"
+    if _SECOND_URL.search(url):
+        return "several URLs must be separated by commas"
+    # Check this before the host. A raw / ? or # ends the address early, so that the start of the
+    # password would be read as the port.
+    if _UNESCAPED_PASSWORD.match(url):
+        return "characters such as / ? # @ in its password must be written as %2F %3F %23 %40"
     try:
         parts = urlsplit(url)
         options = dict(parse_qsl(parts.query, keep_blank_values=True))
@@ -73,8 +81,6 @@ def find_url_error(url: str) -> str | None:
         return "it does not begin with amqp:// or amqps://"
     if not host or "," in host:
         return "each node needs a complete URL" if host else "it has no host"
-    if "@" in parts.path + parts.query + parts.fragment:
-        return "characters such as / ? # @ in its password must be written as %2F %3F %23 %40"
     return _find_option_error(parts.scheme, options)
 
 

@@ -14,7 +14,7 @@ from typing import Annotated, Self
 
 import typer
 from pydantic import AfterValidator, Field, ValidationError, model_validator
-from pydantic_settings import BaseSettings, SettingsConfigDict
+from pydantic_settings import SettingsConfigDict
 from structlog.typing import FilteringBoundLogger
 
 from actors.audit.archiver import Archiver
@@ -25,7 +25,14 @@ from actors.broker.transport import Transport
 from actors.cli.archive import ArchiveOption
 from actors.cli.common import exit_with_error, stop_on_signal
 from actors.cli.connection import AmqpOption, create_transport, require_policies
-from actors.cli.settings import PREFIX, Settings, checked_by, describe_errors, load_settings
+from actors.cli.settings import (
+    PREFIX,
+    EnvironmentSettings,
+    Settings,
+    checked_by,
+    describe_errors,
+    load_settings,
+)
 from actors.cli.watchdog import feed_watchdog
 from actors.console.access import WILDCARD_HOSTS, Access, Proxy
 from actors.console.projections.monitor import Monitor
@@ -86,7 +93,7 @@ def _check_header(name: str) -> None:
         raise ValueError("must be the name of a header, such as X-Forwarded-User")
 
 
-class ConsoleSettings(BaseSettings):
+class ConsoleSettings(EnvironmentSettings):
     """Where the console listens and who may use it."""
 
     model_config = SettingsConfigDict(

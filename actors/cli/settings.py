@@ -72,7 +72,20 @@ def _check_creatable_file(file: Path) -> None:
         raise ValueError(f"{file} is a directory; specify a file")
 
 
-class Settings(BaseSettings):
+class EnvironmentSettings(BaseSettings):
+    """The checks that apply to every setting."""
+
+    @field_validator("*", mode="before")
+    @classmethod
+    def _refuse_carriage_return(cls, value: object) -> object:
+        if "\r" in str(value):
+            raise ValueError(
+                "contains a carriage return; save the file that sets it with Unix line endings (LF)"
+            )
+        return value
+
+
+class Settings(EnvironmentSettings):
     """Settings for workers and operator commands. deploy/settings.md is generated from these.
 
     Durations are in seconds. Field order matters: the validator of `amqp_url` adds the

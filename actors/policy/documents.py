@@ -25,6 +25,10 @@ _LOADER = yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader
 _STRING_TAG = "tag:yaml.org,2002:str"
 _NUMBER_TAGS = ("tag:yaml.org,2002:int", "tag:yaml.org,2002:float")
 
+_NO_BREAK_SEPARATOR = re.compile(r"(?<![^\s:,-])\xa0|\xa0(?![^\s#])")
+"""A no-break space where YAML needs a space. Text that is copied from a web page often has them."""
+_NO_BREAK = "invalid YAML: a no-break space (U+00A0) is not a space; replace it with one"
+
 _DECIMAL = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?|[-+]?\.(inf|nan)", re.IGNORECASE)
 """A number in plain decimal notation.
 
@@ -161,7 +165,7 @@ def load(text: str, file: str, max_size: int) -> Document:
         PolicyError: If the document is invalid, too large, too deeply nested or circular.
     """
     try:
-        _check_limits(yaml.parse(text, _LOADER), file, max_size)
+        _check_limits(_check_spaces(yaml.parse(text, _LOADER), text, file), file, max_size)
         root = yaml.compose(text, _LOADER)
         if root is None:
             return Document(file, value=None, root=None, duplicate_keys=())
@@ -175,7 +179,9 @@ def load(text: str, file: str, max_size: int) -> Document:
         details = (getattr(error, "context", None), getattr(error, "problem", None))
         detail = ", ".join(filter(None, details)) or str(error).partition("\n")[0]
         line = mark.line + 1 if mark else 1
-        raise _error(file, line, f"invalid YAML: {detail}") from None
+        # The parser may notice a wrong space only on the next line.
+        cause = _find_wrong_space(text, file, line - 1, line)
+        raise cause or _error(file, line, f"invalid YAML: {detail}") from None
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         # PyYAML raises these for invalid scalars, such as the date 2026-02-31.
         raise _error(file, 1, f"invalid YAML value: {error}") from None
@@ -183,6 +189,30 @@ def load(text: str, file: str, max_size: int) -> Document:
 
 def _error(file: Path | str, line: int, reason: str) -> PolicyError:
     return PolicyError(Problem(str(file), line, "", reason))
+
+
+def _check_spaces(events: Iterable[yaml.Event], text: str, file: str) -> Iterator[yaml.Event]:
+    """Pass events on, unless a no-break space has become part of an unquoted key or value."""
+    for event in events:
+        if isinstance(event, yaml.ScalarEvent) and not event.style:
+            match = _NO_BREAK_SEPARATOR.search(event.value)
+            if match and event.start_mark and event.end_mark:
+                first = event.start_mark.line + 1
+                last = event.end_mark.line + 1
+                raise _find_wrong_space(text, file, first, last) or _error(file, first, _NO_BREAK)
+        yield event
+
+
+def _find_wrong_space(text: str, file: str, first: int, last: int) -> PolicyError | None:
+    """Return an error for a tab or a no-break space that stands for a space in these lines."""
+    lines = text.split("\n")
+    for number in range(max(first, 1), min(last, len(lines)) + 1):
+        line = lines[number - 1]
+        if _NO_BREAK_SEPARATOR.search(line.partition("#")[0]):
+            return _error(file, number, _NO_BREAK)
+        if re.match(r"[ -]*\t", line):
+            return _error(file, number, "invalid YAML: a tab cannot indent a line; use spaces")
+    return None
 
 
 @dataclass(slots=True)

@@ -3,7 +3,8 @@
 import pytest
 
 from actors.cli.console import ConsoleSettings
-from actors.cli.settings import load_settings
+from actors.cli.settings import SettingsError, load_settings
+from actors.policy import PolicyError, parse
 from tests.support.cli import invoke
 from tests.support.console.client import TOKEN
 
@@ -21,3 +22,57 @@ def test_origin_with_a_default_port(configured: str, is_allowed: bool) -> None:
     access = ConsoleSettings(console_origin=configured).create_access(TOKEN)
     assert access.allows_host("host") is is_allowed
     assert access.allows_origin("https://host", "host") is is_allowed
+
+
+@pytest.mark.parametrize(
+    ("command", "name", "value"),
+    [
+        ("config", "POLICY", "adda52"),
+        ("config", "SHARDS", "8"),
+        ("config", "LOG_LEVEL", "info"),
+        ("config", "AMQP_URL", "amqp://127.0.0.1/room"),
+        ("config", "ARCHIVE_URL", "archive.db"),
+        ("config", "READY_FILE", ""),
+        ("console", "CONSOLE", "127.0.0.1:0"),
+    ],
+)
+def test_carriage_return_is_named(command: str, name: str, value: str) -> None:
+    result = invoke(command, stdin=None, **{f"SEATWARDEN_{name}": f"{value}\r"})
+    assert result.exit_code == 2
+    assert f"SEATWARDEN_{name}: contains a carriage return" in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("url", "cause"),
+    [
+        *((f"amqp://worker:s3{character}cret@one/room", "in its password") for character in "#?/"),
+        ("amqp://worker:s3cret@one/room amqp://worker:s3cret@two/room", "commas"),
+        ("amqp://one:5672;amqp://two:5672", "commas"),
+        ("amqp://one/room amqp://two/room", "commas"),
+    ],
+)
+def test_mistake_in_a_url_is_named(url: str, cause: str) -> None:
+    with pytest.raises(SettingsError, match=cause) as error:
+        load_settings(url)
+    assert "cret" not in str(error.value)
+
+
+@pytest.mark.parametrize(
+    ("text", "line", "cause"),
+    [
+        ("name: house\ngrace:\n\t- seconds: 5\n", 3, "a tab"),
+        ("name: house\ngrace:\n\xa0\xa0- seconds: 5\n", 3, "no-break space"),
+        ("name:\xa0house\ngrace: []\n", 1, "no-break space"),
+        ("name: house\ngrace:\xa0[]\n", 2, "no-break space"),
+        ("name: house\ngrace: [{seconds: 5\xa0}]\n", 2, "no-break space"),
+        ("name: house\ngrace:\n-\xa0seconds: 5\n", 3, "no-break space"),
+    ],
+)
+def test_wrong_space_in_yaml_is_named(text: str, line: int, cause: str) -> None:
+    with pytest.raises(PolicyError, match=cause) as error:
+        parse(text, "house.yaml")
+    assert error.value.problems[0].line == line
+
+
+def test_no_break_space_in_a_comment_is_accepted() -> None:
+    assert parse("name: house #\xa0ours\ngrace: []\n", "house.yaml").name == "house"
