@@ -363,11 +363,11 @@ def is_cut_off(error: Exception | None) -> bool:
 
 
 def parse_version(broker_version: str) -> tuple[int, ...]:
-    """Return the major and minor version, or an empty tuple if they cannot be parsed."""
-    match = re.match(r"(\d{1,9})\.(\d{1,9})", broker_version, re.ASCII)
+    """Return the major, minor and patch version, or an empty tuple if they cannot be parsed."""
+    match = re.match(r"(\d{1,9})\.(\d{1,9})(?:\.(\d{1,9}))?", broker_version, re.ASCII)
     if match is None:
         return ()
-    return int(match[1]), int(match[2])
+    return int(match[1]), int(match[2]), int(match[3] or 0)
 
 
 def has_delivery_limit(broker_version: str) -> bool:

@@ -259,7 +259,11 @@ async def test_broker_version(broker: Broker) -> None:
     assert "3.10" in error.message
     [unknown] = await check("version", broker, version="edge")
     assert unknown.level is Level.WARNING
-    assert [finding.level for finding in await check("version", broker)] == [Level.OK]
+    [fixed] = await check("version", broker, version="4.3.5")
+    assert fixed.level is Level.OK
+    [real] = await check("version", broker)
+    assert real.level is not Level.ERROR
+    assert broker.node.version in real.message
 
 
 async def test_resource_alarm_ends_the_checks(

@@ -276,19 +276,19 @@ async def test_disk_requirement_follows_the_retention() -> None:
 @pytest.mark.parametrize(
     ("version", "level"),
     [
-        ("4.2.5", Level.OK),
-        ("4.2.6", Level.WARNING),
-        ("4.2.7", Level.OK),
-        ("4.2.60", Level.OK),
-        ("4.3.0", Level.WARNING),
+        ("3.10.8", Level.WARNING),
+        ("4.1.12", Level.WARNING),
+        ("4.2.5", Level.WARNING),
+        ("4.2.9", Level.WARNING),
+        ("4.2.10", Level.OK),
         ("4.3.0+2.g1a2b3c4", Level.WARNING),
-        ("4.3.1", Level.OK),
+        ("4.3.4", Level.WARNING),
+        ("4.3.5", Level.OK),
+        ("4.4.0", Level.OK),
         ("14.3.0", Level.OK),
     ],
 )
-async def test_versions_that_need_configure_for_a_lookup_are_a_warning(
-    version: str, level: Level
-) -> None:
+async def test_vulnerable_versions_are_a_warning(version: str, level: Level) -> None:
     connection = await MemoryTransport(FaultyBroker()).connect()
     connection.broker_version = version
     [finding] = await check_version(connection, context())
