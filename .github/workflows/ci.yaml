@@ -26,7 +26,7 @@ jobs:
         with:
           persist-credentials: false
       # For RabbitMQ 4.2 and Node.js, which are newer than Debian's.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
