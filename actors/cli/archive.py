@@ -54,7 +54,7 @@ from actors.cli.connection import AmqpOption, JsonOption, create_transport
 from actors.cli.run import ReadyFile, require_service_settings
 from actors.cli.settings import Settings, load_settings
 from actors.cli.spool import spool_output
-from actors.cli.watchdog import feed_watchdog
+from actors.cli.watchdog import watch_event_loop
 from actors.worker.tasks import run_unless_stopped
 from actors.worker.telemetry.endpoint import listen, parse_address
 from actors.worker.telemetry.logs import create_logger
@@ -378,7 +378,7 @@ async def _serve(archive: Archive, settings: Settings, *, once: bool, new_broker
                 log,
             )
             await stack.enter_async_context(probes)
-        feed_watchdog(log)
+        stack.enter_context(watch_event_loop(log))
         await run_unless_stopped(archiver.run(transport), stop_on_signal())
 
 

@@ -33,7 +33,7 @@ from actors.cli.settings import (
     describe_errors,
     load_settings,
 )
-from actors.cli.watchdog import feed_watchdog
+from actors.cli.watchdog import watch_event_loop
 from actors.console.access import WILDCARD_HOSTS, Access, Proxy
 from actors.console.projections.monitor import Monitor
 from actors.files import read_secret
@@ -257,7 +257,6 @@ async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive 
     for library in ("asyncio", "hypercorn"):
         logging.getLogger(library).addHandler(StructlogHandler(log))
     stopping = stop_on_signal()
-    feed_watchdog(log)
     transport = None
     if archive is None or "amqp_url" in settings.model_fields_set:
         transport = create_transport(settings, "console", check_subscribes)
@@ -268,8 +267,9 @@ async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive 
     if token is None:
         token = secrets.token_urlsafe(32)
         typer.echo(f"Open {_format_url(host, listener)} and sign in with this token:\n{token}")
-    async with serve_console(listener, options.create_access(token), monitor):
-        await stopping.wait()
+    with watch_event_loop(log):
+        async with serve_console(listener, options.create_access(token), monitor):
+            await stopping.wait()
 
 
 def _format_url(host: str, listener: socket.socket) -> str:

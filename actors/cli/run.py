@@ -30,7 +30,7 @@ from actors.cli.common import (
 )
 from actors.cli.connection import AmqpOption, require_policies
 from actors.cli.settings import Settings, describe_unknown_variables, load_settings
-from actors.cli.watchdog import feed_watchdog
+from actors.cli.watchdog import watch_event_loop
 from actors.policy import PolicyError
 from actors.policy.registry import SKIP_REASON, find_skipped
 from actors.worker.garbage_collector import garbage_collector
@@ -117,7 +117,6 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
         ListenError: If the health endpoint cannot listen.
     """
     stopping = stop_on_signal()
-    feed_watchdog(log)
     for library in ("asyncio", "hypercorn"):
         logging.getLogger(library).addHandler(StructlogHandler(log))
     listener = None
@@ -141,6 +140,7 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
         node_transports(settings.amqp_url, f"seatwarden {name}", settings.heartbeat_seconds)
     )
     async with AsyncExitStack() as stack:
+        stack.enter_context(watch_event_loop(log))
         worker = Worker(transport, active, SystemClock(), settings.options, log, name, ready)
         load = partial(_load_policies, settings, log)
         on_failure = partial(worker.metrics.reload_failed.set, 1)

@@ -1,17 +1,49 @@
-"""Keep-alive messages for systemd's watchdog, as specified in sd_notify(3)."""
+"""Get a frozen process restarted: by systemd's watchdog (sd_notify(3)), or by ending it."""
 
 import asyncio
+import faulthandler
 import os
 import socket
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from structlog.typing import FilteringBoundLogger
 
 from statecharts.base.time import SECOND
 
 MESSAGES_PER_TIMEOUT = 3
+STUCK_SECONDS = 30.0
+"""How long the event loop may be stuck. The systemd units and Kubernetes probes allow as long."""
+_POSTPONE_SECONDS = 5.0
+_STANDARD_ERROR = 2
 
 
-def feed_watchdog(log: FilteringBoundLogger) -> None:
+@contextmanager
+def watch_event_loop(log: FilteringBoundLogger) -> Iterator[None]:
+    """End the process, with status 1 and its stack on standard error, if the event loop is stuck.
+
+    Docker restarts a container that exits, but not one that is only unhealthy. `faulthandler` waits
+    in a thread that needs no interpreter lock, so it also ends a process that is stuck in C code.
+    """
+    loop = asyncio.get_running_loop()
+
+    def postpone_exit() -> None:
+        nonlocal timer
+        timeout = STUCK_SECONDS + _POSTPONE_SECONDS
+        faulthandler.dump_traceback_later(timeout, file=_STANDARD_ERROR, exit=True)
+        timer = loop.call_later(_POSTPONE_SECONDS, postpone_exit)
+
+    timer: asyncio.TimerHandle
+    postpone_exit()
+    _feed_systemd(log)
+    try:
+        yield
+    finally:
+        timer.cancel()
+        faulthandler.cancel_dump_traceback_later()
+
+
+def _feed_systemd(log: FilteringBoundLogger) -> None:
     """Send keep-alives for as long as the event loop runs, if the unit sets `WatchdogSec`.
 
     Like the `/live` endpoint, the keep-alives continue while the broker or the database is down,

@@ -3,6 +3,8 @@
 import asyncio
 import secrets
 import socket
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -33,3 +35,28 @@ async def test_keep_alives_are_repeated(command: str, tmp_path: Path) -> None:
         ):
             for _ in range(3):
                 assert await asyncio.get_running_loop().sock_recv(manager, 100) == b"WATCHDOG=1"
+
+
+STUCK_PROGRAM = """
+import asyncio, re, structlog
+from actors.cli import watchdog
+
+watchdog.STUCK_SECONDS = 3
+watchdog._POSTPONE_SECONDS = 0.1
+
+async def main():
+    with watchdog.watch_event_loop(structlog.get_logger()):
+        await asyncio.sleep(4)
+        print("a running loop is left alone", flush=True)
+        re.match("(a+)+b", "a" * 100)  # This holds the interpreter lock.
+
+asyncio.run(main())
+"""
+
+
+@pytest.mark.extended
+def test_stuck_process_ends_itself() -> None:
+    argv = [sys.executable, "-c", STUCK_PROGRAM]
+    result = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=120)
+    assert (result.returncode, result.stdout) == (1, "a running loop is left alone\n")
+    assert "in main" in result.stderr
