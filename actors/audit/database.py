@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import logging
 import os
 import re
@@ -11,7 +12,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Self, TypeVar
 
@@ -69,6 +70,7 @@ class Archive:
 
     def __init__(self, url: str | Path, *, writable: bool = False) -> None:
         address = _parse_url(str(url))
+        self._is_writable = writable
         self.path: Path | None = None
         if address.drivername == "sqlite":
             self.path = Path(str(address.database)).absolute()
@@ -107,8 +109,29 @@ class Archive:
                 "SET LOCAL idle_in_transaction_session_timeout = '60s'",
                 f"SELECT pg_advisory_xact_lock({_ADVISORY_LOCK})",
             ]
-        with self.transaction(*statements) as connection:
+        with self._exclude_sqlite_writers(), self.transaction(*statements) as connection:
             yield connection
+
+    def checkpoint(self) -> bool:
+        """Empty SQLite's write-ahead log, and return whether no reader has prevented that."""
+        with self._exclude_sqlite_writers(), self.transaction() as connection:
+            is_busy = connection.exec_driver_sql("PRAGMA wal_checkpoint(TRUNCATE)").scalar()
+        return not is_busy
+
+    @contextmanager
+    def _exclude_sqlite_writers(self) -> Iterator[None]:
+        """Hold a lock that covers a transaction and the checkpoint that its commit can start.
+
+        SQLite releases its own lock before that checkpoint. Before version 3.51.3, a write by
+        another connection during a checkpoint can corrupt the database.
+        """
+        with ExitStack() as stack:
+            if self.path and self._is_writable:
+                try:
+                    stack.enter_context(_lock_beside(self.path))
+                except (OSError, ValueError) as error:
+                    raise self._unavailable(str(error)) from error
+            yield
 
     def check(self) -> None:
         """Raise `ArchiveError` unless the database holds an archive of this version."""
@@ -283,6 +306,34 @@ def _sqlite_engine(path: Path, *, writable: bool) -> sa.Engine:
     # been closed, and a pool that has been disposed of would never close that read's connection.
     pool = sa.QueuePool if writable else sa.NullPool
     return sa.create_engine("sqlite://", creator=connect, poolclass=pool, hide_parameters=True)
+
+
+@contextmanager
+def _lock_beside(archive: Path) -> Iterator[None]:
+    """Lock the file `ARCHIVE-lock`, or raise `OSError`.
+
+    The archive itself cannot be used: closing it would release SQLite's locks in this process.
+    """
+    name = f"{os.path.realpath(archive)}-lock"
+    descriptor = os.open(name, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, _PRIVATE_MODE)
+    try:
+        # Follow the archive's owner and mode, as SQLite's side files do. Otherwise a command that
+        # root has run would lock the archiver out.
+        with suppress(FileNotFoundError, PermissionError):
+            status = archive.stat()
+            os.fchmod(descriptor, status.st_mode & 0o666)
+            os.fchown(descriptor, status.st_uid, status.st_gid)
+        deadline = time.monotonic() + TIMEOUT_SECONDS
+        while True:
+            with suppress(BlockingIOError):
+                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                break
+            if time.monotonic() > deadline:
+                raise TimeoutError("database is locked")
+            time.sleep(0.01)
+        yield
+    finally:
+        os.close(descriptor)
 
 
 def _enable_wal(connection: sqlite3.Connection) -> None:

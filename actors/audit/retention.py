@@ -143,15 +143,12 @@ def erase(archive: Archive, player_id: str, now: int, by: Attribution) -> bool:
             chain.append(db, [_record(Kind.ERASURE, now, data, player_ref=ref)])
         for table in (players, unreadable):
             _clear_copies(db, table)
-    if archive.path:
-        with archive.transaction() as db:
-            is_busy = db.exec_driver_sql("PRAGMA wal_checkpoint(TRUNCATE)").scalar()
-            if is_busy:
-                raise ArchiveError(
-                    "erase_incomplete",
-                    "the id is deleted, but stays in the files while another process is reading"
-                    " them; repeat this command when that export, check or backup has finished",
-                )
+    if archive.path and not archive.checkpoint():
+        raise ArchiveError(
+            "erase_incomplete",
+            "the id is deleted, but stays in the files while another process is reading them;"
+            " repeat this command when that export, check or backup has finished",
+        )
     return ref is not None
 
 

@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+import sqlalchemy as sa
 from alembic.autogenerate import compare_metadata
 from alembic.migration import MigrationContext
 
@@ -110,3 +111,25 @@ def test_sqlite_files_are_private(tmp_path: Path) -> None:
         os.umask(previous)
     assert {"archive.db", "archive.db-wal", "archive.db-shm"} <= modes.keys()
     assert set(modes.values()) == {0o600}
+
+
+def test_sqlite_checkpoint_waits_for_a_commit_to_finish(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("actors.audit.database.TIMEOUT_SECONDS", 0)
+    path = tmp_path / "archive.db"
+    errors = []
+
+    def try_checkpoint(*_: object) -> None:
+        try:
+            other.checkpoint()
+        except ArchiveError as error:
+            errors.append(error.code)
+
+    with new_archive(path) as archive, Archive(path, writable=True) as other:
+        # A connection is returned after its commit, when SQLite's own lock is already free.
+        sa.event.listen(archive.engine, "checkin", try_checkpoint)
+        with archive.write() as db:
+            db.execute(records.delete())
+        assert errors == ["archive_unavailable"]
+        assert other.checkpoint()
