@@ -18,7 +18,7 @@ from typing import Self, TypeVar
 
 import sqlalchemy as sa
 
-from actors.audit.schema import REVISION, unreadable
+from actors.audit.schema import REVISION, metadata
 
 T = TypeVar("T")
 
@@ -176,7 +176,9 @@ class Archive:
             if not tables.has_table("alembic_version"):
                 return ""
             # The revision cannot show whose table this is: another application may use "0001" too.
-            if not tables.has_table(unreadable.name):
+            # It may also have a table such as `players`, and a damaged archive may lack one.
+            missing = [name for name in metadata.tables if not tables.has_table(name)]
+            if len(missing) > 1:
                 raise ArchiveError(
                     "archive_version",
                     f"{self.name} has another application's Alembic table (alembic_version); give"

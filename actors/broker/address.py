@@ -60,14 +60,22 @@ def find_url_error(url: str) -> str | None:
     >>> find_url_error("amqp://broker/" + chr(0xDCFF))  # An undecodable byte in os.environ.
     'it contains bytes that are not UTF-8'
     """
+    return _find_typing_error(url) or _find_address_error(url)
+
+
+def _find_typing_error(url: str) -> str | None:
+    """Find the mistakes that would make a later check blame the wrong part of the URL."""
     if any("\ud800" <= character <= "\udfff" for character in url):
         return "it contains bytes that are not UTF-8"
     if _SECOND_URL.search(url):
         return "several URLs must be separated by commas"
-    # Check this before the host. A raw / ? or # ends the address early, so that the start of the
-    # password would be read as the port.
+    # A raw / ? or # ends the address early, so that the password's start would be read as the port.
     if _UNESCAPED_PASSWORD.match(url):
         return "characters such as / ? # @ in its password must be written as %2F %3F %23 %40"
+    return None
+
+
+def _find_address_error(url: str) -> str | None:
     try:
         parts = urlsplit(url)
         options = dict(parse_qsl(parts.query, keep_blank_values=True))

@@ -26,6 +26,7 @@ def watch_event_loop(log: FilteringBoundLogger) -> Iterator[None]:
     in a thread that needs no interpreter lock, so it also ends a process that is stuck in C code.
     """
     loop = asyncio.get_running_loop()
+    timer: asyncio.Handle
 
     def postpone_exit() -> None:
         nonlocal timer
@@ -33,8 +34,7 @@ def watch_event_loop(log: FilteringBoundLogger) -> Iterator[None]:
         faulthandler.dump_traceback_later(timeout, file=_STANDARD_ERROR, exit=True)
         timer = loop.call_later(_POSTPONE_SECONDS, postpone_exit)
 
-    timer: asyncio.TimerHandle
-    postpone_exit()
+    timer = loop.call_soon(postpone_exit)
     _feed_systemd(log)
     try:
         yield

@@ -118,7 +118,7 @@ def test_sqlite_checkpoint_waits_for_a_commit_to_finish(
 ) -> None:
     monkeypatch.setattr("actors.audit.database.TIMEOUT_SECONDS", 0)
     path = tmp_path / "archive.db"
-    errors = []
+    errors: list[str] = []
 
     def try_checkpoint(*_: object) -> None:
         try:
