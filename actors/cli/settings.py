@@ -236,7 +236,7 @@ class Settings(EnvironmentSettings):
         if url:
             return url
         if file := info.data.get("archive_url_file"):
-            return read_secret(file, "URL")
+            return read_secret(file, "URL").strip()
         return None
 
     @model_validator(mode="after")

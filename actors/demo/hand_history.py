@@ -34,6 +34,15 @@ VARIANTS = {
 INVALID_HAND = (ValueError, TypeError, LookupError, ArithmeticError, AttributeError)
 """What reading or playing an invalid hand raises. PokerKit has no error class of its own."""
 
+_AMOUNT_FIELDS = (
+    "antes",
+    "blinds_or_straddles",
+    "starting_stacks",
+    "min_bet",
+    "small_bet",
+    "big_bet",
+)
+
 # Each closing quote is optional, so that the search does not start again at every later quote.
 _STRING_OR_COMMENT = re.compile(
     r'"""(?:\\.|[^\\])*?(?:"{3,5}|\\?\Z)'
@@ -119,7 +128,10 @@ def parse_hands(
     text: str, file: str, check: Check | None = None
 ) -> tuple[list[RecordedHand], list[SkippedHand]]:
     """Parse PHH text as `read_hands` does. `file` is the prefix of each hand's name."""
-    _check_depth(text)
+    structure = _STRING_OR_COMMENT.sub("", text)
+    _check_depth(structure)
+    if "\xa0" in structure:
+        raise ValueError("a no-break space (U+00A0) is not a space; replace it with one")
     tables = tomllib.loads(text, parse_float=parse_value)
     if not all(isinstance(fields, dict) for fields in tables.values()):
         tables = {"1": tables}  # A file with a single hand has no heading.
@@ -149,10 +161,9 @@ def describe_invalid(error: Exception) -> str:
     return f"a field is missing or has the wrong type ({error})"
 
 
-def _check_depth(text: str) -> None:
+def _check_depth(structure: str) -> None:
     """Raise `FileError` for deep nesting, on which `tomllib` runs out of stack or of memory."""
     too_deep = FileError(f"nested too deeply (more than {MAX_DEPTH} levels)")
-    structure = _STRING_OR_COMMENT.sub("", text)
     if _DEEP_KEY.search(structure):
         raise too_deep
     depth = 0
@@ -194,6 +205,11 @@ def _find_problem(fields: Mapping[str, Any]) -> str | None:
     for name in ("variant", "antes", "starting_stacks", "actions"):
         if name not in fields:
             return f"the field {name} is missing"
+    for name in _AMOUNT_FIELDS:
+        value = fields.get(name)
+        amounts = value if isinstance(value, list) else [value]
+        if any(isinstance(amount, str) for amount in amounts):
+            return f"{name} must have numbers, without quotes"
     if fields["variant"] not in VARIANTS:
         return f"its variant is {fields['variant']}, and the demo plays {', '.join(VARIANTS)}"
     players = len(fields["starting_stacks"])

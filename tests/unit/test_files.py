@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from actors.cli.settings import load_settings
 from actors.files import read_secret
 from tests.support.cli import invoke
 
@@ -50,3 +51,9 @@ def test_settings_refuse_an_endless_file(name: str) -> None:
     result = invoke("config", stdin=None, **settings)
     assert result.exit_code == 2
     assert "exceeds the size limit" in result.stderr
+
+
+def test_spaces_around_a_url_are_not_part_of_it(tmp_path: Path) -> None:
+    file = tmp_path / "url"
+    file.write_text(" postgresql://db/room \r\n", "utf-8-sig")
+    assert load_settings(archive_url_file=file).archive_url == "postgresql://db/room"

@@ -56,6 +56,7 @@ def test_byte_order_mark_and_crlf(tmp_path: Path) -> None:
         (hand(["p2 cc", "p1 cc", "p1 cc"]), "'p1 cc'"),
         (hand([], starting_stacks=[5], antes=[0], blinds_or_straddles=[2]), "2 to 10 players"),
         (hand(variant="F7S"), "F7S"),
+        (hand(min_bet="2"), "min_bet must have numbers"),
         (hand(starting_stacks=[1e60, 1e60]), "would refuse a turn"),
     ],
 )
@@ -90,9 +91,10 @@ def test_files_with_one_name_are_different_hands(tmp_path: Path) -> None:
         pytest.param("a." * 20_000 + "a = 1", "nested too deeply", id="dotted key"),
         pytest.param("'a' . " * 20_000 + "a = 1", "nested too deeply", id="quoted key"),
         pytest.param("#" * (MAX_FILE_SIZE + 1), "size limit of 2 MiB", id="size"),
+        pytest.param("variant =\xa0'NT'", "no-break space", id="no-break space"),
     ],
 )
-def test_limits(text: str, cause: str, tmp_path: Path) -> None:
+def test_unusable_file_is_refused_with_the_cause(text: str, cause: str, tmp_path: Path) -> None:
     file = tmp_path / "mine.phh"
     file.write_text(text)
     with pytest.raises(HandHistoryError, match=cause):
