@@ -54,7 +54,7 @@ async def test_unknown_host(monkeypatch: pytest.MonkeyPatch) -> None:
         ("secret", "amqp:// or amqps://"),
         ("amqp:///vhost", "no host"),
         ("amqp://guest:secret@broker..local/", "host or port"),
-        ("amqp://guest:secret/more@broker/", "host or port"),
+        ("amqp://guest:secret/more@broker/", "%2F"),
         ("amqp://guest:12/secret@broker/", "%2F"),
     ],
 )
