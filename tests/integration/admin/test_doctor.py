@@ -311,7 +311,9 @@ async def test_worker_count_and_clock(
             findings = await run_all_checks(broker, settings)
             skipped = {"failover", "disk", "integration"}
             assert levels(findings, *skipped) == {Level.SKIPPED}
-            assert levels(findings, *(findings.keys() - skipped)) == {Level.OK}
+            # The result of the version check depends on the RabbitMQ that is installed.
+            others = findings.keys() - skipped - {"version"}
+            assert levels(findings, *others) == {Level.OK}
             assert await second.stop() == 0
         [ahead] = await check("workers", broker, settings, ahead=-30)
         assert ahead.level is Level.ERROR
