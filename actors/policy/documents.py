@@ -18,6 +18,8 @@ KeyPath = tuple[str | int, ...]
 """The path to a value: mapping keys and list indexes."""
 
 MAX_DEPTH = 50
+MAX_NODES = 500_000
+"""The most keys, values and collections after expanding aliases. Each takes up to 1 KiB to load."""
 
 # The C parser is several times faster, but PyYAML can be built without it.
 _LOADER = yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader
@@ -220,8 +222,16 @@ class _Extent:
     """The size and nesting depth of a node with its aliases expanded."""
 
     size: int = 1
+    nodes: int = 1
     depth: int = 0
     is_open: bool = False
+
+    def describe_excess(self, max_size: int) -> str | None:
+        if self.size > max_size:
+            return files.describe_limit(max_size)
+        if self.nodes > MAX_NODES:
+            return f"exceeds the size limit of {MAX_NODES:,} keys and values"
+        return None
 
 
 def _check_limits(events: Iterable[yaml.Event], file: str, max_size: int) -> None:
@@ -231,7 +241,7 @@ def _check_limits(events: Iterable[yaml.Event], file: str, max_size: int) -> Non
     Nested aliases can expand exponentially, and deep nesting overflows the C parser's stack.
     """
     anchors: dict[str | None, _Extent] = {}
-    parents = [_Extent(size=0)]
+    parents = [_Extent(size=0, nodes=0)]
     for event in events:
         line = event.start_mark.line + 1 if event.start_mark else 1
         if isinstance(event, yaml.ScalarEvent):
@@ -257,9 +267,10 @@ def _check_limits(events: Iterable[yaml.Event], file: str, max_size: int) -> Non
             parents.append(node)
         else:
             parent.size += node.size
+            parent.nodes += node.nodes
             parent.depth = max(parent.depth, node.depth + 1)
-        if parent.size > max_size:
-            raise _error(file, line, f"{files.describe_limit(max_size)} after expanding aliases")
+        if excess := parent.describe_excess(max_size):
+            raise _error(file, line, f"{excess} after expanding aliases")
 
 
 def _find_duplicate_keys(root: yaml.Node | None, file: str) -> Iterator[Problem]:

@@ -234,3 +234,10 @@ def test_refusal_fails_a_scenario_unless_it_is_expected(
 ) -> None:
     policies, [case] = scenarios.load(write_scenario(tmp_path, "to_call: 1.00", expectation))
     assert [mismatch.kind for mismatch in scenarios.run_scenario(case, policies)] == kinds
+
+
+def test_file_with_too_many_values_is_refused(tmp_path: Path) -> None:
+    file = tmp_path / "wide.yaml"
+    file.write_text(f"x-row: &row [{'1,' * 1000}]\nscenarios: [{'*row,' * 1000}]")
+    with pytest.raises(PolicyError, match="500,000 keys and values"):
+        scenarios.load(file)
