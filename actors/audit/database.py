@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import logging
+import os
 import re
 import sqlite3
 import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Self, TypeVar
 
 import sqlalchemy as sa
 
-from actors.audit.schema import REVISION
+from actors.audit.schema import REVISION, metadata
 
 T = TypeVar("T")
 
@@ -30,6 +32,7 @@ _INSUFFICIENT_PRIVILEGE = "42501"
 # The size to which SQLite shrinks its write-ahead log. It is twice the size at which SQLite starts
 # a checkpoint.
 _LOG_BYTES = 8_000_000
+_PRIVATE_MODE = 0o600
 _MIGRATION_LOCK = threading.Lock()  # Alembic keeps its context in global variables.
 _ROLES = (
     f"the archiver needs the role {WRITER_ROLE}, and the tables that `seatwarden archive migrate`"
@@ -37,6 +40,9 @@ _ROLES = (
 )
 _NULL_HANDLER = logging.NullHandler()
 _EXPECTED = "expected a file path or postgresql://user:password@host/database"
+_SEVERAL_HOSTS = "postgresql://user:password@/database?host=db-1:5432&host=db-2:5432"
+_CONNECTION_STRING = re.compile(r"^[\w\s'\"]+=|password\s*=", re.IGNORECASE)
+"""libpq's `keyword=value` form. To name a file such as `room=1.db`, write `./room=1.db`."""
 
 
 class ArchiveError(Exception):
@@ -64,6 +70,7 @@ class Archive:
 
     def __init__(self, url: str | Path, *, writable: bool = False) -> None:
         address = _parse_url(str(url))
+        self._is_writable = writable
         self.path: Path | None = None
         if address.drivername == "sqlite":
             self.path = Path(str(address.database)).absolute()
@@ -102,8 +109,29 @@ class Archive:
                 "SET LOCAL idle_in_transaction_session_timeout = '60s'",
                 f"SELECT pg_advisory_xact_lock({_ADVISORY_LOCK})",
             ]
-        with self.transaction(*statements) as connection:
+        with self._exclude_sqlite_writers(), self.transaction(*statements) as connection:
             yield connection
+
+    def checkpoint(self) -> bool:
+        """Empty SQLite's write-ahead log, and return whether no reader has prevented that."""
+        with self._exclude_sqlite_writers(), self.transaction() as connection:
+            is_busy = connection.exec_driver_sql("PRAGMA wal_checkpoint(TRUNCATE)").scalar()
+        return not is_busy
+
+    @contextmanager
+    def _exclude_sqlite_writers(self) -> Iterator[None]:
+        """Hold a lock that covers a transaction and the checkpoint that its commit can start.
+
+        SQLite releases its own lock before that checkpoint. Before version 3.51.3, a write by
+        another connection during a checkpoint can corrupt the database.
+        """
+        with ExitStack() as stack:
+            if self.path and self._is_writable:
+                try:
+                    stack.enter_context(_lock_beside(self.path))
+                except (OSError, ValueError) as error:
+                    raise self._unavailable(str(error)) from error
+            yield
 
     def check(self) -> None:
         """Raise `ArchiveError` unless the database holds an archive of this version."""
@@ -144,8 +172,18 @@ class Archive:
             # cannot read.
             raise self._unavailable(str(error)) from error
         with self.read() as connection:
-            if not sa.inspect(connection).has_table("alembic_version"):
+            tables = sa.inspect(connection)
+            if not tables.has_table("alembic_version"):
                 return ""
+            # The revision cannot show whose table this is: another application may use "0001" too.
+            # It may also have a table such as `players`, and a damaged archive may lack one.
+            missing = [name for name in metadata.tables if not tables.has_table(name)]
+            if len(missing) > 1:
+                raise ArchiveError(
+                    "archive_version",
+                    f"{self.name} has another application's Alembic table (alembic_version); give"
+                    " the archive a database of its own",
+                )
             revision = str(connection.scalar(sa.text("SELECT version_num FROM alembic_version")))
         if revision > REVISION:
             raise ArchiveError(
@@ -204,29 +242,50 @@ def start_thread(function: Callable[[], T]) -> asyncio.Future[T]:
 
 
 def _parse_url(text: str) -> sa.URL:
-    # A mistyped URL or a libpq connection string must not become the name of a file.
-    if text and not re.search(r":/|:.*@|password=", text):
+    # A mistyped URL or a connection string must not become the name of a file.
+    is_path = not re.search(r":/|:.*@", text) and not _CONNECTION_STRING.search(text)
+    if text and is_path:
         return sa.URL.create("sqlite", database=text)
-    with suppress(sa.exc.ArgumentError, ValueError):
-        url = sa.make_url(text)
-        if url.drivername == "sqlite" and url.database:
-            return url
-        # With an unescaped @, part of the password would be logged as the host.
-        if url.get_backend_name() in {"postgres", "postgresql"} and text.count("@") <= 1:
-            for host in (url.host or "").split(","):
-                # Reject a host such as `db..example` here. The driver would raise a bare
-                # `UnicodeError` for it, and not a database error.
-                host.encode("idna")
-            return url
-    raise ArchiveError(
-        "archive_url", f"invalid archive URL; {_EXPECTED}, with special characters percent-encoded"
-    )
+    problem = None if text.startswith("sqlite:") else _find_url_error(text)
+    if problem is None:
+        with suppress(sa.exc.ArgumentError, ValueError):
+            url = sa.make_url(text)
+            if url.drivername == "sqlite" and url.database:
+                return url
+            if url.get_backend_name() in {"postgres", "postgresql"}:
+                for host in (url.host or "").split(","):
+                    # Reject a host such as `db..example` here. The driver would raise a bare
+                    # `UnicodeError` for it, and not a database error.
+                    host.encode("idna")
+                return url
+        problem = f"{_EXPECTED}, with special characters percent-encoded"
+    raise ArchiveError("archive_url", f"invalid archive URL; {problem}")
+
+
+def _find_url_error(text: str) -> str | None:
+    """Return a common mistake in a PostgreSQL URL, without quoting any of it."""
+    if "://" not in text and _CONNECTION_STRING.search(text):
+        return (
+            "a connection string with keywords is not supported; write it as"
+            " postgresql://user:password@host/database, or as postgresql://?service=NAME"
+        )
+    if re.search(r"[\s,;]postgres(ql)?://", text):
+        return f"it has several URLs; list the servers in one, as in {_SEVERAL_HOSTS}"
+    if text.count("@") > 1:  # Part of the password would be logged as the host.
+        return "an @ in its user or password must be written as %40"
+    if re.match(r"\w+://([^@]*@)?[^/?@]*:\d+,[^@]*$", text):
+        return f"it has several hosts with ports; write them as in {_SEVERAL_HOSTS}"
+    return None
 
 
 def _sqlite_engine(path: Path, *, writable: bool) -> sa.Engine:
     def connect() -> sqlite3.Connection:
         mode = "rwc" if writable else "ro"
         uri = f"{path.as_uri()}?mode={mode}"
+        if writable:
+            # The records have cards and player ids. SQLite gives its side files the same mode.
+            with suppress(OSError, ValueError):  # The file exists, or SQLite reports the problem.
+                Path(os.path.realpath(path)).touch(_PRIVATE_MODE, exist_ok=False)
         connection = sqlite3.connect(
             uri, timeout=TIMEOUT_SECONDS, uri=True, isolation_level=None, check_same_thread=False
         )
@@ -249,6 +308,34 @@ def _sqlite_engine(path: Path, *, writable: bool) -> sa.Engine:
     # been closed, and a pool that has been disposed of would never close that read's connection.
     pool = sa.QueuePool if writable else sa.NullPool
     return sa.create_engine("sqlite://", creator=connect, poolclass=pool, hide_parameters=True)
+
+
+@contextmanager
+def _lock_beside(archive: Path) -> Iterator[None]:
+    """Lock the file `ARCHIVE-lock`, or raise `OSError`.
+
+    The archive itself cannot be used: closing it would release SQLite's locks in this process.
+    """
+    name = f"{os.path.realpath(archive)}-lock"
+    descriptor = os.open(name, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, _PRIVATE_MODE)
+    try:
+        # Follow the archive's owner and mode, as SQLite's side files do. Otherwise a command that
+        # root has run would lock the archiver out.
+        with suppress(FileNotFoundError, PermissionError):
+            status = archive.stat()
+            os.fchmod(descriptor, status.st_mode & 0o666)
+            os.fchown(descriptor, status.st_uid, status.st_gid)
+        deadline = time.monotonic() + TIMEOUT_SECONDS
+        while True:
+            with suppress(BlockingIOError):
+                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                break
+            if time.monotonic() > deadline:
+                raise TimeoutError("database is locked")
+            time.sleep(0.01)
+        yield
+    finally:
+        os.close(descriptor)
 
 
 def _enable_wal(connection: sqlite3.Connection) -> None:

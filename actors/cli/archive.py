@@ -47,13 +47,14 @@ from actors.cli.common import (
     option_group,
     parse_range,
     parse_time,
+    print_line,
     stop_on_signal,
 )
 from actors.cli.connection import AmqpOption, JsonOption, create_transport
 from actors.cli.run import ReadyFile, require_service_settings
 from actors.cli.settings import Settings, load_settings
 from actors.cli.spool import spool_output
-from actors.cli.watchdog import feed_watchdog
+from actors.cli.watchdog import watch_event_loop
 from actors.worker.tasks import run_unless_stopped
 from actors.worker.telemetry.endpoint import listen, parse_address
 from actors.worker.telemetry.logs import create_logger
@@ -84,7 +85,10 @@ ArchiveOption = Annotated[
 ]
 SinceOption = Annotated[
     str | None,
-    typer.Option(metavar="TIME", help="Start of the time range, such as 2026-01-31T20:15:00Z."),
+    typer.Option(
+        metavar="TIME",
+        help="Start of the time range, such as 2026-01-31T20:15. The default zone is UTC.",
+    ),
 ]
 UntilOption = Annotated[
     str | None, typer.Option(metavar="TIME", help="End of the time range (exclusive).")
@@ -258,7 +262,7 @@ def _print_report(result: Report) -> None:
 def _print_shadow(shadow: ShadowReport) -> None:
     typer.echo("Shadow mode:")
     for sentence in shadow.summary:
-        typer.echo(f"- {sentence}")
+        print_line(f"- {sentence}")
     typer.echo()
     examples = [
         {
@@ -374,7 +378,7 @@ async def _serve(archive: Archive, settings: Settings, *, once: bool, new_broker
                 log,
             )
             await stack.enter_async_context(probes)
-        feed_watchdog(log)
+        stack.enter_context(watch_event_loop(log))
         await run_unless_stopped(archiver.run(transport), stop_on_signal())
 
 
@@ -384,7 +388,7 @@ def migrate(*, url: ArchiveOption = None) -> None:
     url = load_settings(archive_url=url).archive_url or DEFAULT_ARCHIVE
     with Archive(url, writable=True) as archive:
         archive.migrate()
-    typer.echo(
+    print_line(
         f"The tables of {archive.name} are up to date for seatwarden {version('seatwarden')}."
     )
 
@@ -454,11 +458,15 @@ def verify(
 def export_records(
     turns: TurnFilter,
     *,
-    format_: Annotated[Format, typer.Option("--format", help="Output format.")] = Format.JSONL,
+    format_: Annotated[
+        Format, typer.Option("--format", case_sensitive=False, help="Output format.")
+    ] = Format.JSONL,
     kind: Annotated[
         list[Kind] | None,
         typer.Option(
-            metavar="KIND", help=f"Select this kind of record: {', '.join(Kind)}. May be repeated."
+            metavar="KIND",
+            case_sensitive=False,
+            help=f"Select this kind of record: {', '.join(Kind)}. May be repeated.",
         ),
     ] = None,
     url: ArchiveOption = None,

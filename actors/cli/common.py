@@ -3,6 +3,7 @@
 import asyncio
 import signal
 from collections.abc import Callable
+from datetime import UTC, datetime
 from functools import partial, wraps
 from inspect import Signature, signature
 from pathlib import Path
@@ -62,9 +63,15 @@ def option_group(build: Callable[..., object]) -> Callable[[Command], Command]:
     return add_options
 
 
+def print_line(text: object, *, err: bool = False) -> None:
+    """Print one line that may contain users' text, which then cannot control the terminal."""
+    typer.echo(escape_unprintable(text), err=err)
+
+
 def exit_with_error(message: str, status: int = EXIT_USAGE) -> NoReturn:
     """Print a message to standard error and exit with `status`."""
-    typer.echo(f"seatwarden: {message}", err=True)
+    for line in f"seatwarden: {message}".split("\n"):
+        print_line(line, err=True)
     raise typer.Exit(status)
 
 
@@ -87,13 +94,31 @@ def format_cell(value: object) -> str:
 
 
 def parse_time(option: str, value: str | None) -> int | None:
-    """Convert an RFC 3339 option to microseconds since 1970, or exit if it is invalid."""
+    """Convert an ISO 8601 option to microseconds since 1970, or exit if it is invalid.
+
+    A time without a zone is UTC, and a note on standard error says so.
+    """
     if value is None:
         return None
     try:
-        return from_rfc3339(value)
+        moment = datetime.fromisoformat(value.strip().upper().replace(" UTC", "Z"))
+    except ValueError:
+        exit_with_error(
+            f"{option}: must be a date or a time in ISO 8601, such as 2026-01-31,"
+            " '2026-01-31 20:15' or 2026-01-31T20:15:00+05:30"
+        )
+    has_zone = moment.tzinfo is not None
+    if not has_zone:
+        moment = moment.replace(tzinfo=UTC)
+    try:
+        instant = from_rfc3339(moment.isoformat())
     except ValueError as error:
         exit_with_error(f"{option}: {error}")
+    if not has_zone:
+        print_line(
+            f"{option} has no time zone, so it is read as UTC: {moment.isoformat()}", err=True
+        )
+    return instant
 
 
 def parse_range(since: str | None, until: str | None) -> tuple[int | None, int | None]:

@@ -1,6 +1,7 @@
 """The `dev` command: a broker, a worker, an archive and the console for local development."""
 
 import asyncio
+import codecs
 import json
 import os
 import signal
@@ -37,7 +38,9 @@ from actors.cli.console import (
     temporary_console,
 )
 from actors.cli.errors import FAILURES, INVALID_INPUT
+from actors.cli.run import warn_skipped
 from actors.cli.settings import Settings, SettingsError, load_settings
+from actors.files import MAX_LINE_SIZE, describe_limit
 from actors.policy import PolicyError, load_for_service
 from actors.policy.scaling import scale_policies
 from actors.worker import layout
@@ -128,6 +131,7 @@ def dev(
     for number in _SIGNALS:
         signal.signal(number, lambda *_: sys.exit())
     log.info("starting", broker=redact_url(amqp_url) if amqp_url else "private")
+    warn_skipped(settings.policies, log)
     with ExitStack() as stack:
         console = None
         if console_port:  # A busy port is reported before the slow start of the broker.
@@ -157,7 +161,7 @@ class DevServer:
     async def run(self, first: Request, *, stdin: bool) -> None:
         """Serve until a signal arrives or, with `stdin`, the input ends."""
         loop = asyncio.get_running_loop()
-        lines = asyncio.StreamReader()
+        lines = asyncio.StreamReader(MAX_LINE_SIZE)
         for number in _SIGNALS:
             loop.add_signal_handler(number, lines.feed_eof)
         if stdin:
@@ -170,7 +174,7 @@ class DevServer:
                 while True:
                     stop = asyncio.Event()
                     tasks.create_task(self._serve_vhost(request, policies, stop))
-                    line = await lines.readline()
+                    line = await _read_request(lines)
                     # Stop this worker. The next one starts without waiting for its clean-up.
                     stop.set()
                     if not line:
@@ -255,6 +259,14 @@ class DevServer:
             policy += f", {time_scale:g} times faster (turn_seconds still comes from your engine)"
         typer.echo(f"Broker   {url}\nConsole  {console}\nArchive  {archive_url}")
         typer.echo(f"Policy   {policy}\nPress Ctrl-C to stop.")
+
+
+async def _read_request(lines: asyncio.StreamReader) -> bytes:
+    try:
+        line = await lines.readline()
+    except ValueError:
+        raise SettingsError(f"--stdin: a line {describe_limit(MAX_LINE_SIZE)}") from None
+    return line.removeprefix(codecs.BOM_UTF8)
 
 
 def _parse_request(line: bytes, first: Request) -> Request:

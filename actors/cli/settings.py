@@ -11,6 +11,7 @@ from urllib.parse import unquote, urlsplit
 
 from pydantic import (
     AfterValidator,
+    BeforeValidator,
     Field,
     ValidationError,
     ValidationInfo,
@@ -30,8 +31,9 @@ from actors.broker.address import (
     with_user,
 )
 from actors.broker.slots import SLOTS
-from actors.broker.tls import SETTINGS, create_context, read_secret
+from actors.broker.tls import SETTINGS, create_context
 from actors.broker.topology import DEFAULT_RETENTION, Retention
+from actors.files import read_secret
 from actors.policy import DEFAULT
 from actors.worker.options import COMMIT_INTERVAL_SECONDS, Options
 from actors.worker.telemetry.endpoint import parse_address
@@ -41,6 +43,7 @@ T = TypeVar("T")
 PREFIX = "SEATWARDEN_"
 CONSOLE_PREFIX = f"{PREFIX}CONSOLE"
 """Variables with this prefix are read only by `seatwarden console`."""
+_ANY_CASE = BeforeValidator(str.lower)
 
 
 class SettingsError(Exception):
@@ -69,7 +72,20 @@ def _check_creatable_file(file: Path) -> None:
         raise ValueError(f"{file} is a directory; specify a file")
 
 
-class Settings(BaseSettings):
+class EnvironmentSettings(BaseSettings):
+    """The checks that apply to every setting."""
+
+    @field_validator("*", mode="before")
+    @classmethod
+    def _refuse_carriage_return(cls, value: object) -> object:
+        if "\r" in str(value):
+            raise ValueError(
+                "contains a carriage return; save the file that sets it with Unix line endings (LF)"
+            )
+        return value
+
+
+class Settings(EnvironmentSettings):
     """Settings for workers and operator commands. deploy/settings.md is generated from these.
 
     Durations are in seconds. Field order matters: the validator of `amqp_url` adds the
@@ -170,9 +186,9 @@ class Settings(BaseSettings):
     """A file that exists while the worker is ready."""
     health: Annotated[str, checked_by(parse_address)] | None = None
     """The host:port that serves /live, /ready and /metrics. Requires the `http` extra."""
-    log_format: Literal["auto", "console", "json"] = "auto"
+    log_format: Annotated[Literal["auto", "console", "json"], _ANY_CASE] = "auto"
     """`auto` selects `console` on a terminal and `json` otherwise."""
-    log_level: Literal["debug", "info", "warning", "error"] = "info"
+    log_level: Annotated[Literal["debug", "info", "warning", "error"], _ANY_CASE] = "info"
     """`debug`, `info`, `warning` or `error`. Logs go to standard error."""
 
     @field_validator("*", mode="before")
@@ -220,7 +236,7 @@ class Settings(BaseSettings):
         if url:
             return url
         if file := info.data.get("archive_url_file"):
-            return read_secret(file, "URL")
+            return read_secret(file, "URL").strip()
         return None
 
     @model_validator(mode="after")
@@ -246,8 +262,8 @@ class Settings(BaseSettings):
         values = self.model_dump()
         values["amqp_url"] = redact_url(self.amqp_url)
         if self.archive_url:
-            password = r"(?<=password=).*|(?<=:)(?!//).*(?=@)"  # noqa: S105 - a pattern
-            values["archive_url"] = re.sub(password, "***", self.archive_url)
+            password = r"(?is)(password\s*=).*|(?<=:)(?!//).*(?=@)"  # noqa: S105 - a pattern
+            values["archive_url"] = re.sub(password, r"\1***", self.archive_url)
         return values
 
 

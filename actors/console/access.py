@@ -31,7 +31,7 @@ MAX_ADDRESSES = 1_000
 WILDCARD_HOSTS = ("0.0.0.0", "::")  # noqa: S104 - compared with, not bound to
 EVERYONE = "*"
 ANONYMOUS = "[anonymous]"
-"""The user of a console that has no token."""
+"""The user of the console of `demo` or `dev`, which has no token and no real records."""
 TOKEN_HOLDER = "[token]"  # noqa: S105 - a user's name
 """The user of a request that has the token or a session, if there is no authenticating proxy."""
 
@@ -67,8 +67,9 @@ class Access:
         """
         self.proxy = proxy
         self._host = host.lower()
-        self._origins = frozenset(origins)
-        self._origin_hosts = {urlsplit(origin).netloc for origin in origins}
+        # Browsers omit a default port, but a proxy may add it to the header `Host`.
+        self._origins = frozenset(origins) | {_omit_default_port(origin) for origin in origins}
+        self._origin_hosts = {urlsplit(origin).netloc for origin in self._origins}
         self._token = token
         self._sessions: OrderedDict[bytes, float] = OrderedDict()
         """The expiry of each session by the digest of its cookie, oldest first."""
@@ -177,6 +178,10 @@ def is_loopback(host: str) -> bool:
     (True, True, True, False)
     """
     return host.lower() == "localhost" or (_is_ip_address(host) and ip_address(host).is_loopback)
+
+
+def _omit_default_port(origin: str) -> str:
+    return origin.removesuffix(":443" if origin.startswith("https:") else ":80")
 
 
 def _is_ip_address(host: str) -> bool:

@@ -10,17 +10,26 @@ from typing import Any, NamedTuple
 
 import yaml
 
+from actors import files
+from actors.files import FileError
+from statecharts.base.formatting import escape_unprintable
+
 KeyPath = tuple[str | int, ...]
 """The path to a value: mapping keys and list indexes."""
 
 MAX_DEPTH = 50
-_READ_FLAGS = os.O_RDONLY | os.O_NONBLOCK
+MAX_NODES = 500_000
+"""The most keys, values and collections after expanding aliases. Each takes up to 1 KiB to load."""
 
 # The C parser is several times faster, but PyYAML can be built without it.
 _LOADER = yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader
 
 _STRING_TAG = "tag:yaml.org,2002:str"
 _NUMBER_TAGS = ("tag:yaml.org,2002:int", "tag:yaml.org,2002:float")
+
+_NO_BREAK_SEPARATOR = re.compile(r"(?<![^\s:,-])\xa0|\xa0(?![^\s#])")
+"""A no-break space where YAML needs a space. Text that is copied from a web page often has them."""
+_NO_BREAK = "invalid YAML: a no-break space (U+00A0) is not a space; replace it with one"
 
 _DECIMAL = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?|[-+]?\.(inf|nan)", re.IGNORECASE)
 """A number in plain decimal notation.
@@ -39,7 +48,7 @@ class Problem(NamedTuple):
 
     def __str__(self) -> str:
         location = f"{self.file}:{self.line}" if self.line else self.file
-        return ": ".join(filter(None, (location, self.key, self.reason)))
+        return escape_unprintable(": ".join(filter(None, (location, self.key, self.reason))))
 
 
 class PolicyError(Exception):
@@ -123,27 +132,26 @@ def read(path: Path, max_size: int) -> Document:
         PolicyError: If the path is anything else or cannot be read, or as for `load`.
     """
     try:
-        with open(path, "rb", opener=lambda name, _: os.open(name, _READ_FLAGS)) as file:
-            if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
-                raise unreadable(path, OSError("not a regular file"))
-            content = file.read(max_size + 1)
-        if len(content) > max_size:
-            raise _error(path, 0, _exceeds(max_size))
-        text = content.decode()
-    except (OSError, ValueError) as error:  # ValueError: also a path that contains a NUL.
-        raise unreadable(path, error) from None
+        text = files.read_text(path, max_size, _open_regular_file)
+    except FileError as error:
+        raise _error(path, 0, str(error)) from None
     return load(text, str(path), max_size)
+
+
+def _open_regular_file(name: str, flags: int) -> int:
+    descriptor = os.open(name, flags | os.O_NONBLOCK)
+    mode = os.fstat(descriptor).st_mode
+    if stat.S_ISREG(mode):
+        return descriptor
+    os.close(descriptor)
+    if stat.S_ISDIR(mode):
+        raise IsADirectoryError
+    raise OSError("not a regular file")
 
 
 def unreadable(path: Path, error: OSError | ValueError) -> PolicyError:
     """Return the error for a file or folder that cannot be read."""
-    if isinstance(error, UnicodeDecodeError):
-        reason = f"it is not UTF-8: {error.reason}"
-    elif isinstance(error, IsADirectoryError):
-        reason = "it is a folder"
-    else:
-        reason = getattr(error, "strerror", None) or str(error)
-    return _error(path, 0, f"cannot be read: {reason}")
+    return _error(path, 0, files.describe_unreadable(error))
 
 
 def load(text: str, file: str, max_size: int) -> Document:
@@ -159,7 +167,7 @@ def load(text: str, file: str, max_size: int) -> Document:
         PolicyError: If the document is invalid, too large, too deeply nested or circular.
     """
     try:
-        _check_limits(yaml.parse(text, _LOADER), file, max_size)
+        _check_limits(_check_spaces(yaml.parse(text, _LOADER), text, file), file, max_size)
         root = yaml.compose(text, _LOADER)
         if root is None:
             return Document(file, value=None, root=None, duplicate_keys=())
@@ -173,7 +181,9 @@ def load(text: str, file: str, max_size: int) -> Document:
         details = (getattr(error, "context", None), getattr(error, "problem", None))
         detail = ", ".join(filter(None, details)) or str(error).partition("\n")[0]
         line = mark.line + 1 if mark else 1
-        raise _error(file, line, f"invalid YAML: {detail}") from None
+        # The parser may notice a wrong space only on the next line.
+        cause = _find_wrong_space(text, file, line - 1, line)
+        raise cause or _error(file, line, f"invalid YAML: {detail}") from None
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         # PyYAML raises these for invalid scalars, such as the date 2026-02-31.
         raise _error(file, 1, f"invalid YAML value: {error}") from None
@@ -183,13 +193,45 @@ def _error(file: Path | str, line: int, reason: str) -> PolicyError:
     return PolicyError(Problem(str(file), line, "", reason))
 
 
+def _check_spaces(events: Iterable[yaml.Event], text: str, file: str) -> Iterator[yaml.Event]:
+    """Pass events on, unless a no-break space has become part of an unquoted key or value."""
+    for event in events:
+        if isinstance(event, yaml.ScalarEvent) and not event.style:
+            match = _NO_BREAK_SEPARATOR.search(event.value)
+            if match and event.start_mark and event.end_mark:
+                first = event.start_mark.line + 1
+                last = event.end_mark.line + 1
+                raise _find_wrong_space(text, file, first, last) or _error(file, first, _NO_BREAK)
+        yield event
+
+
+def _find_wrong_space(text: str, file: str, first: int, last: int) -> PolicyError | None:
+    """Return an error for a tab or a no-break space that stands for a space in these lines."""
+    lines = text.split("\n")
+    for number in range(max(first, 1), min(last, len(lines)) + 1):
+        line = lines[number - 1]
+        if _NO_BREAK_SEPARATOR.search(line.partition("#")[0]):
+            return _error(file, number, _NO_BREAK)
+        if re.match(r"[ -]*\t", line):
+            return _error(file, number, "invalid YAML: a tab cannot indent a line; use spaces")
+    return None
+
+
 @dataclass(slots=True)
 class _Extent:
     """The size and nesting depth of a node with its aliases expanded."""
 
     size: int = 1
+    nodes: int = 1
     depth: int = 0
     is_open: bool = False
+
+    def describe_excess(self, max_size: int) -> str | None:
+        if self.size > max_size:
+            return files.describe_limit(max_size)
+        if self.nodes > MAX_NODES:
+            return f"exceeds the size limit of {MAX_NODES:,} keys and values"
+        return None
 
 
 def _check_limits(events: Iterable[yaml.Event], file: str, max_size: int) -> None:
@@ -199,7 +241,7 @@ def _check_limits(events: Iterable[yaml.Event], file: str, max_size: int) -> Non
     Nested aliases can expand exponentially, and deep nesting overflows the C parser's stack.
     """
     anchors: dict[str | None, _Extent] = {}
-    parents = [_Extent(size=0)]
+    parents = [_Extent(size=0, nodes=0)]
     for event in events:
         line = event.start_mark.line + 1 if event.start_mark else 1
         if isinstance(event, yaml.ScalarEvent):
@@ -225,13 +267,10 @@ def _check_limits(events: Iterable[yaml.Event], file: str, max_size: int) -> Non
             parents.append(node)
         else:
             parent.size += node.size
+            parent.nodes += node.nodes
             parent.depth = max(parent.depth, node.depth + 1)
-        if parent.size > max_size:
-            raise _error(file, line, f"{_exceeds(max_size)} after expanding aliases")
-
-
-def _exceeds(max_size: int) -> str:
-    return f"exceeds the size limit of {max_size // 1024} KiB"
+        if excess := parent.describe_excess(max_size):
+            raise _error(file, line, f"{excess} after expanding aliases")
 
 
 def _find_duplicate_keys(root: yaml.Node | None, file: str) -> Iterator[Problem]:

@@ -1,9 +1,11 @@
 """Opening and migrating an archive, and appending to it."""
 
+import os
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+import sqlalchemy as sa
 from alembic.autogenerate import compare_metadata
 from alembic.migration import MigrationContext
 
@@ -83,3 +85,51 @@ def test_passwords_are_never_shown(url: str, code: str, tmp_path: Path) -> None:
     ):
         db.check()
     assert "s3cret" not in f"{caught.value} {settings} {settings.without_secrets()}"
+
+
+@pytest.mark.parametrize("revision", [None, "0001", "000075ea83b7", "ae1027a6acf0"])
+def test_another_applications_migrations_are_refused(
+    archive_url: str, revision: str | None
+) -> None:
+    with Archive(archive_url, writable=True) as archive:
+        with archive.write() as db:
+            db.exec_driver_sql("CREATE TABLE alembic_version (version_num VARCHAR(32))")
+            db.exec_driver_sql("CREATE TABLE players (name TEXT)")
+            if revision:
+                db.exec_driver_sql(f"INSERT INTO alembic_version VALUES ('{revision}')")  # noqa: S608
+        for operation in (archive.migrate, archive.check):
+            with pytest.raises(ArchiveError, match="another application"):
+                operation()
+
+
+def test_sqlite_files_are_private(tmp_path: Path) -> None:
+    previous = os.umask(0)
+    try:
+        with new_archive(str(tmp_path / "archive.db")):
+            modes = {file.name: file.stat().st_mode & 0o777 for file in tmp_path.iterdir()}
+    finally:
+        os.umask(previous)
+    assert {"archive.db", "archive.db-wal", "archive.db-shm"} <= modes.keys()
+    assert set(modes.values()) == {0o600}
+
+
+def test_sqlite_checkpoint_waits_for_a_commit_to_finish(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("actors.audit.database.TIMEOUT_SECONDS", 0)
+    path = tmp_path / "archive.db"
+    errors: list[str] = []
+
+    def try_checkpoint(*_: object) -> None:
+        try:
+            other.checkpoint()
+        except ArchiveError as error:
+            errors.append(error.code)
+
+    with new_archive(path) as archive, Archive(path, writable=True) as other:
+        # A connection is returned after its commit, when SQLite's own lock is already free.
+        sa.event.listen(archive.engine, "checkin", try_checkpoint)
+        with archive.write() as db:
+            db.execute(records.delete())
+        assert errors == ["archive_unavailable"]
+        assert other.checkpoint()
