@@ -170,7 +170,7 @@ class Settings(EnvironmentSettings):
     archive_url: str | None = Field(None, validate_default=True, repr=False)
     """The archive: the path of an SQLite file, or a PostgreSQL URL. Workers do not use it."""
     audit_all_turns: bool = False
-    """Also record the timelines of turns that a connected player played in time."""
+    """Also record the timelines of turns that a connected player played within the turn timer."""
     all_changes: bool = False
     """Also publish `seat.changed` for the changes that an engine can work out by itself.
 

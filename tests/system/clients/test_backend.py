@@ -233,5 +233,6 @@ async def test_doctor_finds_no_mistake_in_the_guide(
     problems = {
         each["check"]: each["message"] for each in findings if each["level"] in {"warning", "error"}
     }
+    problems.pop("version", None)  # This depends on the RabbitMQ that is installed.
     # These are true of a single worker with shortened durations.
     assert problems.keys() == {"workers", "policy usage"}, problems
