@@ -88,4 +88,4 @@ def test_contact_that_never_existed_was_not_lost(
 ) -> None:
     reply = reply_without_session(*later, **fields)
     assert "contact" not in reply
-    assert "the game reported that you were not connected" in reply
+    assert "our records did not show you as connected" in reply

@@ -8,12 +8,12 @@ import sys
 import time
 from collections.abc import Iterator
 from queue import Queue
-from threading import Event, Thread
+from threading import Event, Lock, Thread
 from unittest.mock import AsyncMock, patch
 
 import pytest
 
-from seatwarden_client import TableClosed, sync
+from seatwarden_client import ClientError, TableClosed, sync
 from tests.support.clients import betting_turn
 from tests.unit.client.outcome_backend import WAIT_SECONDS, Stop, close_and_reopen, release
 
@@ -78,6 +78,23 @@ def release_from_a_thread_that_the_loop_started() -> None:
         thread.join()
 
 
+def close_table_under_a_lock() -> None:
+    def play(_: str, stopping: Event) -> None:
+        is_running.set()
+        assert stopping.wait(WAIT_SECONDS)
+        with lock:
+            pass
+
+    is_running = Event()
+    lock = Lock()
+    with open_engine() as engine:
+        engine.run_table("t1", play, is_new=True)
+        assert is_running.wait(WAIT_SECONDS)
+        limit = patch("seatwarden_client.engine.OUTCOME_SECONDS", 0.01)
+        with lock, limit, pytest.raises(ClientError, match="t1"):
+            close_table(engine)
+
+
 def exit_during_a_save() -> None:
     def play(_: str, stopping: Event) -> None:
         is_running.set()
@@ -99,4 +116,5 @@ if __name__ == "__main__":
         stop_during_a_slow_save(each)
         stop_from_the_loop(each)
     release_from_a_thread_that_the_loop_started()
+    close_table_under_a_lock()
     exit_during_a_save()

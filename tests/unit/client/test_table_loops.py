@@ -124,10 +124,19 @@ async def test_loop_does_not_wait_for_itself(
     assert errors(caplog) == []
 
 
-async def test_loops_may_release_each_others_tables_in_subtasks(engine: Engine) -> None:
+@pytest.mark.parametrize("is_in_subtask", [False, True])
+async def test_loops_may_release_each_others_tables(
+    engine: Engine, monkeypatch: pytest.MonkeyPatch, is_in_subtask: bool
+) -> None:
+    monkeypatch.setattr(
+        "seatwarden_client._table_loops.SUBTASK_SECONDS", 0 if is_in_subtask else 600
+    )
+
     async def play(table_id: str, _: asyncio.Event) -> None:
         await barrier.wait()
-        await asyncio.gather(engine.release_table("t1"), engine.release_table("t2"))
+        for each in ("t1", "t2"):
+            release = engine.release_table(each)
+            await (asyncio.create_task(release) if is_in_subtask else release)
         ended.append(table_id)
 
     barrier = asyncio.Barrier(2)
@@ -137,14 +146,17 @@ async def test_loops_may_release_each_others_tables_in_subtasks(engine: Engine) 
     await until(lambda: len(ended) == 2)
 
 
-async def test_close_from_a_signal_handler_waits_for_the_loop_that_it_interrupted(
-    engine: Engine,
+@each_stop
+async def test_stop_from_a_task_that_the_loop_created_waits_for_the_loop(
+    engine: Engine, stop: Stop
 ) -> None:
+    """A consumer of commands can be such a task, and so can one from a `signal.signal` handler."""
+
     async def play(*_: object) -> None:
-        tasks.append(asyncio.create_task(engine.close()))  # As a handler would, in this task.
+        tasks.append(asyncio.ensure_future(stop(engine)))
         await is_saved.wait()
 
-    tasks: list[asyncio.Task[None]] = []
+    tasks: list[asyncio.Future[object]] = []
     is_saved = asyncio.Event()
     engine.run_table("t1", play, is_new=True)
     await until(lambda: tasks)

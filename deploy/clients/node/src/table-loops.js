@@ -3,15 +3,12 @@
 // A player is told that their action counts before the table's loop has saved it. So a stop never interrupts a loop.
 // It aborts the loop's signal, and waits. A loop is *stopping* from then until it has ended, and its table can start
 // no turn in that time.
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { setMaxListeners } from 'node:events';
+import { callAs, findCaller } from './callers.js';
 import { ClientError, deferred, describe, reportFailure, resolvesWithin } from './errors.js';
 import { refuse } from './validation.js';
 
 const WARNING_MS = 10_000; // How long a loop may be stopping before it is logged.
-
-// The loop that is calling the engine.
-const callers = new AsyncLocalStorage();
 
 /** One call of a table's loop. */
 class TableLoop {
@@ -59,7 +56,7 @@ export class TableLoops {
     if (!loops.every((loop) => loop.isStopping)) refuse('runTable', `table ${tableId} already has a loop`);
     const loop = new TableLoop(tableId);
     this.#byTable.set(tableId, [...loops, loop]);
-    callers.run(loop, () => this.#run(loop, play, options));
+    callAs(loop, () => this.#run(loop, play, options));
   }
 
   /** Ask a table's loop to end, if it has one. */
@@ -76,7 +73,7 @@ export class TableLoops {
    * for ever if it released its own table, or if two loops released each other's tables.
    */
   async wait(tableId) {
-    const caller = callers.getStore();
+    const caller = findCaller();
     const stopping = this.#at(tableId).filter((loop) => loop.isStopping);
     for (const loop of stopping) {
       if (caller && loop.isWaitingFor(caller)) continue;
@@ -88,7 +85,7 @@ export class TableLoops {
 
   /** Let nothing wait for the calling loop, which is about to wait for the engine to close. */
   dismissCaller() {
-    const caller = callers.getStore();
+    const caller = findCaller();
     if (!caller || !this.#at(caller.tableId).includes(caller)) return;
     this.#stop(caller);
     this.#remove(caller);

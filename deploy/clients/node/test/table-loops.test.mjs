@@ -1,5 +1,6 @@
 // `runTable`, and the stops that wait for a table's loop, with a stand-in for the connection to the broker.
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Engine } from 'seatwarden-client';
@@ -78,6 +79,38 @@ for (const [name, stop] of Object.entries(STOPS)) {
     const signal = await running.promise;
     await stop(engine);
     assert.deepEqual([signal.aborted, errors], [true, []]);
+  });
+
+  test(`${name} waits for a loop whose timer has called it`, async (t) => {
+    const { engine } = await start(t);
+    const saving = deferred();
+    const stopping = deferred();
+    async function onCommand() {
+      await sleep(1);
+      stopping.resolve({ stopped: stop(engine) });
+    }
+    engine.runTable('t1', () => setTimeout(onCommand) && saving.promise, NEW);
+    const { stopped } = await stopping.promise;
+    assert.equal(await Promise.race([stopped, sleep(50, 'waiting')]), 'waiting');
+    saving.resolve();
+    await stopped;
+  });
+
+  test(`${name} lets a loop start its next turn before it saves`, async (t) => {
+    const { engine, errors } = await start(t);
+    const running = deferred();
+    const saved = [];
+    async function play(tableId, signal) {
+      running.resolve();
+      await once(signal, 'abort');
+      const next = startTurn(engine, tableId);
+      saved.push(next.act('call'));
+      await next.outcome;
+    }
+    engine.runTable('t1', play, NEW);
+    await running.promise;
+    await stop(engine);
+    assert.deepEqual([saved, errors], [[false], []]);
   });
 
   test(`a loop that calls ${name} does not wait for itself`, async (t) => {

@@ -21,6 +21,7 @@ class Backend:
     """
 
     websockets_module = "websockets.asyncio.connection"
+    uses_threads = False
 
     def check(self, name: str, function: object) -> None:
         """Raise `TypeError` unless an argument is None, or a function that `call` can run."""

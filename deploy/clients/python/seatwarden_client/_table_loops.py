@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable
 from contextvars import Context, ContextVar
 from dataclasses import dataclass, field
 from functools import partial
+from typing import Any
 
 from seatwarden_client._backend import Backend
 from seatwarden_client._connection import Backoff, log, start_task
@@ -17,6 +18,8 @@ from seatwarden_client.errors import ClientClosedError
 
 WARNING_SECONDS = 10
 """How long a loop may be stopping before it is logged."""
+SUBTASK_SECONDS = 30
+"""How long a task that a loop has created waits for that loop, which may be waiting for it."""
 
 
 @dataclass(eq=False)
@@ -25,6 +28,7 @@ class TableLoop:
 
     Attributes:
         table_id: The table.
+        backend: Runs the backend's function.
         open_table: Makes one attempt to open the table.
         play: The backend's function, with its arguments.
         notify: Tells that function to return.
@@ -32,6 +36,7 @@ class TableLoop:
     """
 
     table_id: str
+    backend: Backend
     open_table: Callable[[], Awaitable[object]]
     play: Callable[[], object]
     notify: Callable[[], object]
@@ -42,11 +47,11 @@ class TableLoop:
     task: asyncio.Task[None] = field(init=False)
     warning: asyncio.TimerHandle | None = None
 
-    async def run(self, backend: Backend) -> None:
+    async def run(self) -> None:
         """Open the table, and call the backend's function."""
         await self._open()
         self.is_playing = True
-        await backend.call(self._play_as_caller)
+        await self.backend.call(self._play_as_caller)
 
     def stop(self) -> None:
         """Ask the loop to end."""
@@ -62,6 +67,24 @@ class TableLoop:
     def is_waiting_for(self, other: "TableLoop") -> bool:
         """Return whether this loop cannot end before another, which may be this loop itself."""
         return self is other or any(each.is_waiting_for(other) for each in self.awaited)
+
+    async def wait_for(self, other: "TableLoop") -> None:
+        """Wait until another loop has ended."""
+        self.awaited.append(other)
+        try:
+            await other.finished.wait()
+        finally:
+            self.awaited.remove(other)
+
+    def is_running_in(self, task: asyncio.Task[Any] | None) -> bool:
+        """Return whether a call with this loop's context has come from the loop itself.
+
+        A task inherits the context of the task that created it. So a consumer of commands that a
+        loop once started has that loop's context, and so can a task from a `signal.signal` handler.
+        If their calls counted as the loop's own, a stop would not wait for the loop's save. A new
+        thread inherits no context.
+        """
+        return self.backend.uses_threads or task is self.task
 
     async def _open(self) -> None:
         """Open the table. No caller could repeat a failed attempt, so repeat it here."""
@@ -93,7 +116,7 @@ class TableLoop:
 
 
 _caller: ContextVar[TableLoop | None] = ContextVar("table_loop", default=None)
-"""The loop that is calling the engine. Its subtasks, and its calls of a blocking client, see it."""
+"""The loop from which a call comes. Its subtasks, and its calls of a blocking client, see it."""
 
 
 class TableLoops:
@@ -111,7 +134,7 @@ class TableLoops:
     def __len__(self) -> int:
         return len(self._by_table)
 
-    def start(self, loop: TableLoop, backend: Backend) -> None:
+    def start(self, loop: TableLoop) -> None:
         """Run a loop in the background.
 
         Raises:
@@ -122,7 +145,7 @@ class TableLoops:
             raise ValueError(f"table {loop.table_id} already has a loop")
         loops.append(loop)
         # The loop outlives the request that started it, so it must not inherit that context.
-        loop.task = Context().run(start_task, loop.run(backend))
+        loop.task = Context().run(start_task, loop.run())
         # Log from a callback, because a task that is cancelled before it starts runs no code.
         loop.task.add_done_callback(partial(self._on_end, loop), context=Context())
 
@@ -135,11 +158,15 @@ class TableLoops:
         """Return whether a table has a loop that is stopping."""
         return any(loop.is_stopping for loop in self._by_table.get(table_id, ()))
 
-    async def wait(self, table_id: str) -> None:
+    async def wait(self, table_id: str, task: asyncio.Task[Any] | None = None) -> None:
         """Wait for a table's stopping loops, except those that cannot end before the caller.
 
         A loop would otherwise wait for ever if it released its own table, or if two loops released
         each other's tables.
+
+        Args:
+            table_id: The table.
+            task: The task that has asked for the wait, if it is not the current one.
         """
         caller = _caller.get()
         stopping = [loop for loop in self._by_table.get(table_id, ()) if loop.is_stopping]
@@ -147,11 +174,9 @@ class TableLoops:
             if caller is None:
                 await loop.finished.wait()
             elif not loop.is_waiting_for(caller):
-                caller.awaited.append(loop)
-                try:
-                    await loop.finished.wait()
-                finally:
-                    caller.awaited.remove(loop)
+                await caller.wait_for(loop)
+            elif not caller.is_running_in(task or asyncio.current_task()):
+                await _wait_in_subtask(loop)
 
     async def close(self) -> None:
         """Stop all loops, and wait for them."""
@@ -164,19 +189,11 @@ class TableLoops:
     def dismiss_caller(self) -> None:
         """Let nothing wait for the calling loop, which is about to wait for the engine to close."""
         caller = _caller.get()
-        if caller and caller in self._by_table.get(caller.table_id, ()):
+        if caller is None or not caller.is_running_in(asyncio.current_task()):
+            return
+        if caller in self._by_table.get(caller.table_id, ()):
             caller.stop()
             self._remove(caller)
-
-    def dismiss_current_task(self) -> None:
-        """Dismiss the calling loop, unless the caller is only a task that the loop has created.
-
-        A handler from `signal.signal` runs inside whichever task it interrupts. If the handler
-        creates a task that closes the engine, the interrupted loop must still finish its save.
-        """
-        caller = _caller.get()
-        if caller and caller.task is asyncio.current_task():
-            self.dismiss_caller()
 
     def abandon(self) -> None:
         """Cancel the unfinished loops. One that is running in a thread cannot be interrupted."""
@@ -214,6 +231,14 @@ class TableLoops:
         loops.remove(loop)
         if not loops:
             del self._by_table[loop.table_id]
+
+
+async def _wait_in_subtask(loop: TableLoop) -> None:
+    try:
+        async with asyncio.timeout(SUBTASK_SECONDS):
+            await loop.finished.wait()
+    except TimeoutError:
+        _log_failure(loop, "is stuck, or is waiting for the task that has stopped it")
 
 
 def _is_stop(error: BaseException) -> bool:
