@@ -1,11 +1,14 @@
 """Get a frozen process restarted: by systemd's watchdog (sd_notify(3)), or by ending it."""
 
 import asyncio
-import faulthandler
 import os
 import socket
+import sys
+import threading
+import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import NoReturn
 
 from structlog.typing import FilteringBoundLogger
 
@@ -14,33 +17,52 @@ from statecharts.base.time import SECOND
 MESSAGES_PER_TIMEOUT = 3
 STUCK_SECONDS = 30.0
 """How long the event loop may be stuck. The systemd units and Kubernetes probes allow as long."""
-_POSTPONE_SECONDS = 5.0
-_STANDARD_ERROR = 2
+_CHECK_SECONDS = 1.0
+_LOG_SECONDS = 2.0
 
 
 @contextmanager
 def watch_event_loop(log: FilteringBoundLogger) -> Iterator[None]:
-    """End the process, with status 1 and its stack on standard error, if the event loop is stuck.
+    """End the process with status 1 if the event loop is stuck, and log where it is stuck.
 
-    Docker restarts a container that exits, but not one that is only unhealthy. `faulthandler` waits
-    in a thread that needs no interpreter lock, so it also ends a process that is stuck in C code.
+    Docker restarts a container that exits, but not one that is only unhealthy.
     """
     loop = asyncio.get_running_loop()
-    timer: asyncio.Handle
+    loop_thread = threading.get_ident()
+    answered = threading.Event()
+    stopped = threading.Event()
 
-    def postpone_exit() -> None:
-        nonlocal timer
-        timeout = STUCK_SECONDS + _POSTPONE_SECONDS
-        faulthandler.dump_traceback_later(timeout, file=_STANDARD_ERROR, exit=True)
-        timer = loop.call_later(_POSTPONE_SECONDS, postpone_exit)
+    def watch() -> None:
+        # Count checks instead of reading a clock. After Ctrl-Z or `docker pause`, a clock would
+        # show the whole pause, and a healthy process would end as soon as it was resumed.
+        missed = 0
+        while not stopped.wait(_CHECK_SECONDS):
+            missed = 0 if answered.is_set() else missed + 1
+            if missed * _CHECK_SECONDS > STUCK_SECONDS:
+                _exit_stuck(loop_thread, log)
+            answered.clear()
+            loop.call_soon_threadsafe(answered.set)
 
-    timer = loop.call_soon(postpone_exit)
+    watcher = threading.Thread(target=watch, daemon=True)
+    watcher.start()
     _feed_systemd(log)
     try:
         yield
     finally:
-        timer.cancel()
-        faulthandler.cancel_dump_traceback_later()
+        stopped.set()
+        watcher.join()
+
+
+def _exit_stuck(thread: int, log: FilteringBoundLogger) -> NoReturn:
+    def report() -> None:
+        frame = sys._current_frames()[thread]  # noqa: SLF001 - a documented function
+        log.error("event_loop_stuck", location="".join(traceback.format_stack(frame)))
+
+    # The loop may be stuck on a write to the log, in which case this line would block too.
+    reporter = threading.Thread(target=report)
+    reporter.start()
+    reporter.join(_LOG_SECONDS)
+    os._exit(1)
 
 
 def _feed_systemd(log: FilteringBoundLogger) -> None:

@@ -1,10 +1,16 @@
 """Long-running commands send keep-alives to systemd, whether or not the broker is reachable."""
 
 import asyncio
+import json
+import os
 import secrets
+import signal
 import socket
 import subprocess
 import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -37,26 +43,60 @@ async def test_keep_alives_are_repeated(command: str, tmp_path: Path) -> None:
                 assert await asyncio.get_running_loop().sock_recv(manager, 100) == b"WATCHDOG=1"
 
 
-STUCK_PROGRAM = """
-import asyncio, re, structlog
+PROGRAM = """
+import asyncio, os, signal, sys, time
 from actors.cli import watchdog
+from actors.worker.telemetry.logs import create_logger
 
-watchdog.STUCK_SECONDS = 3
-watchdog._POSTPONE_SECONDS = 0.1
+watchdog.STUCK_SECONDS = 2
+watchdog._CHECK_SECONDS = 0.1
 
 async def main():
-    with watchdog.watch_event_loop(structlog.get_logger()):
-        await asyncio.sleep(4)
-        print("a running loop is left alone", flush=True)
-        re.match("(a+)+b", "a" * 100)  # This holds the interpreter lock.
+    with watchdog.watch_event_loop(create_logger("json", "info")):
+        await asyncio.sleep(3)
+        print("running", flush=True)
+        {statement}
+        await asyncio.sleep(0.5)
 
 asyncio.run(main())
 """
 
 
+@contextmanager
+def run_watched(statement: str) -> Iterator[subprocess.Popen[str]]:
+    """Start a program whose event loop runs for longer than the limit, and then the statement."""
+    argv = [sys.executable, "-c", PROGRAM.format(statement=statement)]
+    pipe = subprocess.PIPE
+    with subprocess.Popen(argv, stdout=pipe, stderr=pipe, text=True) as process:
+        try:
+            assert process.stdout
+            assert process.stdout.readline() == "running\n"
+            yield process
+        finally:
+            process.kill()
+
+
 @pytest.mark.extended
-def test_stuck_process_ends_itself() -> None:
-    argv = [sys.executable, "-c", STUCK_PROGRAM]
-    result = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=120)
-    assert (result.returncode, result.stdout) == (1, "a running loop is left alone\n")
-    assert "in main" in result.stderr
+@pytest.mark.parametrize("statement", ["time.sleep(1000)", "while True: pass"])
+def test_stuck_process_ends_itself(statement: str) -> None:
+    with run_watched(statement) as process:
+        _, log = process.communicate(timeout=TIMEOUT_SECONDS)
+    assert process.returncode == 1
+    entry = json.loads(log)
+    assert entry["event"] == "event_loop_stuck"
+    assert "in main" in entry["location"]
+
+
+@pytest.mark.extended
+def test_process_that_is_stuck_on_its_log_ends_itself() -> None:
+    with run_watched("while True: os.write(2, bytes(4096))") as process:
+        assert process.wait(TIMEOUT_SECONDS) == 1
+
+
+@pytest.mark.extended
+def test_suspended_process_continues() -> None:
+    with run_watched("os.kill(os.getpid(), signal.SIGSTOP); time.sleep(0.3)") as process:
+        os.waitpid(process.pid, os.WUNTRACED)
+        time.sleep(3)
+        process.send_signal(signal.SIGCONT)
+        assert process.wait(TIMEOUT_SECONDS) == 0
