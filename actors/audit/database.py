@@ -109,29 +109,31 @@ class Archive:
                 "SET LOCAL idle_in_transaction_session_timeout = '60s'",
                 f"SELECT pg_advisory_xact_lock({_ADVISORY_LOCK})",
             ]
-        with self._exclude_sqlite_writers(), self.transaction(*statements) as connection:
+        with self._exclusive_transaction(*statements) as connection:
             yield connection
 
     def checkpoint(self) -> bool:
         """Empty SQLite's write-ahead log, and return whether no reader has prevented that."""
-        with self._exclude_sqlite_writers(), self.transaction() as connection:
+        with self._exclusive_transaction() as connection:
             is_busy = connection.exec_driver_sql("PRAGMA wal_checkpoint(TRUNCATE)").scalar()
         return not is_busy
 
     @contextmanager
-    def _exclude_sqlite_writers(self) -> Iterator[None]:
-        """Hold a lock that covers a transaction and the checkpoint that its commit can start.
+    def _exclusive_transaction(self, *statements: str) -> Iterator[sa.Connection]:
+        """On SQLite, lock out other writers until after the checkpoint that a commit can start.
 
         SQLite releases its own lock before that checkpoint. Before version 3.51.3, a write by
         another connection during a checkpoint can corrupt the database.
         """
-        with ExitStack() as stack:
+        with ExitStack() as lock, self.transaction() as connection:
             if self.path and self._is_writable:
                 try:
-                    stack.enter_context(_lock_beside(self.path))
-                except (OSError, ValueError) as error:
+                    lock.enter_context(_lock_log(self.path))
+                except OSError as error:
                     raise self._unavailable(str(error)) from error
-            yield
+            for statement in statements:
+                connection.exec_driver_sql(statement)
+            yield connection
 
     def check(self) -> None:
         """Raise `ArchiveError` unless the database holds an archive of this version."""
@@ -299,6 +301,8 @@ def _sqlite_engine(path: Path, *, writable: bool) -> sa.Engine:
                 # The write-ahead log grows during a long check or backup. Without this limit, the
                 # file would keep that size afterwards.
                 connection.execute(f"PRAGMA journal_size_limit = {_LOG_BYTES}").close()
+                # The first read creates the log, which `_lock_log` needs.
+                connection.execute("PRAGMA schema_version").close()
         except sqlite3.Error:
             connection.close()
             raise
@@ -311,31 +315,22 @@ def _sqlite_engine(path: Path, *, writable: bool) -> sa.Engine:
 
 
 @contextmanager
-def _lock_beside(archive: Path) -> Iterator[None]:
-    """Lock the file `ARCHIVE-lock`, or raise `OSError`.
+def _lock_log(archive: Path) -> Iterator[None]:
+    """Lock the write-ahead log of an archive that this process has open, or raise `OSError`.
 
     The archive itself cannot be used: closing it would release SQLite's locks in this process.
+    SQLite holds no lock on the log, and gives the log the archive's owner and mode.
     """
-    name = f"{os.path.realpath(archive)}-lock"
-    descriptor = os.open(name, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, _PRIVATE_MODE)
-    try:
-        # Follow the archive's owner and mode, as SQLite's side files do. Otherwise a command that
-        # root has run would lock the archiver out.
-        with suppress(FileNotFoundError, PermissionError):
-            status = archive.stat()
-            os.fchmod(descriptor, status.st_mode & 0o666)
-            os.fchown(descriptor, status.st_uid, status.st_gid)
+    with Path(f"{os.path.realpath(archive)}-wal").open("rb") as log:
         deadline = time.monotonic() + TIMEOUT_SECONDS
         while True:
             with suppress(BlockingIOError):
-                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                fcntl.flock(log, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 break
             if time.monotonic() > deadline:
                 raise TimeoutError("database is locked")
             time.sleep(0.01)
         yield
-    finally:
-        os.close(descriptor)
 
 
 def _enable_wal(connection: sqlite3.Connection) -> None:

@@ -113,6 +113,14 @@ def test_sqlite_files_are_private(tmp_path: Path) -> None:
     assert set(modes.values()) == {0o600}
 
 
+def test_closed_sqlite_archive_is_one_file(tmp_path: Path) -> None:
+    # Any other file would keep its owner when the archive is given to the archiver's user.
+    path = tmp_path / "archive.db"
+    with new_archive(path) as archive:
+        assert archive.checkpoint()
+    assert list(tmp_path.iterdir()) == [path]
+
+
 def test_sqlite_checkpoint_waits_for_a_commit_to_finish(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
