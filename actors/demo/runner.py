@@ -3,6 +3,7 @@
 import asyncio
 import json
 import random
+import sys
 import time
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
@@ -152,11 +153,12 @@ def _load_hands(paths: Sequence[Path]) -> list[RecordedHand]:
         playable, unplayable = hand_history.read_hands(path, _check_playable)
         hands += playable
         skipped += unplayable
-    errors = Console(stderr=True, highlight=False)
     for hand in skipped:
-        errors.out(escape_unprintable(f"Skipped the hand {hand.name}: {hand.reason}"))
+        line = escape_unprintable(f"Skipped the hand {hand.name}: {hand.reason}")
+        sys.stderr.write(f"{line}\n")
     if skipped:
-        errors.out(f"Skipped {len(skipped)} of {pluralize(len(hands) + len(skipped), 'hand')}.")
+        total = pluralize(len(hands) + len(skipped), "hand")
+        sys.stderr.write(f"Skipped {len(skipped)} of {total}.\n")
     if not hands:
         files = ", ".join(map(str, paths))
         raise HandHistoryError(f"no hand can be played in {files}")
