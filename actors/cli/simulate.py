@@ -1,5 +1,6 @@
 """The `seatwarden simulate` and `seatwarden policy test` commands."""
 
+import json
 import sys
 from pathlib import Path
 from typing import Annotated, BinaryIO
@@ -18,7 +19,7 @@ from actors.files import FileError, read_lines
 from actors.policy import scenarios
 from actors.policy.simulate import run_outputs
 from actors.shard.shard import Shard
-from statecharts.base.formatting import escape_unprintable, pluralize
+from statecharts.base.formatting import pluralize
 from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.outputs import EventRefused
 from statecharts.model.context import MAX_CLOCK_LAG
@@ -61,8 +62,8 @@ def simulate(
         with _open_input(file) as stream:
             for output in run_outputs(read_lines(stream), shard, report):
                 line = output.encode()
-                if is_terminal:  # JSON leaves some control characters unescaped.
-                    line = escape_unprintable(line.decode()).encode()
+                if is_terminal:  # Escape the control characters that UTF-8 JSON may contain.
+                    line = json.dumps(json.loads(line), separators=(",", ":")).encode()
                 stdout.write(line + b"\n")
     except OSError as error:
         exit_with_error(f"{name}: {error.strerror}")

@@ -1,6 +1,10 @@
 """Text from users' files and arguments cannot control a terminal."""
 
 import json
+import os
+import pty
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -35,3 +39,39 @@ def test_control_characters_are_escaped(
     output = CliRunner().invoke(app, command, color=True, catch_exceptions=False).output
     assert ESCAPED in output
     assert "\x1b" not in output
+
+
+@pytest.mark.extended
+def test_simulate_prints_valid_json_on_a_terminal() -> None:
+    player = "a\x9b\xa0b"
+    event = {
+        "specversion": "1.0",
+        "id": "e1",
+        "source": "/engine",
+        "type": "seatwarden.turn.started.v1",
+        "time": "2026-03-01T20:15:00Z",
+        "subject": "t1/4",
+        "data": {
+            "hand_id": "h",
+            "turn_id": "t",
+            "player_id": player,
+            "format": "cash",
+            "turn_seconds": 20,
+            "big_blind": 2,
+            "to_call": 0,
+            "contributed": 0,
+            "pots": [3],
+        },
+    }
+    terminal, device = pty.openpty()
+    argv = [sys.executable, "-m", "actors", "simulate", "-"]
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=device) as process:
+        os.close(device)
+        assert process.stdin
+        process.stdin.write(json.dumps(event).encode())
+        process.stdin.close()
+        with os.fdopen(terminal, "rb") as screen:
+            line = screen.readline()
+            process.kill()
+    assert line.isascii()
+    assert json.loads(line)["data"]["player_id"] == player
