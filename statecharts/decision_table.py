@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from statecharts import guards as when
 from statecharts.model.entitlements import is_certainly_disconnected, is_disconnected
 from statecharts.model.step import Step
-from statecharts.notation import Guard
+from statecharts.notation import Guard, all_hold
 from statecharts.policies.policy import is_assumed
 from statecharts.policies.rules import Action, Basis, Rule
 
@@ -64,7 +64,7 @@ _GRACE_LIMITS = ("budget", "grace_uses_per_hand", "consecutive_grace_seconds")
 
 def find_row(step: Step) -> DecisionRow:
     """Return the first row whose guards all hold. The last row matches every remaining case."""
-    return next(row for row in DECISION_TABLE if all(guard.test(step) for guard in row.guards))
+    return next(row for row in DECISION_TABLE if all_hold(row.guards, step))
 
 
 def find_basis(step: Step, row: DecisionRow) -> Basis:

@@ -38,6 +38,14 @@ def guard(
     return lambda test: Guard(label, test, possible, certain)
 
 
+def all_hold(guards: Sequence[Guard], step: Step) -> bool:
+    """Return whether every guard holds. A loop costs much less than `all` with a generator."""
+    for item in guards:  # noqa: SIM110
+        if not item.test(step):
+            return False
+    return True
+
+
 @dataclass(frozen=True, slots=True)
 class Timer:
     """A state's timer, which sends the signal `timeout`."""

@@ -5,9 +5,10 @@ stores them with their seat or table, so that a new owner of the shard can conti
 """
 
 from collections.abc import Iterable, Iterator, Mapping
-from copy import copy
 from dataclasses import dataclass, field
-from typing import NamedTuple
+
+from msgspec import Struct
+from msgspec.structs import replace
 
 from actors.shard.result import (
     Abandonment,
@@ -41,7 +42,7 @@ class RecorderSnapshot:
     hands: Mapping[str, DiscardHand] = field(default_factory=dict)
 
 
-class Recorded(NamedTuple):
+class Recorded(Struct, frozen=True):
     """What the recorder made of some steps."""
 
     records: list[AuditRecord]
@@ -87,7 +88,7 @@ class Recorder:
     def snapshot(self, shard: ShardSnapshot) -> RecorderSnapshot:
         """Return the unfinished records of the seats and tables in a snapshot of the shard."""
         return RecorderSnapshot(
-            {key: copy(self._seats[key]) for key in shard.seats if key in self._seats},
+            {key: replace(self._seats[key]) for key in shard.seats if key in self._seats},
             {key: self._hands[key] for key in shard.tables if key in self._hands},
         )
 
@@ -98,7 +99,7 @@ class Recorder:
         for key, entry in shard.seats.items():
             if entry is None:
                 continue
-            recording = copy(snapshot.seats.get(key) or SeatRecording())
+            recording = replace(snapshot.seats.get(key) or SeatRecording())
             # Start an empty timeline if the turn's own was unreadable. If the seat has no turn, as
             # after `recovery` has dropped it, `empty_timeline` returns None, which discards the old
             # timeline.

@@ -23,6 +23,7 @@ from statecharts.model.stored import Stored
 from statecharts.policies.rules import Action, is_name_of
 
 _SITUATION_FIELDS = ("street", "to_call", "contributed", "pots")
+_ACTED = Admission.ACTED.id
 
 
 class Fold(Stored, frozen=True):
@@ -46,13 +47,8 @@ class Fold(Stored, frozen=True):
 def follow_ending(fold: Fold | None, timeline: Timeline) -> Fold | None:
     """Return the fold that a seat must remember after a timeline has been recorded."""
     start = _find_start(timeline)
-    is_decided = not start.get("shadow") and any(
-        isinstance(entry, JsonEntry)
-        and entry.kind == "decision"
-        and entry.fields["action"] == Action.FOLD
-        for entry in timeline.entries
-    )
-    acted = _find_action(timeline)
+    decided_action, acted = _find_ending(timeline)
+    is_decided = decided_action == Action.FOLD and not start.get("shadow")
     if acted is None:
         if not is_decided:
             # If this was a replay, another crash may have interrupted it, so keep its fold.
@@ -103,10 +99,16 @@ def _is_fold(acted: Mapping[str, Any], *, is_decided: bool) -> bool:
     return is_decided and acted.get("by") == "decision"
 
 
-def _find_action(timeline: Timeline) -> EventEntry | None:
-    events = (entry for entry in timeline.entries if isinstance(entry, EventEntry))
-    actions = (event for event in events if event.transition == Admission.ACTED.id)
-    return next((each for each in actions if each.payload["turn_id"] == timeline.turn_id), None)
+def _find_ending(timeline: Timeline) -> tuple[str | None, EventEntry | None]:
+    """Return the action that was decided, and the engine's report of the turn's action."""
+    decided_action = None
+    for entry in timeline.entries:
+        if isinstance(entry, EventEntry):
+            if entry.transition == _ACTED and entry.payload["turn_id"] == timeline.turn_id:
+                return decided_action, entry
+        elif isinstance(entry, JsonEntry) and entry.kind == "decision":
+            decided_action = entry.fields["action"]
+    return decided_action, None
 
 
 def _find_start(timeline: Timeline) -> Mapping[str, Any]:

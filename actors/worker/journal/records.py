@@ -164,7 +164,7 @@ class LazyRecord(NamedTuple):
     size: RecordSize
 
 
-class _WrittenEntry(NamedTuple):
+class _WrittenEntry(msgspec.Struct, frozen=True, gc=False):
     """The offset at which a seat or table was last written, and its size there."""
 
     offset: int
