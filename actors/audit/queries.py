@@ -17,7 +17,7 @@ import sqlalchemy as sa
 
 from actors.audit.connection import with_last_contact
 from actors.audit.database import skipped_records
-from actors.audit.ending import ACKNOWLEDGED, find_ending
+from actors.audit.ending import ACKNOWLEDGED, NOTABLE_DELAY, find_ending
 from actors.audit.entries import find_decision
 from actors.audit.facts import HIDDEN_CARD, HIDDEN_OTHER_CARD, Decision, Event
 from actors.audit.records import MALFORMED, Row, invalid_record, load_records, skip
@@ -53,9 +53,20 @@ def _rank(table: sa.FromClause) -> sa.Tuple:
     return sa.tuple_(sa.case((is_final, 1), else_=revision), -table.c.seq)
 
 
+def turn_time(table: sa.FromClause = records) -> sa.ColumnElement[int]:
+    """Return the one time by which a turn belongs to a period, given its most complete timeline.
+
+    It is the time that the turn's explanation gives: when the turn ended at the table, or else when
+    it was decided or started. A decision that the engine applied promptly counts at its deadline.
+    Otherwise a fold at 06:14:59.99 would move to the next minute when its confirmation arrived.
+    """
+    column = table.c
+    is_prompt = (column.ended_by == "decision") & (column.time - column.decided_at < NOTABLE_DELAY)
+    return sa.case((is_prompt, column.decided_at), else_=column.time)
+
+
 _SKIPPED = sa.bindparam("skipped", type_=sa.BigInteger, expanding=True, literal_execute=True)
 _SIBLING = _SAME_TURN & (_other.c.kind == records.c.kind)
-_EARLIER_SIBLING = _SIBLING & (_other.c.seq < records.c.seq) & _other.c.seq.not_in(_SKIPPED)
 IS_BEST_RECORD = ~sa.exists().where(_SIBLING, _rank(_other) > _rank(records))
 """Selects one record of each kind per turn: the most complete, and then the first written."""
 IS_LIVE = ~sa.exists().where(
@@ -87,7 +98,7 @@ class TurnFilter:
     """Ids of unknown type, as typed into a search box. `conditions` ignores them."""
 
     def conditions(self) -> list[Condition]:
-        """Return the filter as conditions on the `records` table."""
+        """Return the filter as conditions on the `records` table, with each record's own time."""
         player_ref = None
         if self.player is not None:
             player = sa.select(players.c.ref).where(players.c.player_id == self.player)
@@ -114,6 +125,25 @@ class TurnFilter:
             conditions.append(records.c.time >= self.since)
         if self.until is not None:
             conditions.append(records.c.time < self.until)
+        return conditions
+
+    def turn_conditions(self) -> list[Condition]:
+        """Return the filter as conditions on timelines, with their `turn_time`."""
+        return self.dated_conditions(turn_time(), NOTABLE_DELAY)
+
+    def dated_conditions(self, time: sa.ColumnElement[int], margin: int) -> list[Condition]:
+        """Return the filter as conditions on records that are dated by an expression.
+
+        Args:
+            time: The expression.
+            margin: The most by which it can differ from the record's own time. Only that time has
+                an index, so it is used to narrow the search.
+        """
+        conditions = replace(self, since=None, until=None).conditions()
+        if self.since is not None:
+            conditions += [records.c.time >= self.since - margin, time >= self.since]
+        if self.until is not None:
+            conditions += [records.c.time < self.until + margin, time < self.until]
         return conditions
 
 
@@ -199,45 +229,67 @@ def find_turns(
 
     Args:
         db: The transaction.
-        turns: The filter. A turn matches if its decision or its closing is in the time range. A
-            turn that was left to the engine from the start also matches by its start.
+        turns: The filter. Its time range applies to `turn_time`.
         limit: The page size.
         before: The `next` cursor of the previous page.
     """
-    query = _select(Kind.TURN).where(_represents_turn(turns))
+    query = _select(Kind.TURN).where(_represents_turn())
     if before is not None:
         query = query.where(sa.tuple_(records.c.time, records.c.seq) < tuple(before))
     found = {}
     for alternative in _assign_ids(turns):
-        for row in _fetch(db, query.where(*alternative.conditions()).limit(limit + 1)):
+        for row in _fetch(db, query.where(*alternative.turn_conditions()).limit(limit + 1)):
             found[Cursor(row["time"], row["seq"])] = row
     page = sorted(found, reverse=True)[:limit]
     next_cursor = page[-1] if len(found) > limit else None
 
-    stored = load_records(db, [found[cursor] for cursor in page])
+    return Page(_load_combined(db, [found[cursor] for cursor in page]), next_cursor)
+
+
+@_repeat_after_skips
+def find_first_turn(db: sa.Connection, turns: TurnFilter) -> TimelineRecord | None:
+    """Return the combined record of the turn that has the earliest matching timeline.
+
+    A link to a turn has the time of one of its timelines as `turns.since`. It stays valid when the
+    turn's closing changes its `turn_time`, and when someone appends a copy with another seat.
+    """
+    oldest_first = _select(Kind.TURN).order_by(None).order_by(records.c.time, records.c.seq)
+    rows = _fetch(db, oldest_first.where(*turns.conditions()).limit(1))
+    return next(iter(_load_combined(db, rows)), None)
+
+
+def _load_combined(db: sa.Connection, rows: list[Row]) -> list[TimelineRecord]:
+    stored = load_records(db, rows)
     loaded = load_turns(db, {row["turn_key"] for row, _ in stored})
     combined = []
     for row, _ in stored:
         if turn := loaded[row["turn_key"]].get(row["started_at"]):
             hide_cards(db, turn["data"])
             combined.append(turn)
-    return Page(combined, next_cursor)
+    return combined
 
 
-def _represents_turn(turns: TurnFilter) -> Condition:
-    """Select a turn's first record in a time range, so that each turn is listed once.
+def _represents_turn() -> Condition:
+    """Select one timeline of each turn: its first, or else the first that completes that one."""
+    is_outranked = sa.case(
+        (_other.c.seq < records.c.seq, ~_completes(records, _other)),
+        else_=_completes(_other, records),
+    )
+    return ~sa.exists().where(
+        _SIBLING, _other.c.seq != records.c.seq, _other.c.seq.not_in(_SKIPPED), is_outranked
+    )
 
-    A later record is also excluded if an earlier one, even outside the range, has closed the turn
-    or names a different player. Otherwise an appended record could move a closed turn to another
-    time, or link the turn to an erased player or to another player.
+
+def _completes(later: sa.FromClause, earlier: sa.FromClause) -> Condition:
+    """Return whether a later timeline adds the closing to an earlier one, and agrees with it.
+
+    Without the agreement, an appended record could move a fold to a time before its decision, or
+    link the turn to an erased player or to another player.
     """
-    is_in_range: Condition = sa.true()
-    if turns.since is not None:
-        is_in_range &= _other.c.time >= turns.since
-    if turns.until is not None:
-        is_in_range &= _other.c.time < turns.until
-    is_final = _other.c.ended_by.is_not(None) | (_other.c.player_ref != records.c.player_ref)
-    return ~sa.exists().where(_EARLIER_SIBLING, is_in_range | is_final)
+    adds_closing = later.c.ended_by.is_not(None) & earlier.c.ended_by.is_(None)
+    has_same_player = later.c.player_ref.is_not_distinct_from(earlier.c.player_ref)
+    has_same_decision = later.c.decided_at.is_not_distinct_from(earlier.c.decided_at)
+    return adds_closing & has_same_player & (has_same_decision | (later.c.time >= earlier.c.time))
 
 
 @_repeat_after_skips

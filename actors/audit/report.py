@@ -17,7 +17,7 @@ import sqlalchemy as sa
 
 from actors.audit.chain import ERASED
 from actors.audit.ending import REPLACED
-from actors.audit.queries import IS_BEST_RECORD, Condition, TurnFilter, coverage
+from actors.audit.queries import IS_BEST_RECORD, Condition, TurnFilter, coverage, turn_time
 from actors.audit.schema import Kind, players, records
 from actors.timeline.shadow import ComparisonResult
 from actors.timeline.timeline import NOT_COVERED, optional_time
@@ -53,6 +53,19 @@ _IS_COSTLY = (_COLUMN.missed != "nothing") & ~sa.exists().where(
 The delay cost nothing if the engine replaced the decision with another action, or cancelled the
 turn.
 """
+_REPORTED_TURN_TIME = sa.func.coalesce(
+    sa.select(turn_time(_timeline))
+    .where(
+        _timeline.c.turn_key == _COLUMN.turn_key,
+        _timeline.c.kind == Kind.TURN,
+        _timeline.c.started_at == _COLUMN.started_at,
+    )
+    .order_by(_timeline.c.ended_by.is_(None), _timeline.c.seq)
+    .limit(1)
+    .scalar_subquery(),
+    _COLUMN.time,
+)
+"""Dates a late report by its turn, so that both count in the same period."""
 
 
 @dataclass(frozen=True)
@@ -104,7 +117,8 @@ class ShadowReport:
 class Report:
     """Totals for a time range, as JSON types.
 
-    Each turn counts once, however many records it has. Shadow turns count only in `shadow`.
+    Each turn counts once, however many records it has, in the period of its `queries.turn_time`.
+    Shadow turns count only in `shadow`.
 
     Attributes:
         since: The start of the range (RFC 3339), if it has one.
@@ -188,11 +202,13 @@ def build_report(
         until: The exclusive end of the range.
         top: The number of players and of example turns to list.
     """
-    period = _Period(db, TurnFilter(since=since, until=until).conditions())
+    selection = TurnFilter(since=since, until=until)
+    period = _Period(db, selection.turn_conditions())
+    late_reports = _Period(db, selection.dated_conditions(_REPORTED_TURN_TIME, _DAY))
     turns = sa.func.count().label("turns")
     disconnects = sa.func.count().filter(_COLUMN.disconnects > 0).label("disconnects")
     returned = sa.func.count().filter(_COLUMN.returned > 0).label("returned")
-    by_day = sa.select((_COLUMN.time // _DAY).label("day"), turns, disconnects, returned)
+    by_day = sa.select((turn_time() // _DAY).label("day"), turns, disconnects, returned)
     days = period.fetch(by_day.where(_IS_LIVE).group_by("day").order_by("day"))
     is_late = (_COLUMN.kind == Kind.LATE_DISCONNECT) & _IS_COSTLY
     has_extra = _IS_LIVE & (_COLUMN.extra_ms > 0)
@@ -206,7 +222,7 @@ def build_report(
         returned=sum(row["returned"] for row in days),
         days=[{**row, "day": to_rfc3339(row["day"] * _DAY)[:10]} for row in days],
         actions=period.count_by(_IS_LIVE & _IS_AUTOMATIC, _COLUMN.rule, _COLUMN.action),
-        late_disconnects=period.count_by(is_late, _COLUMN.gateway),
+        late_disconnects=late_reports.count_by(is_late, _COLUMN.gateway),
         extra_time=period.rank_players(has_extra, top, turns, returned, _sum(_COLUMN.extra_ms)),
         protection=period.rank_players(_IS_LIVE & (_COLUMN.protected > 0), top, _COUNT),
         free_time=period.rank_players(has_free, top, turns, _sum(_COLUMN.free_ms)),

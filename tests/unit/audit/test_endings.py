@@ -66,8 +66,8 @@ def test_held_decision_is_found_and_dated_by_the_real_fold(archive_url: str) -> 
     extended = TimedEvent("turn.extended", 19, {"turn_id": "h77-12", "seconds": 30}, 200)
     applied = TimedEvent("turn.acted", 78, DECISION_APPLIED, 200)
     driver = play(CONNECTED, STARTED, DROPPED, extended, applied)
-    [decided], [folded], nothing = search(archive_url, driver, 0, 1, 3)
-    assert (decided, nothing) == (folded, [])
+    when_decided, [folded], when_reported = search(archive_url, driver, 0, 1, 3)
+    assert (when_decided, when_reported) == ([], [])
     assert from_rfc3339(folded["ending"]["at"]) == START + 78 * SECOND
     assert "20:16:18.000" in folded["explanation"][0]
     assert "20:16:18" in folded["reply"]

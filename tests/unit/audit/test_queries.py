@@ -31,7 +31,7 @@ from actors.audit.report import build_report
 from actors.cli import archive
 from actors.shard.shard import build_refusal_notice
 from actors.timeline import audit_messages
-from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.messages.errors import EventIdentity, EventRefusedError, RefusalCode
 from statecharts.messages.outputs import DecisionMade
 from statecharts.policies.policy import Policy
@@ -260,11 +260,34 @@ def test_impaired_turn_has_no_extra_time() -> None:
     assert extract_facts(driver.records[-1])["extra_ms"] == 0
 
 
+@pytest.mark.parametrize(
+    ("since", "until", "count"), [(None, DEADLINE + 1, 1), (DEADLINE + 1, None, 0)]
+)
+def test_fold_that_is_confirmed_in_the_next_period_counts_at_its_deadline(
+    archive_url: str, since: int | None, until: int | None, count: int
+) -> None:
+    period = TurnFilter(since=since, until=until)
+    with archived(archive_url, play(*FOLDED)) as db:
+        assert build_report(db, since, until).turns == count
+        assert len(find_turns(db, period, 10).turns) == count
+        assert len(find_decisions(db, period, 10)) == count
+
+
+def test_late_disconnect_counts_in_the_period_of_its_turn(archive_url: str) -> None:
+    with archived(archive_url, reported_late(200)) as db:
+        [decision] = find_decisions(db, TurnFilter(), 10)
+        edge = from_rfc3339(decision.event["data"]["deadline"]) + 1
+        before = build_report(db, until=edge)
+        after = build_report(db, since=edge)
+    assert (before.turns, len(before.late_disconnects)) == (1, 1)
+    assert (after.turns, len(after.late_disconnects)) == (0, 0)
+
+
 def test_report_counts_each_turn_once(archive_url: str) -> None:
     returned = play(*(replace(event, subject="t3/1") for event in (*FOLDED[:3], BACK, CALLED)))
     with archived(archive_url, *[play(*FOLDED), returned, reported_late(200)] * 2) as db:
-        assert build_report(db, since=DEADLINE + 1).turns == 2
-        assert build_report(db, until=DEADLINE + 1).turns == 1
+        assert build_report(db, since=DEADLINE).turns == 2
+        assert build_report(db, until=DEADLINE).turns == 1
     command = partial(invoke, "archive", "report", "--archive", archive_url)
     report = json.loads(command("--json").stdout)
     assert report["days"] == [{"day": "2026-03-01", "turns": 3, "disconnects": 2, "returned": 1}]
