@@ -3,7 +3,7 @@
 import asyncio
 import json
 import re
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
 from dataclasses import asdict, replace
@@ -16,16 +16,16 @@ from starlette.routing import Route
 from actors.audit.queries import Cursor, TurnFilter
 from actors.audit.records import describe_skipped
 from actors.audit.report import build_report
-from actors.console import diagrams, scenarios, turns, views
+from actors.console import diagrams, freshness, scenarios, turns, views
 from actors.console.access import Access
 from actors.console.archive import query
-from actors.console.dead_letters import DeadLetters
+from actors.console.dead_letters import DeadLetters, Position, Selection
 from actors.console.errors import ApiError
+from actors.console.fields import read_time
 from actors.console.projections.monitor import Monitor
 from actors.console.security import COOKIE, client_address, read_body
 from actors.console.views import Json
 from statecharts.base.states import State
-from statecharts.base.time import from_rfc3339
 from statecharts.policies.policy import Policy
 
 MAX_ID_LENGTH = 256
@@ -40,6 +40,8 @@ STREAM_SECONDS = 3600.0
 UPDATE_SECONDS = 1.0
 CACHE_SECONDS = 0.9
 """How long all viewers share one computed overview."""
+LOG_SECONDS = 60.0
+"""A lookup that a page keeps repeating is logged again only after this long."""
 EVENT_STREAM = "text/event-stream"
 Endpoint = Callable[[Request], Awaitable[Response]]
 
@@ -52,6 +54,8 @@ class Api:
         self._monitor = monitor
         self._access = access
         self._dead_letters = DeadLetters(monitor.transport)
+        self._turn_lookup = turns.TurnLookup(monitor)
+        self._logged_lookups = OrderedDict[tuple[str, ...], float]()
         self._scenario_lock = asyncio.Lock()
         self._simulated_policies: deque[Policy] = deque(maxlen=diagrams.CACHE_SIZE)
         self._diagram_lock = asyncio.Lock()
@@ -64,6 +68,7 @@ class Api:
         """Return the routes."""
         return [
             Route("/api/info", self._info),
+            Route("/api/status", self._status),
             Route("/api/overview", self._logged(self._overview)),
             Route("/api/report", self._logged(self._report)),
             Route("/api/diagrams", self._list_diagrams),
@@ -84,16 +89,28 @@ class Api:
 
     def _logged(self, endpoint: Endpoint) -> Endpoint:
         async def log_and_handle(request: Request) -> Response:
-            self._monitor.log.info(
-                "console_lookup",
-                user=request.user,
-                address=client_address(request),
-                path=request["path"],
-                query=dict(request.query_params),
-            )
+            self._log_lookup(request)
             return await endpoint(request)
 
         return log_and_handle
+
+    def _log_lookup(self, request: Request) -> None:
+        now = asyncio.get_running_loop().time()
+        logged = self._logged_lookups
+        while logged and now - next(iter(logged.values())) >= LOG_SECONDS:
+            logged.popitem(last=False)
+        address = client_address(request)
+        lookup = (request.user, address, request["path"], str(request.query_params))
+        if lookup in logged:
+            return
+        logged[lookup] = now
+        self._monitor.log.info(
+            "console_lookup",
+            user=request.user,
+            address=address,
+            path=request["path"],
+            query=dict(request.query_params),
+        )
 
     async def _info(self, request: Request) -> Response:
         return JSONResponse(
@@ -105,6 +122,10 @@ class Api:
                 "user": request.user if self._access.proxy else None,
             }
         )
+
+    async def _status(self, _: Request) -> Response:
+        self._monitor.keep_alive()
+        return JSONResponse(freshness.describe_status(self._monitor))
 
     async def _overview(self, _: Request) -> Response:
         await self._monitor.catch_up()
@@ -124,7 +145,7 @@ class Api:
     async def _seats(self, request: Request) -> Response:
         state = request.query_params.get("state", "")
         if state not in set(State):
-            raise _invalid("state", f"one of {', '.join(State)}")
+            raise _invalid("state", f"Choose one of {', '.join(State)}.")
         limit = _parse_limit(request, default=200, maximum=1_000)
         await self._monitor.catch_up()
         return JSONResponse(views.seats_in_state(self._monitor, State(state), limit))
@@ -147,12 +168,10 @@ class Api:
     async def _turn(self, request: Request) -> Response:
         match = _parse_filter(request)
         if not match.table:
-            raise _invalid("table", "an id")
+            raise _invalid("table", "Enter the table's id.")
         if not match.turn:
-            raise _invalid("turn", "an id")
-        if at := _parse_time(request, "at"):
-            match = replace(match, since=at, until=at + 1)
-        return JSONResponse(await turns.get_turn(self._monitor, match))
+            raise _invalid("turn", "Enter the turn's id.")
+        return JSONResponse(await self._turn_lookup.get(match, _parse_time(request, "at")))
 
     async def _list_diagrams(self, _: Request) -> Response:
         await self._monitor.catch_up()
@@ -185,8 +204,12 @@ class Api:
             )
         return JSONResponse(result)
 
-    async def _list_dead_letters(self, _: Request) -> Response:
-        return JSONResponse(await self._dead_letters.summary())
+    async def _list_dead_letters(self, request: Request) -> Response:
+        position = None
+        if cursor := _match_cursor(request, r"([0-9]{1,18})\.([0-9a-f]{1,32})"):
+            position = Position(int(cursor[1]), cursor[2])
+        selection = Selection(request.query_params.get("code"), position)
+        return JSONResponse(await self._dead_letters.get_page(selection))
 
     async def _live(self, request: Request) -> Response:
         if request.method == "HEAD":
@@ -227,7 +250,7 @@ def _parse_filter(request: Request) -> TurnFilter:
     since = _parse_time(request, "since")
     until = _parse_time(request, "until")
     if since is not None and until is not None and until <= since:
-        raise _invalid("until", "later than since")
+        raise _invalid("until", "To must be later than From.")
     words = (_parse_id(request, "q") or "").split()
     return TurnFilter(**ids, since=since, until=until, any_ids=tuple(words))
 
@@ -235,40 +258,43 @@ def _parse_filter(request: Request) -> TurnFilter:
 def _parse_id(request: Request, name: str) -> str | None:
     value = request.query_params.get(name, "")
     if len(value) > MAX_ID_LENGTH:
-        raise _invalid(name, f"at most {MAX_ID_LENGTH} characters long")
+        raise _invalid(name, f"Enter at most {MAX_ID_LENGTH} characters.")
     return value or None
 
 
 def _parse_time(request: Request, name: str) -> int | None:
-    value = request.query_params.get(name)
-    if not value:
+    value = request.query_params.get(name, "")
+    if not value.strip():
         return None
-    # A browser's form submits a time without seconds or a UTC offset, so add both.
-    timestamp = re.sub(r"T\d\d:\d\d$", r"\g<0>:00Z", value)
     try:
-        return from_rfc3339(timestamp)
-    except ValueError:
-        raise _invalid(name, "a time such as 2026-03-01T20:15:00Z") from None
+        return read_time(value)
+    except ValueError as error:
+        raise _invalid(name, str(error)) from None
 
 
 def _parse_limit(request: Request, default: int, maximum: int) -> int:
     value = request.query_params.get("limit", str(default))
     if not re.fullmatch(r"[0-9]{1,6}", value) or not 1 <= int(value) <= maximum:
-        raise _invalid("limit", f"a number from 1 to {maximum}")
+        raise _invalid("limit", f"Enter a number from 1 to {maximum}.")
     return int(value)
 
 
 def _parse_cursor(request: Request) -> Cursor | None:
+    match = _match_cursor(request, r"([0-9]{1,18})\.([0-9]{1,18})")
+    return Cursor(int(match[1]), int(match[2])) if match else None
+
+
+def _match_cursor(request: Request, pattern: str) -> re.Match[str] | None:
     value = request.query_params.get("before")
     if value is None:
         return None
-    match = re.fullmatch(r"([0-9]{1,18})\.([0-9]{1,18})", value)
+    match = re.fullmatch(pattern, value)
     if match is None:
-        raise _invalid("before", "the value of `next_cursor` in a previous response")
-    return Cursor(int(match[1]), int(match[2]))
+        raise _invalid("before", "Use the value of `next_cursor` in a previous response.")
+    return match
 
 
-def _invalid(name: str, expected: str) -> ApiError:
-    return ApiError(
-        422, "invalid-request", f"{name} must be {expected}", f"Correct the parameter {name}."
-    )
+def _invalid(name: str, message: str) -> ApiError:
+    """Return the error for a parameter. A page shows `message` at the field with that name."""
+    extra = {"fields": {name: message}}
+    return ApiError(422, "invalid-request", f"the parameter {name} is invalid", message, extra)

@@ -82,9 +82,11 @@ async def _home(_: Request) -> Response:
     return RedirectResponse(HOME, HTTPStatus.SEE_OTHER)
 
 
-async def _handle_error(_: Request, error: Exception) -> Response:
+async def _handle_error(request: Request, error: Exception) -> Response:
     if isinstance(error, HTTPException):
         status = HTTPStatus(error.status_code)
+        if status is HTTPStatus.NOT_FOUND and not request["path"].startswith("/api/"):
+            return FileResponse(WEB / "not-found.html", status)
         code = status.phrase.lower().replace(" ", "-")
         error = ApiError(status, code, status.phrase, f"Start at {HOME}.", headers=error.headers)
     elif not isinstance(error, ApiError):

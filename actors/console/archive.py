@@ -3,14 +3,14 @@
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 import sqlalchemy as sa
 
 from actors.audit import queries
 from actors.audit.database import Archive, ArchiveError, start_thread
 from actors.audit.records import MALFORMED, describe_skipped
-from actors.audit.schema import Kind, records
+from actors.audit.schema import Kind, records, state
 from actors.console.errors import ApiError
 from actors.contract.audit import TurnData
 from statecharts.base.time import SECOND, from_rfc3339
@@ -19,6 +19,8 @@ MINUTE = 60 * SECOND
 HOUR = 60 * MINUTE
 LATE_MS = 1000
 """A decision or timer counts as late if it was processed more than this long after its deadline."""
+MAX_ARCHIVE_LAG = 20 * SECOND
+"""How far a working archiver can be behind the present. It is furthest when nothing is recorded."""
 MAX_MOVED = 20_000
 MAX_TURNS = 200
 """How many of the latest turns are read to count transitions.
@@ -48,6 +50,25 @@ async def query(archive: Archive | None, read: Callable[[sa.Connection], _T]) ->
     except MALFORMED as error:
         detail = f"a record cannot be read ({type(error).__name__})"
         raise ApiError(500, "unreadable-record", detail, "Upgrade the console.") from error
+
+
+class Progress(NamedTuple):
+    """How far the archive's records reach, and how far they should."""
+
+    covered_until: int | None
+    due: int
+    error: str | None = None
+    """Why the archive cannot be read, if it cannot."""
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether records may be missing at the archive's end."""
+        return (self.covered_until or 0) < self.due
+
+
+def read_covered_until(db: sa.Connection) -> int | None:
+    """Return the end of the period that the archive covers."""
+    return db.scalar(sa.select(state.c.covered_until))
 
 
 @dataclass(frozen=True, slots=True)

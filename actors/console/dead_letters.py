@@ -1,10 +1,14 @@
-"""The Dead letters page: dead letters grouped by error code."""
+"""The Dead letters page: dead letters grouped by error code, newest first."""
 
 import asyncio
 import re
-from collections.abc import Iterable, Mapping
+from bisect import insort
+from collections import Counter, defaultdict
 from dataclasses import dataclass, field
-from typing import Any
+from functools import partial
+from typing import NamedTuple, Self
+
+from pydantic import ValidationError
 
 from actors.admin.connection import with_connection
 from actors.admin.dead_letters import (
@@ -13,23 +17,56 @@ from actors.admin.dead_letters import (
     QueueUnavailableError,
     fetch_dead_letters,
     get_cause,
-    summarize_by_code,
+    get_remedy,
 )
 from actors.broker.topology import DEAD_LETTERS
 from actors.broker.transport import Connection, Transport, TransportError, is_access_refused
 from actors.console.errors import CHECK_ACCESS, ApiError
 from actors.console.views import Json
+from statecharts.messages.errors import EventRefusedError, format_errors
+from statecharts.messages.events import MAX_REPORTED_ERRORS, decode
 
-MAX_DEAD_LETTERS = 2_000
-"""The length of the longest queue that the console reads, which bounds its memory use.
-
-A longer queue must be read with `seatwarden dead-letters`.
-"""
 MAX_EXAMPLES = 20
+"""How many dead letters are shown of each code, unless one code is selected."""
+PAGE_SIZE = 100
 MAX_BODY_BYTES = 4_096
-CACHE_SECONDS = 2.0
+MAX_CACHED_PAGES = 16
+CACHE_SECONDS = 300.0
+"""How long a page is reused while the queue's length stays the same."""
+REST_FACTOR = 10
+"""A page is reused for at least this many times as long as it took to read.
+
+Each read fetches the whole queue. While a backend floods the queue, an open page would otherwise
+keep the console reading, and lock `seatwarden dead-letters` out.
+"""
 WITHHELD = "This message may contain cards. Use `seatwarden dead-letters show` to read it."
 _MAY_HAVE_CARDS = re.compile("card|chosen|base64", re.IGNORECASE)
+_ABBREVIATED = re.compile(r"; and \d+ more")
+
+
+class Position(NamedTuple):
+    """A dead letter's place in the order of refusals."""
+
+    refused_at: int
+    id: str
+
+
+class Selection(NamedTuple):
+    """A page of dead letters: those with a code, or with any code, that precede a position."""
+
+    code: str | None = None
+    before: Position | None = None
+
+
+class _CachedPage(NamedTuple):
+    content: Json
+    read_at: float
+    duration: float
+
+    def is_usable(self, now: float, queue_length: int) -> bool:
+        age = now - self.read_at
+        is_unchanged = queue_length == self.content["total"] and age < CACHE_SECONDS
+        return is_unchanged or age < REST_FACTOR * self.duration
 
 
 @dataclass
@@ -38,25 +75,19 @@ class DeadLetters:
 
     _transport: Transport | None
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
-    _cache: tuple[float, Json] | None = None
+    _cache: dict[Selection, _CachedPage] = field(default_factory=dict)
 
-    async def summary(self) -> Json:
-        """Return the dead letters grouped by error code, leaving them in the queue.
+    async def get_page(self, selection: Selection) -> Json:
+        """Return the selected dead letters grouped by error code, leaving them in the queue.
 
         Raises:
             ApiError: If the broker is unavailable, refuses access, or the queue has another reader.
         """
-        async with self._lock:
-            now = asyncio.get_running_loop().time()
-            if self._cache is None or now - self._cache[0] > CACHE_SECONDS:
-                self._cache = now, await self._read()
-            return self._cache[1]
-
-    async def _read(self) -> Json:
         if self._transport is None:
             raise ApiError(503, "no-broker", "no broker is configured", "Set SEATWARDEN_AMQP_URL.")
         try:
-            return await with_connection(self._transport, _summarize)
+            async with self._lock:
+                return await with_connection(self._transport, partial(self._read, selection))
         except QueueUnavailableError as error:
             raise ApiError(409, "queue-busy", str(error), "Try again in a moment.") from error
         except TransportError as error:
@@ -65,31 +96,70 @@ class DeadLetters:
             advice = "Try again, or run `seatwarden doctor`."
             raise ApiError(503, "broker-unavailable", str(error), advice) from error
 
+    async def _read(self, selection: Selection, connection: Connection) -> Json:
+        loop = asyncio.get_running_loop()
+        stats = await connection.queue_stats(DEAD_LETTERS)
+        started = loop.time()
+        cached = self._cache.get(selection)
+        if cached and stats and cached.is_usable(started, stats.messages):
+            return cached.content
 
-async def _summarize(connection: Connection) -> Json:
-    stats = await connection.queue_stats(DEAD_LETTERS)
-    if stats and stats.messages > MAX_DEAD_LETTERS:
-        count = stats.messages
-        warning = (
-            f"there are {count} dead letters, and the console reads at most {MAX_DEAD_LETTERS}."
-            " Use `seatwarden dead-letters` instead."
-        )
-        return {"total": count, "unread": count, "groups": [], "warning": warning}
-    letters, unread = await fetch_dead_letters(connection, Filter())
-    groups = [_describe_group(group, letters) for group in summarize_by_code(letters)]
-    return {"total": len(letters) + unread, "unread": unread, "groups": groups}
+        page = _PageFilter(selection)
+        _, unread = await fetch_dead_letters(connection, page)
+        total = page.counts.total() + unread
+        content = {"total": total, "unread": unread, "groups": page.describe_groups()}
+        if len(self._cache) >= MAX_CACHED_PAGES:
+            self._cache.clear()
+        self._cache[selection] = _CachedPage(content, loop.time(), loop.time() - started)
+        return content
 
 
-def _describe_group(group: Mapping[str, Any], letters: Iterable[DeadLetter]) -> Json:
-    code = group["code"]
-    members = [letter for letter in letters if letter.code == code]
-    return {
-        "code": code,
-        "count": group["count"],
-        "description": get_cause(code),
-        "advice": group["remedy"],
-        "examples": [_describe_letter(letter) for letter in members[:MAX_EXAMPLES]],
-    }
+class _PageFilter(Filter):
+    """Counts the dead letters as they are read, and keeps only those of one page.
+
+    It matches none, so `fetch_dead_letters` keeps none, and a long queue needs no more memory than
+    a short one.
+    """
+
+    def __new__(cls, _: Selection) -> Self:
+        return super().__new__(cls)
+
+    def __init__(self, selection: Selection) -> None:
+        self.counts = Counter[str]()
+        self._selection = selection
+        self._size = MAX_EXAMPLES if selection.code is None else PAGE_SIZE
+        self._newest = defaultdict[str, list[DeadLetter]](list)
+
+    def matches(self, letter: DeadLetter) -> bool:
+        self.counts[letter.code] += 1
+        code, before = self._selection
+        if code in (None, letter.code) and (before is None or _locate(letter) < before):
+            newest = self._newest[letter.code]
+            insort(newest, letter, key=_locate)
+            del newest[: -self._size - 1]  # One more than a page shows that there are older ones.
+        return False
+
+    def describe_groups(self) -> list[Json]:
+        """Describe each code's dead letters. The code of the newest dead letter comes first."""
+        codes = sorted(self._newest, key=lambda code: _locate(self._newest[code][-1]), reverse=True)
+        return [self._describe_group(code) for code in codes]
+
+    def _describe_group(self, code: str) -> Json:
+        letters = self._newest[code][::-1]
+        shown = letters[: self._size]
+        last = _locate(shown[-1])
+        return {
+            "code": code,
+            "count": self.counts[code],
+            "description": get_cause(code),
+            "advice": get_remedy(code),
+            "examples": [_describe_letter(letter) for letter in shown],
+            "next_cursor": f"{last.refused_at}.{last.id}" if len(letters) > len(shown) else None,
+        }
+
+
+def _locate(letter: DeadLetter) -> Position:
+    return Position(letter.refused_at or 0, letter.id)
 
 
 def _describe_letter(letter: DeadLetter) -> Json:
@@ -103,8 +173,25 @@ def _describe_letter(letter: DeadLetter) -> Json:
         "time": attributes.get("time"),
         "table_id": letter.table,
         "detail": letter.detail,
+        "omitted_problems": _find_omitted_problems(letter),
         "body": _describe_body(letter.body[:MAX_BODY_BYTES].decode(errors="replace")),
     }
+
+
+def _find_omitted_problems(letter: DeadLetter) -> list[str]:
+    """Return the problems that a reason such as "...; and 6 more" leaves out.
+
+    The worker does not store them, so the event is decoded again.
+    """
+    if not _ABBREVIATED.search(letter.detail):
+        return []
+    try:
+        decode(letter.body)
+    except EventRefusedError as refusal:
+        if isinstance(refusal.__context__, ValidationError):
+            problems = format_errors(refusal.__context__, "amounts")
+            return [f"data.{problem}" for problem in problems[MAX_REPORTED_ERRORS:][:PAGE_SIZE]]
+    return []
 
 
 def _describe_body(text: str) -> str:

@@ -2,13 +2,14 @@
 
 import asyncio
 from collections.abc import Callable
-from typing import Annotated, Any, Literal, cast
+from typing import Annotated, cast
 
 import yaml
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from actors.audit.ending import How
 from actors.console.errors import ApiError
+from actors.console.form import CLOSINGS, FieldError, Form
 from actors.console.turns import NO_RECORD, describe_record
 from actors.console.views import Json
 from actors.contract.audit import LateRecord, TimelineRecord
@@ -23,109 +24,29 @@ from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
 from statecharts.messages.errors import format_errors
 from statecharts.messages.outputs import DecisionMade, EventRefused, Output
-from statecharts.messages.payloads import EVENT_TYPES
 from statecharts.policies.policy import Policies, Policy
 
 MAX_TEXT_LENGTH = 16_000
-MAX_STEPS = 100
 MAX_SCENARIOS = 25
 MAX_EVENTS = 300
 """The most events in all the scenarios of a request together."""
 SOURCE_NAME = "the scenario"
 """Stands in for a file name in error messages."""
-CARDS = ["As", "Kd", "7c"]
-STEP_DEFAULTS: dict[str, Json] = {
-    Trigger.TURN_EXTENDED: {"seconds": 10},
-    Trigger.CARD_CHOSEN: {"card": CARDS[0]},
-    Trigger.GATEWAY_RESET: {"gateway": "/scenario"},
-    Trigger.GATEWAY_HEARTBEAT: {"ttl_seconds": 2.5},
-}
-"""Required event fields for which the scenario format has no default."""
-
-Amount = (
-    Annotated[int, Field(strict=True)]
-    | Annotated[float, Field(strict=True, allow_inf_nan=False)]
-    | Annotated[str, Field(max_length=64)]
+CLIENTS_POLICY = "timer-only"
+"""The policy that the client libraries request for a turn that its own policy does not cover."""
+COVERED_FOR_CLIENTS = (
+    f"The client libraries run such a turn under the policy {CLIENTS_POLICY} instead. Choose that"
+    " policy to see the result."
 )
-Name = Annotated[str, Field(max_length=256)]
+NEVER_RESUMED = (
+    "The table is paused at {seconds:g} s and never resumed, so the turn's timers stay stopped."
+    ' Add a later event "Table is resumed".'
+)
 
 
-class _Model(BaseModel):
-    model_config = ConfigDict(extra="forbid", allow_inf_nan=False)
+class _Request(BaseModel):
+    model_config = ConfigDict(extra="forbid")
 
-
-def _validate_step_event(name: str) -> str:
-    """Accept any event type except `turn.started`, which the form itself describes."""
-    allowed = [event for event in EVENT_TYPES if event != Trigger.TURN_STARTED]
-    if name not in allowed:
-        raise ValueError(f"must be one of {', '.join(allowed)}")
-    return name
-
-
-class FormStep(_Model):
-    """An event that occurs `at` seconds after the turn starts."""
-
-    at: float = Field(ge=-3_600, le=3_600)
-    type: Annotated[str, AfterValidator(_validate_step_event)]
-    data: dict[Name, Any] = Field(default_factory=dict, max_length=16)
-
-
-class Form(_Model):
-    """One player's turn and the events during it."""
-
-    policy: Name | None = None
-    format: Literal["cash", "tournament"] = "cash"
-    variant: Name | None = None
-    kind: Literal["betting", "discard", "bring_in", "draw"] = "betting"
-    to_call: Amount = 0
-    contributed: Amount = 0
-    pots: list[Amount] = Field([0], min_length=1, max_length=16)
-    big_blind: Amount = 100
-    turn_seconds: float = Field(20, gt=0, le=3_600)
-    time_bank_seconds: float = Field(0, ge=0, le=3_600)
-    connected: bool | None = None
-    steps: list[FormStep] = Field(default_factory=list, max_length=MAX_STEPS)
-
-    def events(self) -> list[list[Any]]:
-        """Return the form as a scenario's events, in time order."""
-        events: list[list[Any]] = [[0, Trigger.TURN_STARTED.value, self._turn_data()]]
-        for step in self.steps:
-            data = STEP_DEFAULTS.get(step.type, {}) | step.data
-            events.append([_simplify(step.at), step.type, data])
-        return sorted(events, key=lambda event: event[0])
-
-    def _turn_data(self) -> Json:
-        data: Json = {
-            "turn_seconds": _simplify(self.turn_seconds),
-            "format": self.format,
-            "kind": self.kind,
-            "variant": self.variant or None,
-            "connected": self.connected,
-        }
-        if self.kind == "betting":
-            amounts = [self.to_call, self.contributed, self.big_blind, *self.pots]
-            to_call, contributed, big_blind, *pots = _to_same_unit(amounts)
-            data |= {
-                "to_call": to_call,
-                "contributed": contributed,
-                "pots": pots,
-                "big_blind": big_blind,
-                "time_bank_seconds": _simplify(self.time_bank_seconds) or None,
-            }
-        elif self.kind == "discard":
-            data["cards"] = CARDS
-        return {name: value for name, value in data.items() if value is not None}
-
-
-def _to_same_unit(amounts: list[Amount]) -> list[int | str]:
-    """Return amounts as all integers or all decimal strings, as the contract requires."""
-    texts = [str(amount).strip() for amount in amounts]
-    if all(text.isascii() and text.isdecimal() for text in texts):
-        return [int(text) for text in texts]
-    return list(texts)
-
-
-class _Request(_Model):
     form: Form | None = None
     scenario: Annotated[str, Field(max_length=MAX_TEXT_LENGTH)] | None = None
 
@@ -160,19 +81,55 @@ async def run_request(
 
 def _run_form(form: Form, policies: Policies) -> Json:
     policy = form.policy or policies.default.name
-    definition = {"name": "exported from the console", "events": form.events()}
-    try:
-        scenario = Scenario.model_validate(definition)
-    except ValidationError as error:
-        raise _invalid(*format_errors(error, "form")) from None
-    run, outputs = _run_scenario(scenario, _with_default(policy, policies))
-    if run["refusals"]:
-        raise _invalid(*(refusal["detail"] for refusal in run["refusals"]))
+    if policy not in policies.by_name:
+        raise _invalid("form.policy: This is an unknown policy. Choose one from the list.")
+    policies = _with_default(policy, policies)
+    definition, run, outputs = _play(form, policies)
+    notes = _explain_form(form, run, policies)
+    if run["decision"] and form != form.without_closings():
+        # An engine applies a decision when it arrives, and refuses a later action. Sent as an
+        # event, that action would count as the engine's response to the decision.
+        definition, run, outputs = _play(form.without_closings(), policies)
     document = {
         "policy": policy,
         "scenarios": [{**definition, **scenarios.to_expectations(outputs)}],
     }
-    return {"errors": [], "runs": [run], "scenario": _to_yaml(document)}
+    return {"errors": [], "runs": [{**run, "notes": notes}], "scenario": _to_yaml(document)}
+
+
+def _play(form: Form, policies: Policies) -> tuple[Json, Json, list[Output]]:
+    """Return a form's scenario, its result and its outputs."""
+    try:
+        definition = {"name": "exported from the console", "events": form.events()}
+        scenario = Scenario.model_validate(definition)
+    except FieldError as error:
+        raise _invalid(f"form.{error.path}: {error}") from None
+    except ValidationError as error:
+        raise _invalid(*format_errors(error, "form")) from None
+    run, outputs = _run_scenario(scenario, policies)
+    if run["refusals"]:
+        raise _invalid(*(refusal["detail"] for refusal in run["refusals"]))
+    return definition, run, outputs
+
+
+def _explain_form(form: Form, run: Json, policies: Policies) -> list[str]:
+    """Return sentences about the parts of a form that the turn's record does not explain."""
+    if decision := run["decision"]:
+        return [
+            f"The {'action' if step.type == Trigger.TURN_ACTED else 'cancellation'}"
+            f" at {step.at:g} s came too late. The decision at {decision['at_seconds']:g} s"
+            " had already ended the turn."
+            for step in form.steps
+            if step.type in CLOSINGS
+        ]
+    pauses = [step.at for step in form.steps if step.type == Trigger.TABLE_PAUSED]
+    if run["record"] is None and pauses:
+        return [NEVER_RESUMED.format(seconds=max(pauses))]
+    substitute = policies.by_name.get(CLIENTS_POLICY)
+    is_uncovered = run["ending"] and run["ending"]["uncovered"]
+    if is_uncovered and substitute and form.is_covered_by(substitute):
+        return [COVERED_FOR_CLIENTS]
+    return []
 
 
 async def _run_file(text: str, policies: Policies, on_policy: Callable[[Policy], None]) -> Json:
@@ -234,6 +191,7 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
             for difference in differences
         ],
         "decision": None,
+        "notes": [],
         "refusals": [
             {"at": _elapsed(output.at), "code": output.code.value, "detail": output.detail}
             for output in outputs
@@ -279,13 +237,15 @@ def _elapsed(time: int) -> float:
     return (time - scenarios.START) / SECOND
 
 
-def _simplify(number: float) -> float:
-    return int(number) if number == int(number) else number
-
-
 def _invalid(*messages: str) -> ApiError:
+    """Return the error for messages such as `form.pots.0: ...`, which name a field of the form."""
+    fields = {}
+    for message in messages:
+        path, _, text = message.partition(": ")
+        if path.startswith("form."):
+            fields[path.removeprefix("form.")] = text
     advice = "Correct the input and try again."
-    extra = {"errors": messages, "runs": []}
+    extra = {"errors": messages, "fields": fields, "runs": []}
     return ApiError(422, "invalid-request", "; ".join(messages), advice, extra=extra)
 
 

@@ -1,8 +1,10 @@
 """Turn lookup: open turns come from the journals, and closed turns from the archive."""
 
+from collections import OrderedDict
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import islice
+from typing import NamedTuple
 
 import sqlalchemy as sa
 
@@ -12,16 +14,17 @@ from actors.audit.connection import find_periods
 from actors.audit.ending import How, find_ending
 from actors.audit.entries import find_decision, select_transitions
 from actors.audit.facts import find_start, find_time, get_facts
-from actors.audit.queries import Cursor, TurnFilter
+from actors.audit.queries import Coverage, Cursor, TurnFilter
 from actors.audit.records import MALFORMED, describe_skipped
 from actors.audit.reply import write_reply
 from actors.console.archive import query
 from actors.console.errors import ApiError
+from actors.console.freshness import find_seat_problem
 from actors.console.projections.monitor import Monitor
 from actors.console.views import Json, describe_rule_source, describe_seat
 from actors.contract.audit import DecisionEntry, TimelineRecord, TurnData
-from statecharts.base.states import GRACE_STATES, OPEN_STATES
-from statecharts.base.time import to_rfc3339
+from statecharts.base.states import GRACE_STATES, OPEN_STATES, State
+from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.decision_table import DECISION_TABLE
 from statecharts.model.presence import Presence
 
@@ -36,10 +39,33 @@ NO_RECORD: Json = {
     "rule_source": None,
     "session_ids": {},
     "warnings": [],
+    "is_provisional": False,
 }
 UNSUPPORTED_RECORD = "This record cannot be explained. A newer version may have written it."
 LATEST_DECISIONS = 20
-_PAGE_SIZE = 100
+CONFIRMATION_WAIT = 3 * SECOND
+"""A record without a closing is provisional until the archive covers this much more time."""
+MAX_WATCHED_TURNS = 1_000
+
+
+class _Search(NamedTuple):
+    """A page of archived turns, and what may be missing from it."""
+
+    page: queries.Page
+    covered: Coverage
+    description: str
+    """Sentences about refused events and about the period covered."""
+    skipped: list[str]
+
+
+@dataclass
+class _Sighting:
+    """What the journals have shown of a turn that someone has looked up."""
+
+    started: int | None = None
+    """The turn's start, if it was seen open."""
+    ended_by: int | None = None
+    """When it was first seen to have ended."""
 
 
 async def find_turns(
@@ -47,7 +73,8 @@ async def find_turns(
 ) -> Json:
     """Return up to `limit` archived turns, newest first.
 
-    On the first page, the matching open turns come before them.
+    On the first page, the matching open turns come before them. The field `is_complete` is false if
+    matching turns may exist that the console does not know yet.
 
     Raises:
         ApiError: If the archive is unavailable and no open turn matches.
@@ -55,26 +82,35 @@ async def find_turns(
     await monitor.catch_up()
     rows: list[Json] = []
     if before is None:
-        rows += islice(_open_turns(monitor, match), limit)
+        rows += islice(_open_turns(monitor, match), limit + 1)
     warnings = []
+    if len(rows) > limit:
+        rows.pop()
+        warnings.append(f"Only {limit} of the turns in progress are listed.")
     if monitor.transport:
-        warnings = monitor.errors + monitor.loading
+        warnings += monitor.errors + monitor.loading
 
     try:
-        page, coverage, skipped = await _search(monitor, match, limit, before)
-        warnings += skipped
+        found = await _search(monitor, match, limit, before)
     except ApiError as error:
         if not rows:
             raise
-        page = queries.Page([], None)
-        coverage = "Only open turns are shown."
-        warnings.append(str(error))
+        return {
+            "turns": rows,
+            "warnings": [*warnings, str(error)],
+            "coverage": "Only open turns are shown.",
+            "next_cursor": None,
+            "is_complete": False,
+        }
 
-    rows += [summarize_record(record) for record in page.turns]
-    next_cursor = None
-    if page.next:
-        next_cursor = f"{page.next.time}.{page.next.seq}"
-    return {"turns": rows, "warnings": warnings, "coverage": coverage, "next_cursor": next_cursor}
+    cursor = found.page.next
+    return {
+        "turns": rows + [summarize_record(record) for record in found.page.turns],
+        "warnings": warnings + found.skipped,
+        "coverage": found.description,
+        "next_cursor": f"{cursor.time}.{cursor.seq}" if cursor else None,
+        "is_complete": _is_known(monitor, found.covered, match.until),
+    }
 
 
 async def list_decided_turns(monitor: Monitor) -> Json:
@@ -83,52 +119,108 @@ async def list_decided_turns(monitor: Monitor) -> Json:
     Raises:
         ApiError: If the archive is unavailable.
     """
+    due = monitor.archive_due
 
     def read(db: sa.Connection) -> Json:
         found = queries.find_decided_turns(db, LATEST_DECISIONS)
+        covered = queries.coverage(db)
         return {
             "turns": [summarize_record(record) for record in found],
-            "coverage": queries.coverage(db).describe_period(),
+            "coverage": covered.describe_period(),
             "warnings": describe_skipped(db),
+            "is_complete": (covered.until or 0) >= due,
         }
 
     return await query(monitor.archive, read)
 
 
-async def get_turn(monitor: Monitor, match: TurnFilter) -> Json:
-    """Return the latest matching turn: its seat if it is open, or else its explained record.
+class TurnLookup:
+    """Looks up single turns, and remembers enough about them to say why one has no record."""
 
-    A link to an archived turn includes the turn's time, which sets `match.since`. In that case the
-    oldest matching record is returned, instead of the latest.
+    def __init__(self, monitor: Monitor) -> None:
+        """Create a lookup that has seen no turns."""
+        self._monitor = monitor
+        self._sightings = OrderedDict[tuple[str | None, str | None], _Sighting]()
 
-    Raises:
-        ApiError: If the turn is not found or the archive is unavailable.
-    """
-    await monitor.catch_up()
-    if seat := next(_open_turns(monitor, match), None):
-        return {**NO_RECORD, "open": seat}
-    page, coverage, skipped = await _search(monitor, match, 1, None)
-    # If no record has exactly the link's time, accept a later one. A link to a decided turn has the
-    # time of the decision. But the turn's closing can be archived before its decision, and the turn
-    # is then found only under the closing's later time.
-    if not page.turns and match.until:
-        match = replace(match, until=None)
-        page, coverage, skipped = await _search(monitor, match, 1, None)
-    # Page back to the oldest matching record. Someone could append a forged copy of the record,
-    # with another seat or start time, and a link to the original must not open that copy.
-    while match.since is not None and page.next:
-        older, coverage, warnings = await _search(monitor, match, _PAGE_SIZE, page.next)
-        page = queries.Page(older.turns or page.turns, older.next)
-        skipped = warnings or skipped
+    async def get(self, match: TurnFilter, at: int | None = None) -> Json:
+        """Return a turn: its seat if it is open, or else its explained record.
 
-    # If damaged records were skipped, do not return `unknown-turn`. For that error the page shows
-    # that the player probably acted in time, which would hide tampering with the record.
-    if not page.turns and skipped:
-        advice = " ".join([*skipped, coverage])
-        raise ApiError(404, "damaged-record", "this turn's record is damaged", advice)
-    if not page.turns:
-        raise ApiError(404, "unknown-turn", "this turn is not in the archive", coverage)
-    return {**describe_record(page.turns[-1]["data"]), "warnings": skipped}
+        Args:
+            match: The turn's ids, which include the table and the turn.
+            at: The time in a link to an archived turn. Without it, the latest matching turn is
+                returned.
+
+        Raises:
+            ApiError: If the turn is not found or the archive is unavailable. The error
+                `unknown-turn` has a `reason`: `pending` if the console cannot know yet,
+                `acted-in-time` if there was nothing to record, and otherwise `unrecorded`.
+        """
+        monitor = self._monitor
+        await monitor.catch_up()
+        if at is None and (seat := next(_open_turns(monitor, match), None)):
+            self._remember(match, _Sighting(started=from_rfc3339(seat["since"])))
+            return {**NO_RECORD, "open": seat, "at": to_rfc3339(monitor.clock.now())}
+
+        found = await _search(monitor, match, 1, None, linked_at=at)
+        if not found.page.turns:
+            raise self._explain_absence(match, found)
+        data = found.page.turns[0]["data"]
+        is_closed = find_ending(data["entries"]).by is not None
+        settled_at = from_rfc3339(find_time(data)) + CONFIRMATION_WAIT
+        is_provisional = not is_closed and (found.covered.until or 0) < settled_at
+        return describe_record(data) | {"warnings": found.skipped, "is_provisional": is_provisional}
+
+    def _explain_absence(self, match: TurnFilter, found: _Search) -> ApiError:
+        # If damaged records were skipped, do not return `unknown-turn`. For that error the page
+        # shows that the player probably acted in time, which would hide tampering with the record.
+        if found.skipped:
+            advice = " ".join([*found.skipped, found.description])
+            return ApiError(404, "damaged-record", "this turn's record is damaged", advice)
+
+        sighting = self._note_end(match)
+        covered = found.covered
+        if sighting.ended_by is None:
+            is_known = _is_known(self._monitor, covered, None)
+        else:
+            is_known = (covered.until or 0) >= sighting.ended_by
+
+        reason = "unrecorded" if is_known else "pending"
+        has_ended = sighting.ended_by is not None
+        # The service records every turn except one that a connected player played in time.
+        if is_known and has_ended and sighting.started and _is_intact(covered, sighting.started):
+            reason = "acted-in-time"
+        extra = {"reason": reason, "has_ended": has_ended}
+        detail = "this turn is not in the archive"
+        return ApiError(404, "unknown-turn", detail, found.description, extra)
+
+    def _note_end(self, match: TurnFilter) -> _Sighting:
+        """Return what is known of a turn, after noting whether its seat shows that it has ended."""
+        sighting = self._sightings.get((match.table, match.turn), _Sighting())
+        seats = (seat for _, seat in self._monitor.seats(*State) if seat.table_id == match.table)
+        if sighting.ended_by is None and any(seat.has_closed(match.turn or "") for seat in seats):
+            sighting.ended_by = self._monitor.clock.now()
+            self._remember(match, sighting)
+        return sighting
+
+    def _remember(self, match: TurnFilter, sighting: _Sighting) -> None:
+        self._sightings[match.table, match.turn] = sighting
+        if len(self._sightings) > MAX_WATCHED_TURNS:
+            self._sightings.popitem(last=False)
+
+
+def _is_known(monitor: Monitor, covered: Coverage, until: int | None) -> bool:
+    """Return whether the console knows of every turn before a time, or for None, up to now."""
+    covered_until = covered.until or 0
+    if until is not None and until <= covered_until:
+        return True
+    return covered_until >= monitor.archive_due and find_seat_problem(monitor) is None
+
+
+def _is_intact(covered: Coverage, since: int) -> bool:
+    """Return whether the archive has lost no record from a time on."""
+    losses = [from_rfc3339(gap["until"]) for gap in covered.gaps]
+    start = max(covered.since or 0, covered.pruned_before or 0, *losses)
+    return start <= since and not covered.unreadable
 
 
 def summarize_record(record: TimelineRecord) -> Json:
@@ -219,17 +311,26 @@ def _find_decision_row(data: TurnData, decision: DecisionEntry) -> int | None:
 
 
 async def _search(
-    monitor: Monitor, match: TurnFilter, limit: int, before: Cursor | None
-) -> tuple[queries.Page, str, list[str]]:
-    """Return a page of archived turns, the coverage, and warnings about skipped records."""
+    monitor: Monitor,
+    match: TurnFilter,
+    limit: int,
+    before: Cursor | None,
+    linked_at: int | None = None,
+) -> _Search:
+    """Return a page of archived turns, or only the turn that a link with a time refers to."""
 
-    def read(db: sa.Connection) -> tuple[queries.Page, str, list[str]]:
-        page = queries.find_turns(db, match, limit, before)
+    def read(db: sa.Connection) -> _Search:
+        if linked_at is None:
+            page = queries.find_turns(db, match, limit, before)
+        else:
+            turn = queries.find_first_turn(db, replace(match, since=linked_at))
+            page = queries.Page([turn] if turn else [], None)
         sentences = []
         if not page.turns:
             sentences += queries.describe_refusals(db, match)
-        sentences.append(queries.coverage(db).describe())
-        return page, " ".join(sentences), describe_skipped(db)
+        covered = queries.coverage(db)
+        sentences.append(covered.describe())
+        return _Search(page, covered, " ".join(sentences), describe_skipped(db))
 
     return await query(monitor.archive, read)
 

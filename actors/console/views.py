@@ -85,7 +85,8 @@ def seats_in_state(monitor: Monitor, state: State, limit: int) -> Json:
     """Return up to `limit` seats in a state, earliest deadline first."""
     seats = list(monitor.seats(state))
     listed = [describe_seat(shard, seat) for shard, seat in nsmallest(limit, seats, key=_urgency)]
-    return {"state": state.value, "total": len(seats), "seats": listed}
+    now = to_rfc3339(monitor.clock.now())
+    return {"at": now, "state": state.value, "total": len(seats), "seats": listed}
 
 
 def _describe_decisions(stats: Statistics, now: int) -> Json:
@@ -117,6 +118,7 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
         "shard": shard.number,
         "state": seat.state.value,
         "presence": None,
+        "as_of": optional_time(shard.last_tick),
         "until": optional_time(seat.deadline),
         "player_id": None,
         "hand_id": None,

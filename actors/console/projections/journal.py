@@ -74,6 +74,8 @@ class ShardState:
         self.tables: dict[str, Table] = {}
         self.owner: Owner | None = None
         self.last_tick: int | None = None
+        self.last_decision = 0
+        """The time of the latest decision in the records applied, or 0."""
         self._metadata = ShardSnapshot({}, {})
         self._local_policies = policies
         self.policies = dict(policies.by_digest)
@@ -113,6 +115,8 @@ class ShardState:
             seat = snapshots.load_seat(row, self.policies).value
             self._remove_seat(seat.table_id, seat.number)
             self.by_state[seat.state][seat.table_id, seat.number] = seat
+            if seat.turn and seat.turn.decision:
+                self.last_decision = max(self.last_decision, seat.turn.decision.at)
         for table_id, number in record["removed_seats"]:
             self._remove_seat(table_id, number)
         for table_id, table in dict(record["tables"]).items():

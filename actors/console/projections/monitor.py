@@ -1,9 +1,9 @@
 """Keeps the console's copy of the service's state up to date, for as long as it has viewers.
 
 The parts of that copy are called *projections*: each shard's state from its journal, the queues'
-lengths, and the archive's statistics. Requests for live data call `Monitor.keep_alive`. The monitor
-connects to the broker at the first such request, and disconnects when there has been none for
-`KEEP_ALIVE_SECONDS`.
+lengths, and the archive's progress and statistics. Requests for live data call
+`Monitor.keep_alive`. The monitor connects to the broker at the first such request, and disconnects
+when there has been none for `KEEP_ALIVE_SECONDS`.
 """
 
 import asyncio
@@ -26,7 +26,14 @@ from actors.broker.transport import (
     TransportError,
     is_access_refused,
 )
-from actors.console.archive import Statistics, query, read_statistics
+from actors.console.archive import (
+    MAX_ARCHIVE_LAG,
+    Progress,
+    Statistics,
+    query,
+    read_covered_until,
+    read_statistics,
+)
 from actors.console.errors import CHECK_ACCESS, ApiError
 from actors.console.projections.journal import JournalFollower, ShardState
 from actors.worker.layout import LayoutError, require
@@ -63,6 +70,8 @@ class Monitor:
     journals: list[JournalFollower] = field(default_factory=list)
     """One follower for each shard of the active layout."""
     statistics: Statistics = field(default_factory=Statistics)
+    archive_progress: Progress | None = None
+    """None until the archive has been polled."""
     workers: int | None = None
     """The number of connected workers, if known."""
     dead_letters: int | None = None
@@ -119,6 +128,12 @@ class Monitor:
             return None
         return round(max(lag or 0.0 for lag in lags), 1)
 
+    @property
+    def archive_due(self) -> int:
+        """The time up to which a working archiver has stored every record by now."""
+        due = self.clock.now() - MAX_ARCHIVE_LAG
+        return max(due, self.archive_progress.due) if self.archive_progress else due
+
     def seats(self, *states: State) -> Iterator[tuple[ShardState, Seat]]:
         """Yield the seats in any of the states. Do not await while iterating."""
         for shard in self.shard_states:
@@ -141,13 +156,20 @@ class Monitor:
 
     async def run(self) -> None:
         """Follow the service whenever there are viewers, reconnecting until cancelled."""
+        # Poll the archive separately, because its progress matters most while the broker is down.
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._poll_archive())
+            if self.transport:
+                group.create_task(self._follow_broker(self.transport))
+
+    async def _follow_broker(self, transport: Transport) -> None:
         delay = MIN_RETRY_SECONDS
-        while self.transport:
+        while True:
             if self._seconds_until_idle() <= 0:
                 self._reset()
-                await self._requested.wait()
+                await self._wait_for_viewer()
             try:
-                await propagate_cancellation(self._follow(self.transport))
+                await propagate_cancellation(self._follow(transport))
             except (TransportError, LayoutError) as error:
                 delay = min(2 * delay, MAX_RETRY_SECONDS) if self._error else MIN_RETRY_SECONDS
                 self._record_error(error)
@@ -169,14 +191,16 @@ class Monitor:
     def _seconds_until_idle(self) -> float:
         return self._active_until - asyncio.get_running_loop().time()
 
+    async def _wait_for_viewer(self) -> None:
+        self._requested.clear()
+        await self._requested.wait()
+
     def _reset(self) -> None:
         self.journals = []
-        self.statistics = Statistics()
         self.workers = None
         self.dead_letters = None
         self._error = None
         self._disconnected_at = None
-        self._requested.clear()
 
     def _record_error(self, error: TransportError | LayoutError) -> None:
         reason = str(error).removesuffix(".")
@@ -204,7 +228,6 @@ class Monitor:
                 tasks = [
                     group.create_task(self._follow_journals(connection)),
                     group.create_task(self._poll_queues(connection)),
-                    group.create_task(self._poll_archive()),
                 ]
                 await self._wait_until_idle(connection)
                 for task in tasks:
@@ -241,23 +264,39 @@ class Monitor:
                 group.create_task(journal.run(connection))
 
     async def _poll_archive(self) -> None:
-        def report_stall() -> None:
-            problem = f"The archive has not responded in {STALL_SECONDS:g} s."
-            self.statistics = Statistics(f"{problem} Check the database.")
-
+        stall_error = f"The archive has not responded in {STALL_SECONDS:g} s. Check the database."
+        last_decision = 0
         while True:
+            if self._seconds_until_idle() <= 0:
+                self.statistics = Statistics()
+                self.archive_progress = None
+                await self._wait_for_viewer()
             # Report a slow query, because a frozen database never replies, and no connection
             # timeout detects that. Keep waiting for the query, though. Abandoning and repeating it
             # would pile up more queries on a database that is merely slow.
-            stall = asyncio.get_running_loop().call_later(STALL_SECONDS, report_stall)
+            loop = asyncio.get_running_loop()
+            stall = loop.call_later(STALL_SECONDS, self._record_archive_error, stall_error)
             try:
-                now = self.clock.now()
-                self.statistics = await query(self.archive, partial(read_statistics, now=now))
+                await self._read_archive(last_decision)
             except ApiError as error:
-                self.statistics = Statistics(str(error))
+                self._record_archive_error(str(error))
             finally:
                 stall.cancel()
+            # A decision that the journals show now must be in the archive by the next poll. That
+            # reveals a stopped archiver much sooner than `MAX_ARCHIVE_LAG` does.
+            last_decision = max((shard.last_decision for shard in self.shard_states), default=0)
             await asyncio.sleep(POLL_SECONDS)
+
+    async def _read_archive(self, last_decision: int) -> None:
+        now = self.clock.now()
+        covered_until = await query(self.archive, read_covered_until)
+        self.archive_progress = Progress(covered_until, max(last_decision, now - MAX_ARCHIVE_LAG))
+        if self.transport:  # Only the live pages show statistics.
+            self.statistics = await query(self.archive, partial(read_statistics, now=now))
+
+    def _record_archive_error(self, error: str) -> None:
+        self.statistics = Statistics(error)
+        self.archive_progress = Progress(None, 0, error)
 
     async def _poll_queues(self, connection: Connection) -> None:
         while True:

@@ -11,11 +11,16 @@ export class ApiError extends Error {
     this.body = body;
     this.code = body?.error?.code;
   }
+
+  /** Whether the server objects to the request itself, so that repeating it would not help. */
+  get isRefusal() {
+    return [413, 414, 422, 431].includes(this.status);
+  }
 }
 
-export function get(path, parameters = {}) {
+export function get(path, parameters = {}, timeoutMs = TIMEOUT_MS) {
   const query = new URLSearchParams(parameters).toString();
-  return request(query ? `${path}?${query}` : path, {});
+  return request(query ? `${path}?${query}` : path, {}, timeoutMs);
 }
 
 /** Send a POST request. `action` is sent in a custom header, which endpoints with side effects
@@ -23,7 +28,7 @@ export function get(path, parameters = {}) {
 export function post(path, body, action = null) {
   const headers = { "Content-Type": "application/json" };
   if (action) headers["X-Seatwarden-Console"] = action;
-  return request(path, { method: "POST", headers, body: JSON.stringify(body) });
+  return request(path, { method: "POST", headers, body: JSON.stringify(body) }, TIMEOUT_MS);
 }
 
 /** Parse JSON, keeping large amounts as text because a JavaScript number would round them. */
@@ -35,21 +40,21 @@ function parseExactly(text) {
   );
 }
 
-async function request(path, options) {
+async function request(path, options, timeoutMs) {
   let response;
+  let text;
   try {
-    response = await fetch(path, { ...options, signal: AbortSignal.timeout(TIMEOUT_MS) });
+    response = await fetch(path, { ...options, signal: AbortSignal.timeout(timeoutMs) });
+    text = await response.text();
   } catch (error) {
     if (error.name === "TimeoutError") {
-      throw new ApiError(0, "Request timed out", "Try again. For a report, shorten the period.");
+      const advice = "Trying again. For a report, a shorter period is quicker.";
+      throw new ApiError(0, "The console server has not answered in time", advice);
     }
-    throw new ApiError(
-      0,
-      "Console server unreachable",
-      "Check the console process and the network.",
-    );
+    throw new ApiError(0, "Console server unreachable", "Trying again…");
   }
-  const body = await response.text().then(parseExactly).catch(() => null);
+  const isJson = response.headers.get("Content-Type")?.startsWith("application/json");
+  const body = isJson ? parseExactly(text) : null;
   if (response.ok && body !== null) return body;
   if (response.status === 401) throw new ApiError(401, "Session expired");
   const message = body?.error?.detail ?? `Unexpected response (HTTP ${response.status})`;

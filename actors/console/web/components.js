@@ -90,6 +90,44 @@ export function renderNotice(severity, title, messages = []) {
   );
 }
 
+/** Render links to the newer and the older page of a list. The query gains a `before` cursor with
+    each step to an older page. The server uses only the last cursor, and "Newer" removes it. */
+export function renderPagination(query, nextCursor) {
+  const cursors = query.getAll("before");
+  if (cursors.length === 0 && !nextCursor) return null;
+  const renderLink = (label, linkCursors) => {
+    const parameters = new URLSearchParams(query);
+    parameters.delete("before");
+    for (const cursor of linkCursors) parameters.append("before", cursor);
+    return el("a", { href: `${location.pathname}?${parameters}` }, label);
+  };
+  return el(
+    "p",
+    { class: "row pagination" },
+    cursors.length > 0 && renderLink("Newer", cursors.slice(0, -1)),
+    nextCursor && renderLink("Older", [...cursors, nextCursor]),
+  );
+}
+
+/** Render a button that copies the text of an element. */
+export function renderCopyButton(source) {
+  const button = el("button", { type: "button" }, "Copy");
+  const status = el("span", { role: "status", class: "muted" });
+  button.addEventListener("click", async () => {
+    try {
+      await navigator.clipboard.writeText(source.textContent);
+      setText(status, "Copied");
+    } catch {
+      // The clipboard API needs the user's permission, and HTTPS or localhost.
+      source.focus();
+      if (source.select) source.select();
+      else getSelection().selectAllChildren(source);
+      setText(status, "Press Ctrl+C or ⌘C to copy");
+    }
+  });
+  return el("p", { class: "row" }, button, status);
+}
+
 /** A table that is updated in place. On narrow screens its rows are displayed as cards. */
 export class DataTable {
   #columns;

@@ -1,8 +1,9 @@
 /* A policy's statechart as inline SVG, with zoom, badges and a highlighted path. */
 
-import { ApiError, get } from "./api.js";
+import { get } from "./api.js";
 import { renderNotice } from "./components.js";
 import { setAttribute, setChildren, svg } from "./dom.js";
+import { View } from "./live.js";
 
 const ZOOM_FACTOR = 1.25;
 const ZOOM_RANGE_PX = [320, 4000];
@@ -14,24 +15,20 @@ const MARGIN = 2;
 // Candidate badge positions as fractions of an edge's length, best first.
 const EDGE_POSITIONS = [0.5, 0.4, 0.6, 0.3, 0.7, 0.2, 0.8, 0.1, 0.9];
 
-const latestRequests = new WeakMap();
-
-/** Show the diagram of the policy with this digest, or the full statechart for an unknown digest.
-    Return the `Diagram`. Return null if the server cannot draw it, or if a later call for the same
-    container has replaced this call. */
-export async function loadDiagram(container, digest) {
-  const request = get("/api/diagram", { policy: digest ?? "" }).catch((error) => {
-    if (error.code === "diagram-unavailable") return error;
-    throw error;
+/** Return a view that shows a policy's diagram. Open it with the policy's digest. An unknown digest
+    gives the full statechart. `onDraw` is called with each `Diagram` that is drawn. */
+export function createDiagramView(container, onDraw) {
+  const showUnavailable = ({ advice, message }) =>
+    setChildren(container, renderNotice("info", "No diagram", [advice, message]));
+  return new View(container, {
+    load: (digest) => get("/api/diagram", { policy: digest ?? "" }),
+    show: ({ svg: source }) => onDraw(drawDiagram(container, source)),
+    answers: { "diagram-unavailable": showUnavailable },
   });
-  latestRequests.set(container, request);
-  const result = await request;
-  if (latestRequests.get(container) !== request) return null;
-  if (result instanceof ApiError) {
-    setChildren(container, renderNotice("info", "No diagram", [result.advice, result.message]));
-    return null;
-  }
-  const parsed = new DOMParser().parseFromString(result.svg, "image/svg+xml");
+}
+
+function drawDiagram(container, source) {
+  const parsed = new DOMParser().parseFromString(source, "image/svg+xml");
   const root = document.importNode(parsed.documentElement, true);
   root.removeAttribute("width");
   root.removeAttribute("height");

@@ -5,6 +5,8 @@ const LOCAL_URL = /^(\/(?!\/)|#)/;
 const UNSAFE_ATTRIBUTE = /^(on|style$|srcdoc$)/i;
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]/gu;
 
+const renderedData = new WeakMap();
+
 export const byId = (id) => document.getElementById(id);
 
 /** Create an HTML element. Children are strings, numbers, nodes or arrays of these.
@@ -27,6 +29,18 @@ export function updateChildren(element, ...children) {
   const updated = element.cloneNode(false);
   setChildren(updated, children);
   if (!updated.isEqualNode(element)) element.replaceChildren(...updated.childNodes);
+}
+
+/** Replace the children with `render()`, unless they were last rendered from equal data. This suits
+    content that changes after it is rendered. A `details` element with a `data-key` stays open. */
+export function showIfChanged(element, data, render) {
+  const json = JSON.stringify(data);
+  if (renderedData.get(element) === json) return;
+  const findDetails = () => [...element.querySelectorAll("details[data-key]")];
+  const openKeys = findDetails().flatMap(({ open, dataset }) => (open ? [dataset.key] : []));
+  setChildren(element, render());
+  renderedData.set(element, json);
+  for (const details of findDetails()) details.open = openKeys.includes(details.dataset.key);
 }
 
 /** Replace the text only if it differs, so that screen readers do not repeat it. */

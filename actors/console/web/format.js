@@ -7,6 +7,8 @@ export const NO_VALUE = "–";
 export const ERASED = "[erased]";
 /** A decision or timer counts as late this long after its deadline. */
 export const LATE_MS = 1000;
+/** Live data is out of date when it is older than this. */
+export const MAX_LAG_SECONDS = 5;
 
 export const STATE_DESCRIPTIONS = {
   idle: "No open turn",

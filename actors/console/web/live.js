@@ -1,140 +1,158 @@
-/* Live updates over server-sent events, with a warning whenever the displayed data is stale.
-   The health of the service itself is assessed by `seatwarden doctor` and the alerts. */
+/* Views that keep themselves current, and say so when they are not.
 
-import { get } from "./api.js";
-import { renderNotice } from "./components.js";
-import { setStale, syncClock } from "./countdown.js";
-import { byId, el, setText, updateChildren } from "./dom.js";
-import { formatDuration, formatTime } from "./format.js";
-import { announce, renderSignInLink, showDeadLetterCount, showError } from "./page.js";
+   Everything that a page shows from the server goes through a `View`. The views poll. An event
+   stream for each tab would use up the six connections that a browser opens to one host. */
 
-export const MAX_LAG_SECONDS = 5;
-const STALE_MS = 4000; // The server sends an update every second.
-const CHECK_INTERVAL_MS = 500;
-const MIN_RETRY_MS = 500;
-const MAX_RETRY_MS = 4000;
-const PAGE_TITLE = document.title;
+import { ApiError } from "./api.js";
+import { showFailure } from "./banner.js";
+import { showFieldErrors } from "./forms.js";
 
-/** Return whether the console has read everything that the workers have written. */
-export const isCurrent = (overview) => assessData(overview).severity === "success";
+const RETRY_MS = 2000;
+/** A costly view rests at least this many times as long as its requests take. */
+const REST_FACTOR = 10;
 
-/** Receive updates, and reconnect when the stream ends or stalls.
-    `handlers` maps event names to functions that take the event's data. */
-export function subscribe(path, handlers) {
-  let source = null;
-  let retryTimer = null;
-  let retryMs = MIN_RETRY_MS;
-  let connectedAt = 0;
-  let receivedAt = performance.now();
-  let lastTimestamp = null;
-  let isSignedOut = false;
+const openViews = new Set();
 
-  function connect() {
-    retryTimer = null;
-    connectedAt = performance.now();
-    source = new EventSource(path);
-    source.addEventListener("error", handleStreamError);
-    addHandler("overview", recordUpdate);
-    for (const [name, handler] of Object.entries(handlers)) addHandler(name, handler);
-  }
-
-  function addHandler(name, handler) {
-    source.addEventListener(name, (event) => {
-      try {
-        handler(JSON.parse(event.data));
-      } catch (error) {
-        showError(error);
-      }
-    });
-  }
-
-  function recordUpdate(overview) {
-    receivedAt = performance.now();
-    lastTimestamp = overview.at;
-    retryMs = MIN_RETRY_MS;
-    isSignedOut = false;
-    syncClock(overview.at);
-    showOnline(overview);
-  }
-
-  async function handleStreamError() {
-    reconnect();
-    // EventSource does not expose the HTTP status, so a second request has to find it out.
-    isSignedOut = await get("/api/info").then(
-      () => false,
-      (error) => error.status === 401,
-    );
-    if (isSignedOut) showOffline(lastTimestamp, true);
-  }
-
-  function reconnect() {
-    source.close();
-    if (retryTimer !== null) return;
-    retryTimer = setTimeout(connect, retryMs);
-    retryMs = Math.min(2 * retryMs, MAX_RETRY_MS);
-  }
-
-  function checkForStall() {
-    const now = performance.now();
-    if (now - receivedAt > STALE_MS) showOffline(lastTimestamp, isSignedOut);
-    if (now - Math.max(receivedAt, connectedAt) > 2 * STALE_MS) reconnect();
-  }
-
-  connect();
-  setInterval(checkForStall, CHECK_INTERVAL_MS);
-  addEventListener("pagehide", () => source.close());
-  // A page restored from the back/forward cache needs a new stream.
-  addEventListener("pageshow", (event) => event.persisted && reconnect());
+/** Refresh every view that is waiting for its next request. */
+export function wakeViews() {
+  for (const view of openViews) view.wake();
 }
 
-function assessData({ broker_unreachable: isUnreachable, errors, loading, read_lag_seconds: lag }) {
-  if (isUnreachable) return { label: "Broker unreachable", severity: "error" };
-  if (errors.length > 0) return { label: "Incomplete data", severity: "error" };
-  if (lag > MAX_LAG_SECONDS) return { label: "Delayed data", severity: "warning" };
-  if (loading.length > 0 || lag === null) return { label: "Loading", severity: "info" };
-  return { label: "Live", severity: "success" };
-}
+export class View {
+  #container;
+  #options;
+  #parameters = null;
+  /** Counts the requests, so that the reply to any but the latest is ignored. */
+  #latestRequest = 0;
+  #timer = null;
+  /** Whether the container shows an answer for the current parameters. */
+  #hasAnswer = false;
+  #hasFailed = false;
+  #lastDurationMs = 0;
 
-function showOnline(overview) {
-  const { label, severity } = assessData(overview);
-  const messages = [...overview.errors, ...overview.loading];
-  if (overview.read_lag_seconds > MAX_LAG_SECONDS) {
-    messages.push(`The console is ${formatDuration(1000 * overview.read_lag_seconds)} behind.`);
+  /**
+   * @param container The element that shows the data, or null. It is marked unless it is current.
+   * @param options.load Returns a promise of the data, given the parameters.
+   * @param options.show Shows the data, given the data and the parameters.
+   * @param options.answers By error code, functions that show an error which is a valid answer.
+   * @param options.form The form at whose fields the server's objections are shown.
+   * @param options.intervalMs The time between requests. Without it, the data is loaded once.
+   * @param options.isCostly Whether to rest after a slow request, and while the tab is hidden.
+   */
+  constructor(container, options) {
+    this.#container = container;
+    this.#options = options;
   }
-  byId("offline").hidden = true;
-  updateChildren(
-    byId("warnings"),
-    messages.length > 0 && renderNotice(severity, label, messages),
-    overview.archive_error &&
-      renderNotice("warning", "Statistics are missing", [overview.archive_error]),
-  );
-  showStatus(label, severity, overview.at);
-  showDeadLetterCount(overview.dead_letters);
-  setStale(overview.broker_unreachable);
-  announce(label);
-}
 
-function showOffline(lastTimestamp, isSignedOut) {
-  const message = el(
-    "p",
-    {},
-    el("strong", {}, isSignedOut ? "Session expired. " : "Console server unreachable. "),
-    lastTimestamp && `Last update: ${formatTime(lastTimestamp)} UTC. `,
-    isSignedOut ? renderSignInLink() : "Reconnecting…",
-  );
-  updateChildren(byId("offline"), message);
-  byId("offline").hidden = false;
-  showStatus(isSignedOut ? "Signed out" : "Offline", "error", lastTimestamp);
-  setStale(true);
-  announce(""); // The banner has role="alert", so it is announced already.
-}
+  /** Show the data for these parameters from now on. Resolves when the first request has ended. */
+  open(parameters = null) {
+    this.close();
+    openViews.add(this);
+    this.#parameters = parameters;
+    this.#mark("Loading…");
+    return this.#refresh();
+  }
 
-/** Update the indicator in the header. Problems also appear in the tab's title. */
-function showStatus(label, severity, timestamp) {
-  byId("status").className = `chip ${severity}`;
-  setText(byId("status"), timestamp ? `${label} · ${formatTime(timestamp)} UTC` : label);
-  const title = ["warning", "error"].includes(severity)
-    ? `(!) ${label} - ${PAGE_TITLE}`
-    : PAGE_TITLE;
-  if (document.title !== title) document.title = title;
+  /** Stop updating, and hide the data. */
+  close() {
+    this.#stop();
+    this.#hasAnswer = false;
+    this.#mark(null);
+    this.#showObjections({});
+  }
+
+  /** Stop updating, and mark the data as out of date because its form has changed. */
+  outdate(advice) {
+    if (!openViews.has(this)) return;
+    this.#stop();
+    this.#mark(`The form has changed. ${advice}`);
+  }
+
+  wake() {
+    if (this.#timer !== null) this.#refresh();
+  }
+
+  #stop() {
+    openViews.delete(this);
+    this.#latestRequest += 1;
+    this.#cancelTimer();
+    showFailure(this, null);
+  }
+
+  async #refresh() {
+    this.#cancelTimer();
+    this.#latestRequest += 1;
+    const request = this.#latestRequest;
+    const startedAt = performance.now();
+    try {
+      const showAnswer = await this.#load();
+      if (request !== this.#latestRequest) return;
+      this.#hasAnswer = true;
+      this.#mark(null);
+      showAnswer();
+      showFailure(this, null);
+      if (this.#hasFailed) wakeViews(); // Whatever has recovered may have failed them too.
+      this.#hasFailed = false;
+      this.#schedule(this.#options.intervalMs, startedAt);
+    } catch (error) {
+      if (request === this.#latestRequest) this.#fail(error, startedAt);
+    }
+  }
+
+  /** Request the data, and return a function that shows it. */
+  async #load() {
+    const { load, show, answers = {} } = this.#options;
+    const parameters = this.#parameters;
+    try {
+      const data = await load(parameters);
+      return () => show(data, parameters);
+    } catch (error) {
+      if (!Object.hasOwn(answers, error.code)) throw error;
+      return () => answers[error.code](error, parameters);
+    }
+  }
+
+  #fail(error, startedAt) {
+    if (error instanceof ApiError && error.isRefusal) {
+      this.close();
+      if (!this.#showObjections(error.body?.fields ?? {})) showFailure(this, error);
+      return;
+    }
+    this.#hasFailed = true;
+    this.#mark(this.#hasAnswer ? "Out of date. Trying again…" : "Not loaded. Trying again…");
+    showFailure(this, error);
+    this.#schedule(RETRY_MS, startedAt);
+  }
+
+  #schedule(delayMs, startedAt) {
+    if (!delayMs) return;
+    // One slow request is no reason to rest. It may only have waited for the console to start up.
+    const durationMs = performance.now() - startedAt;
+    const costMs = Math.min(durationMs, this.#lastDurationMs);
+    this.#lastDurationMs = durationMs;
+    const restMs = this.#options.isCostly ? REST_FACTOR * costMs : 0;
+    this.#timer = setTimeout(() => this.#onTimer(), Math.max(delayMs, restMs));
+  }
+
+  #onTimer() {
+    if (this.#container?.isConnected === false) this.close();
+    else if (!(document.hidden && this.#options.isCostly)) this.#refresh();
+  }
+
+  #cancelTimer() {
+    clearTimeout(this.#timer);
+    this.#timer = null;
+  }
+
+  /** Label the container, and hide its content if that answers other parameters. */
+  #mark(label) {
+    if (!this.#container) return;
+    this.#container.classList.toggle("unanswered", !this.#hasAnswer);
+    if (label) this.#container.dataset.stale = label;
+    else delete this.#container.dataset.stale;
+  }
+
+  #showObjections(fields) {
+    return this.#options.form ? showFieldErrors(this.#options.form, fields) : false;
+  }
 }

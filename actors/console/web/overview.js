@@ -1,12 +1,24 @@
 /* The Overview page: status, waiting players, decisions, shards and outages. */
 
-import { DataTable, renderId, renderState, showStats } from "./components.js";
+import { get } from "./api.js";
+import { DataTable, renderId, renderNotice, renderState, showStats } from "./components.js";
+import { syncClock } from "./countdown.js";
 import { DecisionsChart } from "./decisions.js";
 import { byId, el, printable, setText, updateChildren } from "./dom.js";
-import { NO_VALUE, formatDuration, formatMinute, formatNumber, formatTime, sum } from "./format.js";
-import { MAX_LAG_SECONDS, isCurrent, subscribe } from "./live.js";
+import {
+  MAX_LAG_SECONDS,
+  NO_VALUE,
+  formatDuration,
+  formatMinute,
+  formatNumber,
+  formatTime,
+  sum,
+} from "./format.js";
+import { View } from "./live.js";
 import { initPage } from "./page.js";
-import { SeatTable } from "./seats.js";
+import { SeatTable, isCurrent } from "./seats.js";
+
+const INTERVAL_MS = 1000;
 
 const decisionsChart = new DecisionsChart(byId("decisions"));
 const seatTable = new SeatTable(byId("seats"), "Waiting players");
@@ -55,6 +67,7 @@ const outageTable = new DataTable(byId("outages"), "Outages", [
 ]);
 
 function showOverview(overview) {
+  syncClock(overview.at);
   const shards = overview.shards.map((shard) => assessShard(shard, overview));
   // An empty list of seats is reliable only if both the console and the workers are keeping up.
   const isComplete = isCurrent(overview) && shards.every(isActive);
@@ -62,6 +75,11 @@ function showOverview(overview) {
   showFigures(overview, shards, isComplete);
   showSeats(overview, isComplete);
   showDecisions(overview.decisions);
+  updateChildren(
+    byId("statistics-error"),
+    overview.archive_error &&
+      renderNotice("warning", "Statistics are missing", [overview.archive_error]),
+  );
   shards.sort((a, b) => isActive(a) - isActive(b) || a.shard - b.shard);
   shardTable.update(shards, "No data");
   const unknown = overview.decisions.since ? {} : { moved_turns: null };
@@ -136,4 +154,5 @@ function renderIds(ids, omitted = 0) {
 }
 
 initPage();
-subscribe("/api/live", { overview: showOverview });
+const load = () => get("/api/overview");
+new View(byId("overview"), { load, show: showOverview, intervalMs: INTERVAL_MS }).open();

@@ -1,45 +1,66 @@
-/* What all pages share: the header, the footer, the error banner and screen reader announcements. */
+/* What all pages share: the header, the footer and the status of the console's data. */
 
 import { ApiError, get, post } from "./api.js";
+import { showFailure, showStatus } from "./banner.js";
 import { byId, el, printable, setChildren, setText } from "./dom.js";
+import { formatNumber } from "./format.js";
+import { View, wakeViews } from "./live.js";
 
 const SIGNED_OUT_URL = "/sign-in?signed-out=1";
 const LIVE_PAGES = ["/overview", "/chart", "/dead-letters"];
-const signOutChannel = new BroadcastChannel("seatwarden-sign-out");
+const STATUS_INTERVAL_MS = 1000;
+/** The server answers at once, so a longer silence means that the network has failed. */
+const STATUS_TIMEOUT_MS = 5000;
 
-/** Set up the header and footer. Return the response of `/api/info`, or null if it failed. */
-export async function initPage() {
+const signOutChannel = new BroadcastChannel("seatwarden-sign-out");
+let lastProblems = "";
+
+/** Set up the header and the footer. A page with a status indicator also follows the status. */
+export function initPage() {
   signOutChannel.onmessage = () => location.replace(SIGNED_OUT_URL);
   byId("sign-out").onclick = signOut;
-  try {
-    const info = await get("/api/info");
-    setChildren(
-      byId("about"),
-      `seatwarden ${printable(info.version)} · Default policy: `,
-      el("bdi", {}, printable(info.policy)),
-      " · Times in UTC",
-      info.user && [" · Signed in as ", el("bdi", {}, printable(info.user))],
-      !info.has_broker && " · Archive only: live pages need a broker URL",
-    );
-    if (!info.has_broker) hideLivePages();
-    // `info.user` is set only behind an authenticating proxy. The user is then signed in to the
-    // proxy, so the console has no session to end.
-    byId("sign-out").hidden = !info.requires_token || Boolean(info.user);
-    return info;
-  } catch (error) {
-    showError(error);
-    return null;
-  }
+  document.querySelector(".skip-link").onclick = (event) => {
+    event.preventDefault(); // The address's fragment may hold a part of the view.
+    byId("main").focus();
+  };
+  document.addEventListener("visibilitychange", () => document.hidden || wakeViews());
+  new View(null, { load: () => get("/api/info"), show: showInfo }).open();
+  if (byId("status")) followStatus();
+}
+
+function followStatus() {
+  const load = () => get("/api/status", {}, STATUS_TIMEOUT_MS);
+  new View(null, { load, show: applyStatus, intervalMs: STATUS_INTERVAL_MS }).open();
+}
+
+function applyStatus(status) {
+  showStatus(status);
+  setText(byId("dead-letter-count"), status.dead_letters ? formatNumber(status.dead_letters) : "");
+  // When a banner disappears, the data below it must not stay old until the view's next request.
+  const problems = status.problems.filter(({ severity }) => severity !== "info");
+  const labels = problems.map(({ label }) => label).join();
+  if (labels !== lastProblems) wakeViews();
+  lastProblems = labels;
+}
+
+function showInfo(info) {
+  setChildren(
+    byId("about"),
+    `seatwarden ${printable(info.version)} · Default policy: `,
+    el("bdi", {}, printable(info.policy)),
+    " · Times in UTC",
+    info.user && [" · Signed in as ", el("bdi", {}, printable(info.user))],
+    !info.has_broker && " · Archive only: live pages need a broker URL",
+  );
+  if (!info.has_broker) hideLivePages();
+  // `info.user` is set only behind an authenticating proxy. The user is then signed in to the
+  // proxy, so the console has no session to end.
+  byId("sign-out").hidden = !info.requires_token || Boolean(info.user);
 }
 
 function hideLivePages() {
   for (const path of LIVE_PAGES) document.querySelector(`header [href="${path}"]`).hidden = true;
   if (LIVE_PAGES.includes(location.pathname)) location.replace("/turn");
-}
-
-/** Show the `since` and `until` parameters of a query in the form. */
-export function showPeriod(parameters) {
-  for (const name of ["since", "until"]) byId(name).value = parameters.get(name) ?? "";
 }
 
 /** Sign out in all open tabs. */
@@ -48,50 +69,10 @@ async function signOut() {
     await post("/api/sign-out", {}, "sign-out");
   } catch (error) {
     if (error.status !== 401) {
-      showError(error);
+      showFailure(signOut, new ApiError(null, "You are still signed in", error.message));
       return;
     }
   }
   signOutChannel.postMessage("signed-out");
   location.replace(SIGNED_OUT_URL);
-}
-
-/** Render a link to the sign-in page, which then redirects back to this page. */
-export function renderSignInLink() {
-  const query = new URLSearchParams({ next: location.pathname + location.search });
-  return el("a", { href: `/sign-in?${query}` }, "Sign in");
-}
-
-export function showDeadLetterCount(count) {
-  setText(byId("dead-letter-count"), count ? String(count) : "");
-}
-
-/** Announce a message to screen readers. */
-export function announce(message) {
-  setText(byId("announcement"), printable(message));
-}
-
-export function showError(error) {
-  const isExpected = error instanceof ApiError;
-  if (!isExpected) console.error(error);
-  const message = isExpected ? error.message : `Internal error: ${error.message}`;
-  setChildren(
-    byId("error"),
-    el("p", {}, el("strong", {}, printable(message))),
-    error.advice && el("p", {}, printable(error.advice)),
-    error.status === 401 && el("p", {}, renderSignInLink()),
-  );
-  byId("error").hidden = false;
-}
-
-/** Run an action and return whether it succeeded. The error banner reflects the outcome. */
-export async function reportErrors(action) {
-  try {
-    await action();
-    byId("error").hidden = true;
-    return true;
-  } catch (error) {
-    showError(error);
-    return false;
-  }
 }

@@ -1,6 +1,8 @@
 /* The Report page: whether the policy works, and who gains most by disconnecting. */
 
+import { completeAddress, followAddress, navigate, readAddress } from "./address.js";
 import { get } from "./api.js";
+import { announce } from "./banner.js";
 import {
   renderDecision,
   renderId,
@@ -10,7 +12,16 @@ import {
   renderTurnLink,
 } from "./components.js";
 import { HEIGHT, MARGIN, drawAxis } from "./decisions.js";
-import { byId, el, observeWidth, setChildren, svg } from "./dom.js";
+import {
+  byId,
+  el,
+  observeWidth,
+  printable,
+  setChildren,
+  setText,
+  showIfChanged,
+  svg,
+} from "./dom.js";
 import {
   ERASED,
   NO_VALUE,
@@ -21,10 +32,13 @@ import {
   pluralize,
   sum,
 } from "./format.js";
-import { announce, initPage, reportErrors, showPeriod } from "./page.js";
+import { fillForm, onSubmit, readForm } from "./forms.js";
+import { View } from "./live.js";
+import { initPage } from "./page.js";
 
 const DAY_MS = 86_400_000;
 const DEFAULT_DAYS = 7;
+const INTERVAL_MS = 10_000;
 const LABEL_WIDTH = 80;
 const MAX_BAR_WIDTH = 80;
 const RETURNED = { label: "Returned in time", render: (row) => formatNumber(row.returned) };
@@ -34,21 +48,34 @@ const RESULTS = {
   cut_off: "Cut off early",
 };
 
-const defaultStart = new Date(Date.now() - (DEFAULT_DAYS - 1) * DAY_MS).toISOString().slice(0, 10);
-const period = new URLSearchParams(location.search || { since: `${defaultStart}T00:00` });
+const form = byId("period");
+const view = new View(byId("report"), {
+  load: (period) => get("/api/report", period),
+  show: showReport,
+  form,
+  intervalMs: INTERVAL_MS,
+  isCostly: true,
+});
 
-async function showReport() {
-  setChildren(byId("report"), el("p", {}, "Loading…"));
-  const report = await get("/api/report", period).finally(() => setChildren(byId("report")));
+function showAddress(period) {
+  if (period.size === 0) {
+    const start = new Date(Date.now() - (DEFAULT_DAYS - 1) * DAY_MS);
+    period.set("since", start.toISOString().slice(0, 10));
+    completeAddress(period);
+  }
+  fillForm(form, period);
+  view.open(period);
+}
+
+function showReport({ coverage, ...report }) {
   const { shadow, turns, disconnects } = report;
-  setChildren(
-    byId("report"),
+  showIfChanged(byId("figures"), report, () => [
     report.warnings.length > 0 && renderNotice("warning", "Damaged records", report.warnings),
     shadow && renderShadow(shadow),
     shadow && turns > 0 && el("h2", {}, "Live turns"),
     (!shadow || turns > 0) && renderLive(report),
-    el("p", { class: "muted" }, report.coverage),
-  );
+  ]);
+  setText(byId("coverage"), printable(coverage));
   announce(shadow ? shadow.summary[0] : `Report on ${pluralize(disconnects, "disconnect")}`);
 }
 
@@ -153,7 +180,7 @@ function renderBar(className, width) {
 
 function renderPlayerLink({ player_id: player }) {
   if (player === ERASED) return player;
-  const query = new URLSearchParams([["player", player], ...period]);
+  const query = new URLSearchParams([["player", player], ...readAddress()]);
   return el("a", { href: `/turn?${query}` }, renderId(player));
 }
 
@@ -172,7 +199,7 @@ function renderDays(days) {
     RETURNED,
   ];
   const table = renderTable("Disconnects per day", columns, days);
-  const details = el("details", {}, el("summary", {}, "Show as table"), table);
+  const details = el("details", { "data-key": "days" }, el("summary", {}, "Show as table"), table);
   return [plot, el("div", { class: "plot-footer" }, legend, details)];
 }
 
@@ -206,5 +233,6 @@ function drawDays(days, width) {
 }
 
 initPage();
-showPeriod(period);
-reportErrors(showReport);
+onSubmit(form, () => navigate(readForm(form)));
+form.addEventListener("input", () => view.outdate("Press Show."));
+followAddress(showAddress);

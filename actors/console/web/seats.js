@@ -3,7 +3,7 @@
 import { DataTable, renderId, renderState, renderTurnLink } from "./components.js";
 import { renderCountdown } from "./countdown.js";
 import { el, printable } from "./dom.js";
-import { NO_VALUE, RULE_SUMMARIES, formatPresence, humanize } from "./format.js";
+import { MAX_LAG_SECONDS, NO_VALUE, RULE_SUMMARIES, formatPresence, humanize } from "./format.js";
 
 const COLUMNS = [
   {
@@ -38,6 +38,13 @@ const COLUMNS = [
   },
 ];
 
+/** Return whether the console has read everything that the workers have written. */
+export function isCurrent(overview) {
+  const { broker_unreachable: isUnreachable, errors, loading, read_lag_seconds: lag } = overview;
+  const isLoaded = errors.length === 0 && loading.length === 0 && lag !== null;
+  return isLoaded && !isUnreachable && lag <= MAX_LAG_SECONDS;
+}
+
 export class SeatTable extends DataTable {
   constructor(container, caption) {
     super(container, caption, COLUMNS, (seat) => JSON.stringify([seat.table_id, seat.seat]));
@@ -59,7 +66,7 @@ function renderSeatState({ state, presence }) {
 
 function renderDeadline(seat, deadline) {
   if (seat.paused) return "paused";
-  return deadline ? renderCountdown(deadline) : NO_VALUE;
+  return deadline ? renderCountdown(deadline, seat.as_of) : NO_VALUE;
 }
 
 function renderPendingAction({ pending, state, paused, shadow }) {

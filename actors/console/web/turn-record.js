@@ -1,6 +1,7 @@
 /* A turn's audit record: its outcome, timeline, entries and path through the statechart. */
 
 import {
+  renderCopyButton,
   renderDecision,
   renderDelay,
   renderEnding,
@@ -10,7 +11,7 @@ import {
   renderState,
   renderTable,
 } from "./components.js";
-import { loadDiagram } from "./diagram.js";
+import { createDiagramView } from "./diagram.js";
 import { el, printable } from "./dom.js";
 import {
   LATE_MS,
@@ -39,9 +40,7 @@ const SESSION_COLUMNS = [
   { label: "Since", render: formatSessionDate },
 ];
 
-/** Render a response of `/api/turn`, using `headingTag` for its sections.
-    Add the returned `content` to the page before calling `drawDiagram`, because drawing the
-    diagram measures its elements. */
+/** Render a response of `/api/turn`, using `headingTag` for its sections. */
 export function renderTurn(turn, headingTag = "h2") {
   const { record } = turn;
   const sessions = (record.sessions ?? []).map((item) => ({
@@ -60,7 +59,12 @@ export function renderTurn(turn, headingTag = "h2") {
     role: "region",
     "aria-label": "Statechart path",
   });
-  const content = [
+  const diagramView = createDiagramView(diagramContainer, (diagram) => {
+    diagram.showPath(entries.filter((entry) => entry.kind === "transition"));
+    diagram.showDecision(turn.decision_row);
+  });
+  diagramView.open(record.policy?.digest);
+  return [
     el("div", { class: "outcome" }, renderNotice(severity, headline, reasons)),
     renderProperties({
       Player: renderId(record.player_id),
@@ -77,8 +81,7 @@ export function renderTurn(turn, headingTag = "h2") {
       Delay: decision && renderDelay(decision.late_ms),
     }),
     sessions.length > 0 && renderSessions(sessions),
-    turn.reply && el(headingTag, {}, "Reply to the player"),
-    turn.reply && el("p", { class: "reply" }, printable(turn.reply)),
+    turn.reply && [el(headingTag, {}, "Reply to the player"), renderReply(turn)],
     el(headingTag, {}, "Timeline"),
     renderTimeline(entries, turn.connection, Date.parse(start)),
     el(headingTag, {}, "Events"),
@@ -93,15 +96,15 @@ export function renderTurn(turn, headingTag = "h2") {
     ),
     diagramContainer,
   ];
+}
 
-  async function drawDiagram() {
-    const transitions = entries.filter((entry) => entry.kind === "transition");
-    const diagram = await loadDiagram(diagramContainer, record.policy?.digest);
-    diagram?.showPath(transitions);
-    diagram?.showDecision(turn.decision_row);
+function renderReply({ reply, is_provisional: isProvisional }) {
+  if (isProvisional) {
+    const reason = "The reply appears when the records show whether the engine has ended the turn.";
+    return renderNotice("warning", "Not known yet", [reason]);
   }
-
-  return { content, drawDiagram };
+  const text = el("p", { class: "reply" }, printable(reply));
+  return el("div", { class: "reply-row" }, text, renderCopyButton(text));
 }
 
 function formatSessionDate({ status, since }) {

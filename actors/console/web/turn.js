@@ -1,26 +1,32 @@
-/* The Turns page: the latest decisions, search results or one turn, depending on the URL. */
+/* The Turns page: the latest decisions, search results or one turn, depending on the address. */
 
+import { followAddress, navigate } from "./address.js";
 import { get } from "./api.js";
+import { announce, setPageTitle } from "./banner.js";
 import {
+  DataTable,
   renderDelay,
   renderEnding,
   renderId,
   renderNotice,
+  renderPagination,
   renderProperties,
-  renderTable,
   renderTurnLink,
 } from "./components.js";
-import { byId, el, printable, setChildren, updateChildren } from "./dom.js";
-import { ERASED, formatDateTime, pluralize } from "./format.js";
-import { renderTurn } from "./turn-record.js";
-import { announce, initPage, reportErrors, showPeriod } from "./page.js";
+import { syncClock } from "./countdown.js";
+import { byId, el, printable, setText, showIfChanged, updateChildren } from "./dom.js";
+import { ERASED, formatDateTime, formatNumber, pluralize } from "./format.js";
+import { fillForm, onSubmit, readForm } from "./forms.js";
+import { View } from "./live.js";
+import { initPage } from "./page.js";
 import { SeatTable } from "./seats.js";
+import { renderTurn } from "./turn-record.js";
 
 const ID_PARAMETERS = ["table", "hand", "turn", "player"];
-const POLL_MS = 2000;
-/** How many times to request a turn again if it has no record, in case it has only just ended. */
-const MAX_RETRIES = 10;
+const LIST_INTERVAL_MS = 3000;
+const TURN_INTERVAL_MS = 1500;
 const EXACT_IDS = "Ids must be exact: the whole id as the game sent it, in the same case.";
+const NOT_CURRENT = "The console's data is not up to date. This page updates itself when it is.";
 const RESULT_COLUMNS = [
   { label: "Time", render: (turn) => formatDateTime(turn.ending?.at ?? turn.at) },
   { label: "Turn", render: (turn) => renderTurnLink(turn, turn.turn_id) },
@@ -36,71 +42,73 @@ const RESULT_COLUMNS = [
   },
 ];
 
-/** The seat table of the displayed turn, or null unless that turn is open. */
-let openTurnTable = null;
+const form = byId("search");
+const resultTable = new DataTable(byId("result-table"), "Turns", RESULT_COLUMNS, getKey);
+const openSeat = el("div");
+const openSeatTable = new SeatTable(openSeat, "Turn in progress");
+
+const listView = new View(byId("results"), {
+  load: (query) => (query.size > 0 ? get("/api/turns", query) : get("/api/decisions")),
+  show: (page, query) => (query.size > 0 ? showMatches(page, query) : showLatestDecisions(page)),
+  answers: { "no-archive": (error) => showList({ notice: renderNoArchive(error) }) },
+  form,
+  intervalMs: LIST_INTERVAL_MS,
+  isCostly: true,
+});
+
+const turnView = new View(byId("turn"), {
+  load: (query) => get("/api/turn", query),
+  show: (turn) => (turn.record === null ? showOpenTurn(turn) : showClosedTurn(turn)),
+  answers: { "no-archive": showNoArchive, "unknown-turn": showMissingTurn },
+  intervalMs: TURN_INTERVAL_MS,
+});
 
 /** Explain that the console has no archive. That is a valid setup, and not an error. */
-function showNoArchive(advice) {
-  const title = "Without an archive, only open turns can be shown";
-  openTurnTable = null;
-  setChildren(byId("turn"));
-  setChildren(byId("results"), renderNotice("info", title, [advice]));
+function renderNoArchive({ advice }) {
+  return renderNotice("info", "Without an archive, only open turns can be shown", [advice]);
+}
+
+// Lists of turns
+
+function showLatestDecisions(page) {
+  const empty = page.is_complete ? ["No decisions yet"] : ["Not known yet", [NOT_CURRENT]];
+  const notice = page.turns.length === 0 && renderNotice("info", ...empty);
+  showList({ ...page, title: "Latest decisions", notice });
+}
+
+function showMatches(page, query) {
+  const title = countMatches(page, query);
+  const hasIds = ["q", ...ID_PARAMETERS].some((name) => query.get(name));
+  const empty = page.is_complete
+    ? renderNotice("info", "No match", hasIds ? [EXACT_IDS] : [])
+    : renderNotice("warning", "Not known yet", [NOT_CURRENT]);
+  const pagination = renderPagination(query, page.next_cursor);
+  showList({ ...page, title, notice: page.turns.length === 0 && empty, pagination });
   announce(title);
 }
 
-// The latest decisions
-
-async function showLatestDecisions() {
-  let page;
-  try {
-    page = await get("/api/decisions");
-  } catch (error) {
-    if (error.code !== "no-archive") throw error;
-    showNoArchive(error.advice);
-    return;
-  }
-  setChildren(
-    byId("results"),
-    page.warnings.length > 0 && renderNotice("warning", "Incomplete results", page.warnings),
-    el("h2", {}, "Latest decisions"),
-    page.turns.length > 0
-      ? renderTable("Latest decisions, newest first", RESULT_COLUMNS, page.turns)
-      : el("p", { class: "empty" }, "No decisions yet"),
-    el("p", { class: "muted" }, page.coverage),
-  );
+function countMatches({ turns, next_cursor: nextCursor, is_complete: isComplete }, query) {
+  if (query.has("before")) return pluralize(turns.length, "older turn");
+  if (nextCursor) return `More than ${formatNumber(turns.length)} turns found`;
+  return `${pluralize(turns.length, "turn")} found${isComplete ? "" : " so far"}`;
 }
 
-// Search
-
-/** Show a page of results. The query gains a `before` cursor with each step to an older page. The
-    server uses only the last cursor, and the "Newer" link removes it. */
-async function search(query) {
-  const ids = ID_PARAMETERS.map((name) => query.get(name)).filter(Boolean);
-  byId("query").value = query.get("q") ?? ids.join(" ");
-  showPeriod(query);
-  document.title = `${printable(byId("query").value || "Search")} - Turns - seatwarden`;
-  setChildren(byId("results"), el("p", {}, "Searching…"));
-  announce("Searching");
-  let page;
-  try {
-    page = await get("/api/turns", query).finally(() => setChildren(byId("results")));
-  } catch (error) {
-    if (error.code !== "no-archive") throw error;
-    showNoArchive(error.advice);
-    return;
-  }
-  const title = `${pluralize(page.turns.length, "turn")} found`;
-  setChildren(
-    byId("results"),
-    page.warnings.length > 0 && renderNotice("warning", "Incomplete results", page.warnings),
-    el("h2", {}, title),
-    page.turns.length > 0
-      ? renderTable("Search results, newest first", RESULT_COLUMNS, page.turns)
-      : renderNotice("info", "No match", byId("query").value ? [EXACT_IDS] : []),
-    el("p", { class: "muted" }, page.coverage),
-    renderPagination(query, query.getAll("before"), page.next_cursor),
+function showList({ title = "", notice, turns = [], warnings = [], coverage = "", pagination }) {
+  setText(byId("result-title"), title);
+  byId("result-title").hidden = !title;
+  updateChildren(
+    byId("result-notices"),
+    warnings.length > 0 && renderNotice("warning", "Incomplete results", warnings),
+    notice,
   );
-  announce(title);
+  resultTable.update(turns);
+  byId("result-table").hidden = turns.length === 0;
+  setText(byId("coverage"), printable(coverage));
+  updateChildren(byId("pagination"), pagination);
+}
+
+function getKey({ table_id: table, seat, hand_id: hand, turn_id: turn, at, open }) {
+  return JSON.stringify([table, seat, hand, turn, at, open]);
 }
 
 function renderOutcome(turn) {
@@ -108,110 +116,93 @@ function renderOutcome(turn) {
   return renderEnding(turn.ending);
 }
 
-function renderPagination(query, cursors, nextCursor) {
-  if (cursors.length === 0 && !nextCursor) return null;
-  return el(
-    "nav",
-    { class: "row pagination", "aria-label": "Pagination" },
-    cursors.length > 0 && renderSearchLink("Newer", query, cursors.slice(0, -1)),
-    nextCursor && renderSearchLink("Older", query, [...cursors, nextCursor]),
-  );
-}
-
-function renderSearchLink(label, query, cursors = []) {
-  const parameters = new URLSearchParams(query);
-  parameters.delete("before");
-  for (const cursor of cursors) parameters.append("before", cursor);
-  return el("a", { href: `/turn?${parameters}` }, label);
-}
-
 // A single turn
 
-/** Show a turn, and reload it periodically while it is open or its record may still arrive. */
-async function pollTurn(query, retries = MAX_RETRIES) {
-  document.title = `${printable(query.get("turn"))} - Turns - seatwarden`;
-  let isMissing = false;
-  await reportErrors(async () => {
-    let turn;
-    try {
-      turn = await get("/api/turn", query);
-    } catch (error) {
-      isMissing = error.code === "unknown-turn";
-      if (isMissing) showMissingTurn(error.advice);
-      else if (error.code === "no-archive") showNoArchive(error.advice);
-      else throw error;
-      return;
-    }
-    setChildren(byId("results"));
-    if (turn.record === null) showOpenTurn(turn.open);
-    else await showClosedTurn(turn);
-  });
-  if (openTurnTable !== null) setTimeout(() => pollTurn(query), POLL_MS);
-  else if (isMissing && retries > 0) setTimeout(() => pollTurn(query, retries - 1), POLL_MS);
+function showNoArchive(error) {
+  showIfChanged(byId("turn"), error.body, () => renderNoArchive(error));
 }
 
-/** Explain that a turn has no record. That is normal for a link from a live page. */
-function showMissingTurn(coverage) {
-  const title = "This turn is not recorded";
-  const reasons = [
-    "Usually the player acted in time, so there was nothing to decide.",
-    "If the turn has only just ended, its record may appear here in a few seconds.",
-    "The turn may also have been refused, or lie outside the period that is covered. See below.",
-    EXACT_IDS,
-  ];
-  openTurnTable = null;
-  setChildren(byId("turn"));
-  updateChildren(
-    byId("results"),
-    renderNotice("info", title, reasons),
-    el("p", { class: "muted" }, printable(coverage)),
-  );
+function showMissingTurn({ body, advice: coverage }) {
+  const [severity, title, reasons] = explainAbsence(body);
+  showIfChanged(byId("turn"), [title, reasons], () => [
+    renderNotice(severity, title, reasons),
+    el("p", { id: "turn-coverage", class: "muted" }),
+  ]);
+  setText(byId("turn-coverage"), printable(coverage));
   announce(title);
 }
 
-function showOpenTurn(seat) {
-  if (!byId("turn").hasChildNodes()) {
-    const container = el("div");
-    openTurnTable = new SeatTable(container, "Turn in progress");
-    const properties = renderProperties({
+function explainAbsence({ reason, has_ended: hasEnded }) {
+  if (reason === "acted-in-time") {
+    const why = "They were connected, and there was nothing to decide, so the turn has no record.";
+    return ["success", "The player acted in time", [why]];
+  }
+  if (reason === "pending" && hasEnded) {
+    const why = "How it ended is not known yet. This page updates itself when the records arrive.";
+    return ["info", "This turn has ended", [why]];
+  }
+  if (reason === "pending") return ["warning", "Not known yet", [NOT_CURRENT]];
+  const reasons = [
+    "Usually the player acted in time, so there was nothing to decide.",
+    "The turn may also have been refused, or lie outside the period that is covered. See below.",
+    EXACT_IDS,
+  ];
+  return ["info", "This turn is not recorded", reasons];
+}
+
+function showOpenTurn({ open: seat, at }) {
+  syncClock(at);
+  openSeatTable.update([seat]);
+  showIfChanged(byId("turn"), [seat.turn_id, seat.since], () => [
+    renderNotice("info", "Turn in progress"),
+    renderProperties({
       Hand: renderId(seat.hand_id),
       Turn: renderId(seat.turn_id),
       Policy: renderId(seat.policy),
       Started: formatDateTime(seat.since),
-    });
-    setChildren(byId("turn"), renderNotice("info", "Turn in progress"), properties, container);
-  }
-  openTurnTable.update([seat]);
+    }),
+    openSeat,
+  ]);
 }
 
-async function showClosedTurn(turn) {
-  openTurnTable = null;
-  const { content, drawDiagram } = renderTurn(turn);
-  const links = ["table", "hand", "player"]
-    .filter((name) => turn.record[`${name}_id`] !== ERASED)
-    .map((name) => renderSearchLink(`Same ${name}`, { [name]: turn.record[`${name}_id`] }));
-  setChildren(
-    byId("turn"),
+function showClosedTurn(turn) {
+  showIfChanged(byId("turn"), turn, () => [
     turn.warnings.length > 0 && renderNotice("warning", "Damaged records", turn.warnings),
-    content,
+    renderTurn(turn),
     el("h2", {}, "Related turns"),
-    el("p", { class: "row" }, links),
-  );
+    el("p", { class: "row" }, renderRelatedLinks(turn.record)),
+  ]);
   announce(turn.explanation[0]);
-  await drawDiagram();
 }
 
-function route() {
-  const query = new URLSearchParams(location.search);
+function renderRelatedLinks(record) {
+  return ["table", "hand", "player"]
+    .filter((name) => record[`${name}_id`] !== ERASED)
+    .map((name) => {
+      const query = new URLSearchParams({ [name]: record[`${name}_id`] });
+      return el("a", { href: `/turn?${query}` }, `Same ${name}`);
+    });
+}
+
+// The address
+
+function showAddress(query) {
+  fillForm(form, query);
   if (query.get("table") && query.get("turn")) {
-    pollTurn(query);
-  } else if (location.search) {
-    reportErrors(() => search(query));
-  } else {
-    byId("query").focus();
-    reportErrors(showLatestDecisions);
+    setPageTitle(`${query.get("turn")} - Turns`);
+    listView.close();
+    turnView.open(query);
+    return;
   }
+  const ids = ID_PARAMETERS.map((name) => query.get(name)).filter(Boolean);
+  byId("query").value ||= ids.join(" ");
+  setPageTitle(query.size > 0 ? `${byId("query").value || "Search"} - Turns` : "Turns");
+  if (query.size === 0) byId("query").focus();
+  turnView.close();
+  listView.open(query);
 }
 
 initPage();
-route();
+onSubmit(form, () => navigate(readForm(form)));
+form.addEventListener("input", () => location.search && listView.outdate("Search again."));
+followAddress(showAddress);

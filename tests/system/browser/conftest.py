@@ -11,6 +11,7 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import BrowserContext, async_playwright, expect
 
+from tests.system.browser.room import Room, open_room
 from tests.system.browser.server import StubServer
 from tests.system.browser.tab import DESKTOP, Tab
 
@@ -71,3 +72,12 @@ async def tab(context: BrowserContext, server: StubServer) -> AsyncIterator[Tab]
     await context.clear_permissions()
     allowed = opened.allowed_error
     assert [error for error in opened.errors if not allowed or allowed not in error] == []
+
+
+@pytest_asyncio.fixture(loop_scope="session")
+async def room(tab: Tab, tmp_path: Path) -> AsyncIterator[Room]:
+    """Point the tab at a real console, whose archive is up to date."""
+    async with open_room(tmp_path / "archive.db") as opened:
+        tab.address = opened.address
+        yield opened
+        await tab.page.goto("about:blank")  # An open page would report the console's end.

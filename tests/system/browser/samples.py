@@ -51,11 +51,14 @@ class Dataset:
     record: Any = field(default_factory=lambda: record_turn(*timelines.FOLDED))
     is_open: bool = False
     """Whether the turn in `record` is reported as still open."""
+    open_seat: Json = field(default_factory=dict)
+    """Overrides for the seat of that open turn."""
     dead_letters: list[Json] = field(default_factory=list)
     policy: str = "adda52"
 
     def overview(self) -> Json:
         now = datetime.now(UTC)
+        last_tick = now - timedelta(minutes=1) if self.broker_unreachable else now
         by_rule = sum(map(Counter, self.by_minute), Counter[str]())
         first_minute = now.replace(second=0, microsecond=0) - timedelta(minutes=59)
         return {
@@ -69,7 +72,7 @@ class Dataset:
             "transitions": self.transitions,
             "workers": self.workers,
             "dead_letters": sum(group["count"] for group in self.dead_letters),
-            "seats": self.seats,
+            "seats": [{**seat, "as_of": timestamp(last_tick)} for seat in self.seats],
             "omitted_seats": self.omitted_seats,
             "recent": {"minutes": 10, "decisions": 20, "late": 0},
             "decisions": {
@@ -184,12 +187,13 @@ def dead_letter_group(code: str, description: str, advice: str, count: int, deta
             "time": "2026-03-01T20:14:59.5Z",
             "table_id": "ring-104",
             "detail": detail,
+            "omitted_problems": [],
             "body": '{\n  "specversion": "1.0",\n  "type": "seatwarden.turn.started.v1"\n}',
         }
         for number in range(min(count, 3))
     ]
     details = {"description": description, "advice": advice}
-    return {"code": code, "count": count, **details, "examples": examples}
+    return {"code": code, "count": count, **details, "examples": examples, "next_cursor": None}
 
 
 def outage(seconds: float, ago: float, shards: list[int], moved: int = 3) -> Json:

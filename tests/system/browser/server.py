@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import socket
-from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
 from dataclasses import asdict
 from datetime import UTC, datetime
@@ -13,7 +11,7 @@ from typing import Any
 
 import structlog
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response, StreamingResponse
+from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 from starlette.types import Receive, Scope, Send
 
@@ -22,6 +20,7 @@ from actors.console.api import STREAM_SECONDS
 from actors.console.app import create_app
 from actors.console.diagrams import get_diagram
 from actors.console.errors import ApiError
+from actors.console.freshness import Problem
 from actors.console.security import Authenticator
 from actors.console.turns import NO_RECORD, describe_record, summarize_record
 from actors.console.views import Json
@@ -52,11 +51,12 @@ class StubServer:
         return f"http://127.0.0.1:{self._port}"
 
     def set_token(self, token: str | None) -> None:
-        """Change the token, which ends all sessions and event streams."""
+        """Change the token, which ends all sessions."""
         self._access = Access("127.0.0.1", token)
         routes = [
             Route("/api/info", self._info),
-            Route("/api/live", self._live),
+            Route("/api/status", self._status),
+            Route("/api/overview", self._overview),
             Route("/api/seats", self._seats),
             Route("/api/decisions", self._turns),
             Route("/api/turns", self._turns),
@@ -86,6 +86,8 @@ class StubServer:
             await running.aclose()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        while self.is_stalled and self._running is not None:  # noqa: ASYNC110 - a plain flag
+            await asyncio.sleep(0.05)
         await self._app(scope, receive, send)
 
     async def _info(self, _: Request) -> Response:
@@ -98,19 +100,24 @@ class StubServer:
             }
         )
 
-    async def _live(self, _: Request) -> Response:
-        return StreamingResponse(self._events(self._access), media_type="text/event-stream")
+    async def _status(self, _: Request) -> Response:
+        overview = self.data.overview()
+        problems = []
+        if self.data.broker_unreachable or self.data.errors:
+            label = "Broker unreachable" if self.data.broker_unreachable else "Incomplete data"
+            problems.append(asdict(Problem(label, "error", self.data.errors)))
+        status = {"at": overview["at"], "dead_letters": overview["dead_letters"]}
+        return JSONResponse({**status, "problems": problems})
 
-    async def _events(self, access: Access) -> AsyncIterator[str]:
-        while self._running is not None and access is self._access:
-            if not self.is_stalled:
-                yield f"event: overview\ndata: {json.dumps(self.data.overview())}\n\n"
-            await asyncio.sleep(0.3)
+    async def _overview(self, _: Request) -> Response:
+        return JSONResponse(self.data.overview())
 
     async def _seats(self, request: Request) -> Response:
         state = request.query_params["state"]
-        seats = [seat for seat in self.data.seats if seat["state"] == state]
-        return JSONResponse({"state": state, "total": len(seats), "seats": seats})
+        overview = self.data.overview()
+        seats = [seat for seat in overview["seats"] if seat["state"] == state]
+        page = {"at": overview["at"], "state": state, "total": len(seats), "seats": seats}
+        return JSONResponse(page)
 
     async def _turns(self, request: Request) -> Response:
         text, before = request.query_params.get("q"), request.query_params.get("before")
@@ -122,6 +129,7 @@ class StubServer:
             "warnings": [],
             "coverage": samples.COVERAGE,
             "next_cursor": None,
+            "is_complete": True,
         }
         if text == "many":
             first = int(float(before or 0))
@@ -136,8 +144,10 @@ class StubServer:
         if request.query_params["turn"] != self.data.record["turn_id"]:
             raise ApiError(404, "unknown-turn", "Turn not found.", "Search for its hand.")
         if self.data.is_open:
-            seat = {**samples.seat(1), "since": "2026-03-01T20:15:00.000000Z"}
-            return JSONResponse({**NO_RECORD, "open": seat})
+            now = samples.timestamp(datetime.now(UTC))
+            seat = {**samples.seat(1), "since": "2026-03-01T20:15:00.000000Z", "as_of": now}
+            seat |= self.data.open_seat
+            return JSONResponse({**NO_RECORD, "open": seat, "at": now})
         return JSONResponse(describe_record(self.data.record))
 
     async def _list_diagrams(self, _: Request) -> Response:
@@ -158,15 +168,11 @@ class StubServer:
     async def _simulate(self, request: Request) -> Response:
         body = await request.json()
         self.simulations.append(body)
-        if body.get("scenario") == "broken":
-            return JSONResponse({"errors": ["line 1: invalid"], "runs": []}, 422)
-        if body.get("form", {}).get("to_call") == "-1":
-            errors = ["form.to_call: must not be negative", "form.steps.0.at: is too late"]
-            return JSONResponse({"errors": [*errors, "policy: is unknown"], "runs": []}, 422)
         run: Json = {
             "name": "example",
             "passed": None,
             "differences": [],
+            "notes": [],
             "refusals": self.refusals,
         }
         run |= describe_record(self.data.record, is_simulated=True)

@@ -119,6 +119,7 @@ async def test_state_selection_by_keyboard(tab: Tab) -> None:
 async def test_form_by_keyboard(tab: Tab, server: StubServer) -> None:
     page = await tab.open("/simulator")
     await page.locator("#policy option").first.wait_for(state="attached")
+    await tab_to(page, "At (s)")
     await tab_to(page, "Remove")
     await page.keyboard.press("Enter")
     await expect(page.get_by_role("button", name="Add event")).to_be_focused()
@@ -127,12 +128,13 @@ async def test_form_by_keyboard(tab: Tab, server: StubServer) -> None:
     await tab_to(page, "Simulate")
     await page.keyboard.press("Enter")
     await tab.expect_text("#result", "Folded")
-    assert server.simulations[0]["form"]["steps"] == [{"at": 5, "type": "player.connected"}]
+    [step] = server.simulations[0]["form"]["steps"]
+    assert (step["at"], step["type"]) == ("5", "player.connected")
 
 
 async def test_only_status_changes_are_announced(tab: Tab, server: StubServer) -> None:
     page = await tab.open("/overview")
-    await tab.expect_text("#announcement", "Live")
+    await tab.expect_text("#status", "Live")
     regions = page.locator("[role=status], [role=alert], [aria-live]")
     assert await regions.evaluate_all("all => all.map((e) => e.id)") == [
         "error",
@@ -142,3 +144,5 @@ async def test_only_status_changes_are_announced(tab: Tab, server: StubServer) -
     server.data.broker_unreachable = True
     await tab.expect_text("#announcement", "Broker unreachable")
     await expect(page).to_have_title("(!) Broker unreachable - Overview - seatwarden")
+    server.data.broker_unreachable = False
+    await tab.expect_text("#announcement", "Live")

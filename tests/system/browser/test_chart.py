@@ -17,6 +17,7 @@ async def test_clicking_a_state_lists_its_seats(tab: Tab) -> None:
     await page.locator('[data-state="disconnection_grace"][aria-label]').click()
     await tab.expect_text("#selection", "grace period: 3 seats")
     await expect(page.locator("#seats tbody tr")).to_have_count(3)
+    await expect(page.locator("#seats tbody tr").first).to_be_in_viewport()
     await tab.expect_text("#seats", "ring-101")
     await expect(page.get_by_role("button", name="grace period 3")).to_have_attribute(
         "aria-pressed", "true"
@@ -32,6 +33,40 @@ async def test_selecting_another_policy(tab: Tab) -> None:
     await expect(page.locator(".badge-edge text", has_text="1893")).to_be_visible()
     await page.locator("#policy").select_option(label="All policies")
     await tab.expect_text("#diagram", "all-in-protected")
+
+
+async def test_address_holds_the_policy_and_the_state(tab: Tab) -> None:
+    page = await tab.open("/chart")
+    await tab.expect_text("#diagram", "Policy adda52")
+    await page.locator("#policy").select_option(label="betonline")
+    await page.get_by_role("button", name="returned 1").click()
+    await page.reload()
+    await tab.expect_text("#diagram", "Policy betonline")
+    await tab.expect_text("#selection", "returned: 1 seat")
+    await page.go_back()
+    await page.go_back()
+    await tab.expect_text("#diagram", "Policy adda52")
+    await expect(page.locator("#policy")).to_have_value("adda52")
+    await expect(page.locator("#seats table")).to_be_hidden()
+
+
+async def test_unknown_policy_shows_no_other_diagram(tab: Tab) -> None:
+    page = await tab.open("/chart?policy=retired")
+    await tab.expect_text("main", "Unknown policy: retired")
+    await expect(page.locator("#diagram svg")).to_be_hidden()
+
+
+async def test_diagram_that_fails_to_load_is_hidden_and_retried(tab: Tab) -> None:
+    page = await tab.open("/chart")
+    await tab.expect_text("#diagram", "Policy adda52")
+    await page.route("**/api/diagram?*", lambda route: route.abort())
+    await page.locator("#policy").select_option(label="betonline")
+    await expect(page.locator("#diagram svg")).to_be_hidden()
+    await expect(page.locator("#offline")).to_be_visible()
+    await page.unroute("**/api/diagram?*")
+    await tab.expect_text("#diagram", "Policy betonline")
+    await expect(page.locator("#offline")).to_be_hidden()
+    tab.expect_errors("ERR_")
 
 
 async def test_state_without_seats(tab: Tab, server: StubServer) -> None:

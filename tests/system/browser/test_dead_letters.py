@@ -6,7 +6,7 @@ from playwright.async_api import expect
 
 from tests.system.browser import samples
 from tests.system.browser.server import StubServer
-from tests.system.browser.tab import NO_VALUE, Tab
+from tests.system.browser.tab import Tab
 
 
 async def test_messages_are_grouped_by_code(tab: Tab) -> None:
@@ -24,9 +24,9 @@ async def test_broker_unavailable(tab: Tab, server: StubServer) -> None:
     server.data.broker_unreachable = True
     page = await tab.open("/dead-letters")
     await tab.expect_text("#error", "Connection refused.")
-    await tab.expect_stat("Dead letters", NO_VALUE)
+    await expect(page.locator("#stats")).to_be_hidden()
     server.data.broker_unreachable = False
-    await page.get_by_role("button", name="Refresh").click()
+    await expect(page.locator("#error")).to_be_hidden()
     await tab.expect_stat("Dead letters", "13")
     await tab.expect_text('nav a[href="/dead-letters"]', "Dead letters 13")
     tab.expect_errors("503")

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from playwright.async_api import expect
 
-from actors.broker.node import free_ports
+from actors.broker.node import Installation, free_ports
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import ENGINE_EVENTS
@@ -22,6 +22,8 @@ from actors.broker.transport import Message, PublishResult
 from tests.conftest import Broker
 from tests.support import timelines
 from tests.support.console.client import TOKEN
+from tests.support.postgres import Postgres
+from tests.support.rabbitmq.nodes import Node
 from tests.support.service import Service
 from tests.system.browser import samples
 from tests.system.browser.tab import Tab
@@ -75,6 +77,41 @@ async def test_console_follows_a_failover(tab: Tab, broker: Broker, tmp_path: Pa
         assert await console.stop() == 0
         assert TOKEN not in console.log.read_text()
         assert [line for line in console.log_lines() if line["level"] == "error"] == []
+
+
+async def test_pages_warn_while_the_broker_is_stopped_and_then_recover(
+    tab: Tab, installation: Installation, postgres: Postgres
+) -> None:
+    access = {"SEATWARDEN_CONSOLE": "127.0.0.1:0", "SEATWARDEN_CONSOLE_TOKEN": TOKEN}
+    archive = {"SEATWARDEN_ARCHIVE_URL": postgres.create_database()}
+    with Node.running(installation) as node:
+        async with (
+            Service(node.url, {"SEATWARDEN_SHARDS": "1"}) as worker,
+            Service(node.url, archive, command="archive run"),
+            Service(node.url, access | archive, command="console") as console,
+        ):
+            await worker.wait_for("ready")
+            port = (await console.wait_for("console_listening"))["port"]
+            tab.address = f"http://127.0.0.1:{port}"
+            latest = await tab.open("/turn")
+            await tab.sign_in(TOKEN)
+            await tab.expect_text("#results", "No decisions yet")
+            pages = [latest]
+            for path in ("/report", "/dead-letters"):
+                pages.append(await latest.context.new_page())
+                await pages[-1].goto(tab.address + path)
+
+            await asyncio.to_thread(node.stop)
+            for page in pages:
+                await expect(page.locator("#warnings")).to_contain_text("Broker unreachable")
+            await asyncio.to_thread(node.start)
+            for page in pages:
+                await expect(page.locator("#status")).to_contain_text("Live", timeout=120_000)
+                await expect(page.locator("#error")).to_be_hidden()
+            await start_turns(node.url, ["ring-1"])
+            await expect(latest.locator("#results")).to_contain_text("t-ring-1", timeout=120_000)
+            await latest.goto("about:blank")
+    tab.expect_errors("503")
 
 
 async def test_demo_serves_the_console_until_interrupted(tab: Tab, tmp_path: Path) -> None:
@@ -187,9 +224,5 @@ async def check_simulator(tab: Tab) -> None:
 
 
 async def check_dead_letters(tab: Tab) -> None:
-    page = await tab.open("/dead-letters")
-    async with asyncio.timeout(30):
-        while not await page.locator(".dead-letters").count():
-            await page.get_by_role("button", name="Refresh").click()
-            await asyncio.sleep(0.5)
+    await tab.open("/dead-letters")
     await tab.expect_text("#groups", "invalid (1)")

@@ -133,7 +133,7 @@ async def test_incomplete_data_is_not_presented_as_an_idle_service(
     await tab.expect_stat("Active shards", "8 / 8")
     for data, selector, text in (
         (samples.Dataset(loading=["Loading."]), "#outages", "No data"),
-        (samples.Dataset(read_lag_seconds=12), "#warnings", "12 s behind"),
+        (samples.Dataset(read_lag_seconds=12), "#outages", "No data"),
         (samples.Dataset(errors=["No journal."]), "#warnings", "No journal."),
         (samples.Dataset(workers=0), "#shards", "No worker"),
         (samples.Dataset(shards=[samples.shard(0, lag_seconds=57)]), "#shards", "57 s"),
@@ -154,7 +154,7 @@ async def test_past_deadline_is_unknown_without_the_broker(tab: Tab, server: Stu
 async def test_missing_archive_is_not_presented_as_zero(tab: Tab, server: StubServer) -> None:
     server.data = samples.Dataset(hours=0, archive_error="No archive.")
     await tab.open("/overview")
-    await tab.expect_text("#warnings", "No archive.")
+    await tab.expect_text("#statistics-error", "No archive.")
     await tab.expect_stat("Decisions (10 min)", NO_VALUE)
     await tab.expect_stat("Waiting players", "0")
 
@@ -195,10 +195,11 @@ async def test_reconnects_after_a_server_restart(tab: Tab, server: StubServer) -
     tab.expect_errors("ERR_")
 
 
-async def test_stalled_stream_is_detected(tab: Tab, server: StubServer) -> None:
+async def test_stalled_server_is_detected(tab: Tab, server: StubServer) -> None:
     page = await tab.open("/overview")
     await tab.expect_text("#status", "Live")
     server.is_stalled = True
     await tab.expect_text("#offline", "Last update:")
+    await tab.expect_text(f"{FIRST_ROW} .column-decision", "unknown")
     server.is_stalled = False
     await expect(page.locator("#offline")).to_be_hidden()

@@ -38,7 +38,7 @@ async def test_failed_sign_out_is_reported(tab: Tab, server: StubServer) -> None
     await page.get_by_role("button", name="Sign out").wait_for()
     await server.stop()
     await page.get_by_role("button", name="Sign out").click()
-    await expect(page.locator("#error")).to_be_visible()
+    await tab.expect_text("#error", "still signed in")
     tab.expect_errors("ERR_")
 
 
@@ -47,7 +47,7 @@ async def test_expired_session_is_reported(tab: Tab, server: StubServer) -> None
     await tab.expect_text("#status", "Live")
     server.set_token(TOKEN)
     await tab.expect_text("#offline", "Session expired")
-    await expect(page.locator("#offline")).not_to_contain_text("Reconnecting")
+    await expect(page.locator("#offline")).not_to_contain_text("Trying again")
     await expect(page).to_have_title("(!) Signed out - Overview - seatwarden")
     await tab.expect_text("#status", "Signed out")
     link = page.get_by_role("link", name="Sign in")
@@ -107,6 +107,7 @@ async def test_injection_in_the_form(tab: Tab, server: StubServer) -> None:
     await tab.page.set_viewport_size(PHONE)
     page = await tab.open("/simulator")
     await page.locator("#policy option").first.wait_for(state="attached")
+    await page.get_by_label("Turn type").select_option("discard")
     await page.get_by_label("Variant").fill(IMAGE)
     await page.get_by_role("button", name="Simulate").click()
     await page.locator("#result .outcome").wait_for()

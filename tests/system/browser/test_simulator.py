@@ -13,33 +13,6 @@ async def simulate(page: Page) -> None:
     await expect(page.locator("#result")).to_contain_text("Folded")
 
 
-async def test_form_values_are_submitted(tab: Tab, server: StubServer) -> None:
-    page = await open_form(tab)
-    await page.get_by_label("To call").fill("0.50")
-    await page.get_by_label("Player's pot contribution").fill("1.00")
-    await page.get_by_label("Pots").fill("4.50, 1.20")
-    await page.get_by_label("Big blind").fill("1.00")
-    await page.get_by_label("Connection").select_option("Disconnected")
-    await page.get_by_role("button", name="Add event").click()
-    await page.get_by_label("Event type").nth(1).select_option("Player acts")
-    await simulate(page)
-    (request,) = server.simulations
-    assert request["form"] == {
-        "policy": "adda52",
-        "format": "cash",
-        "kind": "betting",
-        "variant": None,
-        "to_call": "0.50",
-        "contributed": "1.00",
-        "pots": ["4.50", "1.20"],
-        "big_blind": "1.00",
-        "turn_seconds": 20,
-        "time_bank_seconds": 0,
-        "connected": False,
-        "steps": [{"at": 5, "type": "player.disconnected"}, {"at": 10, "type": "turn.acted"}],
-    }
-
-
 async def test_result_has_timeline_path_and_scenario(tab: Tab, server: StubServer) -> None:
     page = await open_form(tab)
     await simulate(page)
@@ -78,35 +51,6 @@ async def test_file_with_several_scenarios(tab: Tab, server: StubServer) -> None
     await expect(page.locator("#result")).to_contain_text("decisions: expected none, got one")
     await expect(page.locator("#result .timeline")).to_have_count(2)
     assert server.simulations == [{"scenario": SCENARIO}]
-
-
-async def test_file_errors_are_shown(tab: Tab) -> None:
-    page = await tab.open("/simulator")
-    await page.get_by_text("Use a scenario file").click()
-    await page.get_by_label("Scenario YAML").fill("broken")
-    await page.get_by_role("button", name="Run scenarios").click()
-    await tab.expect_text("#result", "line 1: invalid")
-    await expect(page.locator("#error")).to_be_hidden()
-    tab.expect_errors("422")
-
-
-async def test_form_errors_are_shown_at_their_fields(tab: Tab) -> None:
-    page = await open_form(tab)
-    await page.get_by_label("To call").fill("-1")
-    await page.get_by_role("button", name="Simulate").click()
-    await tab.expect_text("#result", "form.to_call: must not be negative")
-    field = page.get_by_label("To call")
-    await expect(field).to_have_accessible_description("must not be negative")
-    await expect(field).to_have_attribute("aria-invalid", "true")
-    await expect(page.get_by_label("At (s)")).to_have_accessible_description("is too late")
-    await expect(page.get_by_label("Policy", exact=True)).to_have_accessible_description(
-        "is unknown"
-    )
-    await field.fill("1")
-    await simulate(page)
-    await expect(page.locator(".field-error")).to_have_count(0)
-    await expect(page.locator("[aria-invalid]")).to_have_count(0)
-    tab.expect_errors("422")
 
 
 async def test_refusals_are_shown(tab: Tab, server: StubServer) -> None:

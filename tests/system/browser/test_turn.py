@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Literal
 
 import pytest
@@ -10,6 +11,7 @@ from playwright.async_api import expect
 from actors.console.turns import describe_record
 from tests.support import timelines
 from tests.support.console.records import CUSTOM_POLICY, record_turn
+from tests.system.browser import samples
 from tests.system.browser.samples import COVERAGE
 from tests.system.browser.server import StubServer
 from tests.system.browser.tab import PHONE, TURN, Tab
@@ -30,7 +32,7 @@ async def test_opens_calmly_without_an_archive(tab: Tab, path: str, api: str) ->
     error = {"error": {"code": "no-archive", "advice": "Use --archive."}}
     await tab.page.route(f"**/api/{api}", lambda route: route.fulfill(status=503, json=error))
     page = await tab.open(path)
-    await tab.expect_text("#results .info", "Use --archive.")
+    await tab.expect_text("main .notice.info", "Use --archive.")
     await expect(page.locator("#error")).to_be_hidden()
     await page.set_viewport_size(PHONE)
     await tab.check_layout("no-archive-phone")
@@ -81,6 +83,7 @@ async def test_pagination(tab: Tab) -> None:
     page = await tab.open("/turn?q=many")
     turns = page.locator("#results tbody a")
     await expect(turns).to_have_count(50)
+    await expect(page.locator("#results h2")).to_have_text("More than 50 turns found")
     await tab.check_layout("search-many")
     for link, first, count in (
         ("Older", "m50", 50),
@@ -253,41 +256,61 @@ async def test_open_turn_updates_when_it_closes(tab: Tab, server: StubServer) ->
 
 async def test_turn_that_is_not_recorded(tab: Tab, server: StubServer) -> None:
     page = await tab.open("/turn?table=t1&turn=later")
-    await tab.expect_text("#results .info", "not recorded")
-    await tab.expect_text("#results", "Search for its hand.")
+    await tab.expect_text("#turn .info", "not recorded")
+    await tab.expect_text("#turn", "Search for its hand.")
     await expect(page.locator("#error")).to_be_hidden()
     await tab.check_layout("turn-missing")
     await page.set_viewport_size(PHONE)
     await tab.check_layout("turn-missing-phone")
 
-    await page.reload()  # On a slow machine, the checks may have outlasted the page's retries.
-    await tab.expect_text("#results .info", "not recorded")
     server.data.record["turn_id"] = "later"
     await tab.expect_text(".outcome", "Folded")
-    await expect(page.locator("#results")).to_be_empty()
+    await expect(page.locator("#turn")).not_to_contain_text("not recorded")
     tab.expect_errors("404")
 
 
-async def test_open_turn_that_ends_without_a_record_is_not_polled_for_ever(
+async def test_countdown_ignores_the_browsers_clock_and_stops_without_the_server(
     tab: Tab, server: StubServer
 ) -> None:
     server.data.is_open = True
-    await tab.page.add_init_script("""
-        const plainSetTimeout = setTimeout;
-        window.polls = [];
-        window.setTimeout = (call, ...rest) =>
-          String(call).includes("pollTurn") ? polls.push(call) : plainSetTimeout(call, ...rest);
-    """)
+    server.data.open_seat = samples.seat(1, seconds_left=300)
+    await tab.page.add_init_script("const now = Date.now; Date.now = () => now() + 600_000")
     page = await tab.open(TURN)
-    await tab.expect_text("#turn", "Turn in progress")
+    countdown = page.locator("td.column-decision")
+    await expect(countdown).to_have_text(re.compile(r"^0[345]:\d\d\.\d$"))
+    await server.stop()
+    await expect(countdown).to_have_text("unknown")
+    await tab.expect_text("#offline", "Last update")
+    await tab.check_layout("turn-offline")
+    tab.expect_errors("ERR_")
 
-    error = {"error": {"code": "unknown-turn", "advice": COVERAGE}}
-    await page.route("**/api/turn?*", lambda route: route.fulfill(status=404, json=error))
-    for _ in range(11):
-        await page.evaluate("polls.pop()()")
-    await tab.expect_text("#results .info", "not recorded")
-    assert await page.evaluate("polls.length") == 0
-    tab.expect_errors("404")
+
+async def test_deadline_is_not_late_just_because_it_passed_after_the_last_update(
+    tab: Tab, server: StubServer
+) -> None:
+    server.data.is_open = True
+    seat = samples.seat(1, seconds_left=-2)
+    server.data.open_seat = {**seat, "as_of": seat["until"]}
+    page = await tab.open(TURN)
+    await expect(page.locator("td.column-decision")).to_have_text(re.compile("^00:00.0$|unknown"))
+
+
+async def test_copy_reply(tab: Tab) -> None:
+    await tab.page.context.grant_permissions(["clipboard-read", "clipboard-write"])
+    page = await tab.open(TURN)
+    await page.get_by_role("button", name="Copy").click()
+    await tab.expect_text("#turn", "Copied")
+    copied = await page.evaluate("navigator.clipboard.readText()")
+    assert copied == await page.locator(".reply").text_content()
+
+
+async def test_copy_reply_falls_back_to_selection(tab: Tab) -> None:
+    page = await tab.open(TURN)
+    await page.evaluate("Object.defineProperty(navigator, 'clipboard', {value: undefined})")
+    await page.get_by_role("button", name="Copy").click()
+    await tab.expect_text("#turn", "Ctrl+C")
+    selected = await page.evaluate("String(getSelection())")
+    assert selected == await page.locator(".reply").text_content()
 
 
 async def test_custom_policy_does_not_cite_published_clauses(tab: Tab, server: StubServer) -> None:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
+from unittest.mock import AsyncMock
 
 import pytest
 
-from actors.admin.dead_letters import get_cause
+from actors.admin.dead_letters import fetch_dead_letters, get_cause
 from actors.broker.memory import MemoryTransport
 from actors.broker.streams import subscribe
 from actors.broker.topology import DEAD_LETTERS
@@ -43,15 +44,15 @@ async def test_messages_are_grouped_by_code() -> None:
         data = (await console.get("/api/dead-letters")).json
         assert (data["total"], data["unread"]) == (4, 0)
         assert [(item["code"], item["count"]) for item in data["groups"]] == [
-            ("failed", 2), ("malformed", 1), ("stale", 1),
+            ("malformed", 1), ("failed", 2), ("stale", 1),
         ]  # fmt: skip
-        failed, malformed, _ = data["groups"]
+        malformed, failed, _ = data["groups"]
         assert failed["description"] == get_cause("failed")
-        assert failed["examples"][0] == {
-            "id": failed["examples"][0]["id"], "received": "2026-03-01T20:15:00.000000Z",
+        assert failed["examples"][1] == {
+            "id": failed["examples"][1]["id"], "received": "2026-03-01T20:15:00.000000Z",
             "source": "/engines/ring-3", "type": "seatwarden.seat.vacated.v1", "event_id": "e1",
             "time": "2026-03-01T20:15:00.000000Z",
-            "table_id": "t1", "detail": "the detail of failed",
+            "table_id": "t1", "detail": "the detail of failed", "omitted_problems": [],
             "body": make_event(id_="e1").decode(),
         }  # fmt: skip
         assert len(malformed["examples"][0]["body"]) == 4_096
@@ -67,14 +68,35 @@ async def test_examples_are_limited() -> None:
         assert (group["count"], len(group["examples"])) == (30, 20)
 
 
-async def test_long_queue_is_not_read(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(dead_letters, "MAX_DEAD_LETTERS", 2)
-    async with console_with_dead_letters(
-        [make_dead_letter(make_event(id_=f"e{n}")) for n in range(3)]
-    ) as (_, console):
-        data = (await console.get("/api/dead-letters")).json
-        assert (data["total"], data["unread"], data["groups"]) == (3, 3, [])
-        assert "`seatwarden dead-letters`" in data["warning"]
+async def test_pages_reach_every_dead_letter_newest_first() -> None:
+    letters = [make_dead_letter(make_event(id_=str(n)), seconds=n) for n in range(250)]
+    other = make_dead_letter(make_event(), RefusalCode.STALE, 100)
+    async with console_with_dead_letters([*letters, other]) as (_, console):
+        ids = []
+        path = first = "/api/dead-letters?code=failed"
+        for _page in range(3):
+            [group] = (await console.get(path)).json["groups"]
+            ids += [int(example["event_id"]) for example in group["examples"]]
+            path = f"{first}&before={group['next_cursor']}"
+    assert ids == list(reversed(range(250)))
+    assert (group["count"], group["next_cursor"]) == (250, None)
+
+
+async def test_queue_is_read_again_only_when_it_has_changed(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    fetch = AsyncMock(wraps=fetch_dead_letters)
+    monkeypatch.setattr(dead_letters, "fetch_dead_letters", fetch)
+    monkeypatch.setattr(dead_letters, "REST_FACTOR", 0)
+    async with console_with_dead_letters([make_dead_letter(make_event())]) as (harness, console):
+        for _ in range(3):
+            await console.get("/api/dead-letters")
+        assert fetch.await_count == 1
+        await harness.publish("turn.started", {})
+        await harness.advance(1)
+        newest, _older = (await console.get("/api/dead-letters")).json["groups"]
+    [example] = newest["examples"]
+    assert example["detail"].endswith(f"and {len(example['omitted_problems'])} more")
 
 
 async def test_queue_held_by_another_client() -> None:

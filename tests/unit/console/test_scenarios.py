@@ -85,6 +85,47 @@ async def test_form_exports_a_passing_scenario(changes: dict[str, Any], tmp_path
     assert again["scenario"] == text
 
 
+@pytest.mark.parametrize(
+    ("changes", "field"),
+    [
+        ({"pots": ["450", "2,100"]}, "pots.1"),
+        ({"pots": ["450, 120"]}, "pots.0"),
+        ({"to_call": "$5"}, "to_call"),
+        ({"to_call": ""}, "to_call"),
+        ({"to_call": "1" * 39}, "to_call"),
+        ({"to_call": True}, "to_call"),
+        ({"contributed": "451"}, "contributed"),
+        ({"turn_seconds": "601"}, "turn_seconds"),
+        ({"time_bank_seconds": "1e9999"}, "time_bank_seconds"),
+        ({"policy": "misspelt"}, "policy"),
+        ({"steps": [{"at": "-1", "type": "turn.acted"}]}, "steps.0.at"),
+        ({"steps": [{"at": "1", "type": "card.chosen"}]}, "steps.0.type"),
+        ({"kind": "discard", "cards": "As As"}, "cards"),
+        ({"kind": "discard", "chosen": "2c"}, "chosen"),
+        ({"kind": "discard", "steps": [{"at": 1, "type": "card.chosen", "card": ""}]},
+         "steps.0.card"),
+    ],
+)  # fmt: skip
+async def test_error_names_its_field(changes: dict[str, Any], field: str) -> None:
+    response = await run_request({"form": FORM | changes}, 422)
+    assert list(response["fields"]) == [field]
+
+
+async def test_json_number_is_never_ambiguous() -> None:
+    [run] = (await run_request({"form": FORM | {"turn_seconds": 1.125, "steps": []}}))["runs"]
+    assert run["decision"]["at_seconds"] == 4.125
+
+
+@pytest.mark.parametrize("closing", ["turn.acted", "turn.cancelled"])
+@pytest.mark.parametrize("seconds", [38, 55])
+async def test_closing_after_the_decision_changes_nothing(closing: str, seconds: int) -> None:
+    steps = [*FORM["steps"], {"at": seconds, "type": closing}]
+    [late] = (await run_request({"form": FORM | {"steps": steps}}))["runs"]
+    [plain] = (await run_request({"form": FORM}))["runs"]
+    assert len(late["notes"]) == 1
+    assert {**late, "notes": []} == plain
+
+
 async def test_failed_expectation_is_reported() -> None:
     text = "scenarios: [{name: a, events: [[0, turn.started, {}]], decisions: [[20, fold]]}]"
     [run] = (await run_request({"scenario": text}))["runs"]
@@ -125,13 +166,13 @@ scenarios:
         (b"[]", "an object"),
         ({}, "provide either form or scenario"),
         ({"form": FORM, "scenario": "a"}, "provide either form or scenario"),
-        ({"form": {**FORM, "turn_seconds": -1}}, "turn_seconds: Input should be greater than 0"),
+        ({"form": {**FORM, "turn_seconds": -1}}, "turn_seconds: Enter a number of seconds"),
         ({"form": {**FORM, "turn_seconds": "NaN"}}, "turn_seconds"),
         ({"form": {**FORM, "policy": "/etc/passwd"}}, "unknown policy"),
         ({"form": {**FORM, "steps": [{"at": 1, "type": "boo"}]}}, "steps.0.type"),
         ({"form": {**FORM, "steps": [{"at": 1, "type": "turn.acted"}] * 101}}, "at most 100"),
         ({"form": {**FORM, "big_blind": -1}}, "big_blind"),
-        ({"form": {**FORM, "contributed": 999}}, "contributed is above the sum of pots"),
+        ({"form": {**FORM, "contributed": 999}}, "form.contributed: "),
         ({"form": {**FORM, "to_call": "a lot"}}, "to_call"),
         ({"form": {**FORM, "pots": []}}, "pots"),
         ({"form": {**FORM, "more": 1}}, "more"),

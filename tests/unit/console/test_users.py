@@ -61,3 +61,16 @@ async def test_lookups_are_logged(proxied: Client, path: str) -> None:
         f"/api/{path}",
         {"player": "p9"},
     )
+
+
+async def test_a_repeated_lookup_is_logged_once_a_minute_for_each_user(
+    proxied: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for user, player in (("ann", "p9"), ("ann", "p9"), ("zoë", "p9"), ("ann", "p1")):
+        await proxied.get(f"/api/report?player={player}", x_forwarded_user=user)
+    monkeypatch.setattr("actors.console.api.LOG_SECONDS", 0)
+    await proxied.get("/api/report?player=p9", x_forwarded_user="ann")
+    lookups = [item for item in proxied.log.entries if item["event"] == "console_lookup"]
+    assert [(item["user"], item["query"]["player"]) for item in lookups] == [
+        ("ann", "p9"), ("zoë", "p9"), ("ann", "p1"), ("ann", "p9"),
+    ]  # fmt: skip

@@ -17,6 +17,7 @@ async def test_forecast_matches_the_later_decision(harness: WorkerHarness, conso
     )
     data = await console.wait_for(in_state("buffer"))
     [seat] = data["seats"]
+    assert seat.pop("as_of") >= "2026-03-01T12:00:20"
     assert seat == {
         "table_id": "t1", "seat": 1, "player_id": "p1", "hand_id": "h1", "turn_id": "u1",
         "policy": "adda52", "since": "2026-03-01T12:00:00.000000Z", "state": "buffer",

@@ -1,0 +1,5 @@
+/* The page for an unknown address. */
+
+import { initPage } from "./page.js";
+
+initPage();

@@ -1,0 +1,99 @@
+"""What the console says while it cannot know."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from actors.audit.chain import append
+from actors.audit.schema import Kind
+from actors.console.views import Json
+from statecharts.base.time import to_rfc3339
+from tests.support.archiver import new_archive
+from tests.support.console.client import TIMEOUT_SECONDS, Client, in_state
+from tests.support.workers import WorkerHarness
+
+TURN = "/api/turn?table=t1&turn=u1"
+CALLED = {"hand_id": "h1", "turn_id": "u1", "by": "player", "action": "call"}
+
+
+async def wait_for_problems(console: Client, *labels: str) -> None:
+    async with asyncio.timeout(TIMEOUT_SECONDS):
+        while True:
+            status: Json = (await console.get("/api/status")).json
+            if tuple(problem["label"] for problem in status["problems"]) == labels:
+                return
+            await asyncio.sleep(0.01)
+
+
+async def test_decision_that_is_not_archived_reveals_a_stopped_archiver(
+    harness: WorkerHarness, console: Client
+) -> None:
+    await harness.advance(1)
+    await console.update_archive()
+    await wait_for_problems(console)
+    await harness.start_turn(connected=False, turn_seconds=1, to_call=0)
+    await harness.advance(2)
+    await wait_for_problems(console, "Records are behind")
+    assert (await console.get(TURN)).json["reason"] == "pending"
+    assert not (await console.get("/api/turns?q=p1")).json["is_complete"]
+    assert not (await console.get("/api/decisions")).json["is_complete"]
+    assert (await console.get("/api/turns?q=p1&until=2026-03-01 12:00")).json["is_complete"]
+    await console.update_archive()
+    await wait_for_problems(console)
+
+
+async def test_archive_is_watched_while_the_broker_is_down(
+    harness: WorkerHarness, console: Client
+) -> None:
+    await harness.advance(1)
+    await console.update_archive()
+    await wait_for_problems(console)
+    harness.broker.stop()
+    await wait_for_problems(console, "Broker unreachable")
+    assert (await console.get(TURN)).json["reason"] == "pending"
+    await harness.advance(21)
+    await wait_for_problems(console, "Broker unreachable", "Records are behind")
+    harness.broker.start()
+
+
+async def test_stopped_worker_is_reported(harness: WorkerHarness, console: Client) -> None:
+    await harness.advance(1)
+    await harness.stop()
+    await harness.advance(6)
+    await console.update_archive()
+    await wait_for_problems(console, "Delayed data")
+
+
+@pytest.mark.parametrize(("has_gap", "reason"), [(False, "acted-in-time"), (True, "unrecorded")])
+async def test_watched_turn_without_a_record_was_played_in_time(
+    harness: WorkerHarness, console: Client, has_gap: bool, reason: str
+) -> None:
+    await console.update_archive()
+    await harness.start_turn()
+    await harness.advance(1)
+    assert (await console.get(TURN)).json["open"]
+    await harness.publish("turn.acted", CALLED)
+    await harness.advance(1)
+    await console.wait_for(in_state("acting", 0))
+    assert (await console.get(TURN)).json["reason"] == "pending"
+
+    await console.update_archive()
+    if has_gap:
+        assert console.monitor.archive
+        now = harness.clock.now()
+        gap = {"since": None, "until": to_rfc3339(now), "reason": "retention"}
+        with new_archive(console.monitor.archive.name) as archive, archive.write() as db:
+            append(db, [{"id": "gap", "kind": Kind.GAP, "time": now, "body": gap}])
+    assert (await console.get(TURN)).json["reason"] == reason
+
+
+async def test_unconfirmed_decision_is_provisional_at_first(
+    harness: WorkerHarness, console: Client
+) -> None:
+    await harness.start_turn(connected=False, turn_seconds=1, to_call=0)
+    for seconds, is_provisional in ((2, True), (3, False)):
+        await harness.advance(seconds)
+        await console.update_archive()
+        assert (await console.get(TURN)).json["is_provisional"] == is_provisional
