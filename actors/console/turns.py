@@ -254,6 +254,7 @@ def _describe_ending(data: TurnData) -> Json:
         "rule": None,
         "at": ending.at or None,
         "uncovered": ending.uncovered,
+        "played_again": "replay" in data,
     }
 
     decision = ending.decision

@@ -176,6 +176,7 @@ class StubServer:
             "refusals": self.refusals,
         }
         run |= describe_record(self.data.record, is_simulated=True)
+        run["reply"] = None
         runs = [run]
         if "scenario" in body:
             failed = ["decisions: expected none, got one"]

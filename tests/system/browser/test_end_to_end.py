@@ -204,6 +204,7 @@ async def check_without_a_broker(tab: Tab, settings: dict[str, str]) -> None:
         await page.get_by_label("From (UTC)").fill("2100-01-01T00:00")
         await page.get_by_role("button", name="Search").click()
         await tab.expect_text("#results", "0 turns found")
+        await page.goto("about:blank")  # An open page would report the console's end.
 
 
 async def check_simulator(tab: Tab) -> None:

@@ -58,7 +58,7 @@ async def test_stopped_archiver_is_reported_until_it_catches_up(
     page = await tab.open(path)
     await tab.expect_text("#warnings", "Records are behind")
     await tab.expect_text("main", unknown)
-    for claim in ("not recorded", "No match", "No decisions"):
+    for claim in ("is not recorded", "No match", "No decisions"):
         await expect(page.locator("main")).not_to_contain_text(claim)
     await tab.check_layout(f"behind-{known.replace(' ', '-')}")
     await room.archive()
@@ -80,7 +80,19 @@ async def test_latest_decisions_gain_rows_and_keep_the_focus(tab: Tab, room: Roo
     await expect(first).to_be_focused()
 
 
-async def test_reply_about_a_discard_gains_its_card_when_the_hand_ends(
+async def test_fold_that_is_played_again_is_marked_in_the_list(tab: Tab, room: Room) -> None:
+    await room.decide_fold()
+    await room.act("decision", "fold")
+    await room.archive()
+    await tab.open("/turn")
+    await tab.expect_text("#results", "nothing-in-pot")
+    await room.harness.start_turn("u2", connected=True)
+    await room.act("player", "call", "u2")
+    await room.archive()
+    await tab.expect_text("#results tbody", "Played again")
+
+
+async def test_discard_has_a_reply_and_gains_its_card_when_the_hand_ends(
     tab: Tab, room: Room
 ) -> None:
     await room.harness.publish("turn.started", {**DISCARD, "cards": ["As", "Kd", "7c"]})
@@ -88,12 +100,12 @@ async def test_reply_about_a_discard_gains_its_card_when_the_hand_ends(
     await room.act("decision", "discard")
     await room.archive()
     page = await tab.open(TURN)
-    await tab.expect_text(".reply", "discard")
+    await tab.expect_text(".reply", "your rightmost card was discarded")
     await expect(page.locator("main")).not_to_contain_text("7c")
     await room.harness.publish("hand.ended", {"hand_id": "h1"}, subject="t1")
     await room.harness.advance(1)
     await room.archive()
-    await tab.expect_text(".reply", "7c")
+    await tab.expect_text(".outcome", "Discarded 7c")
 
 
 async def test_shadow_turn_is_marked_in_the_report_and_on_its_page(tab: Tab, room: Room) -> None:

@@ -88,7 +88,8 @@ async def test_queue_is_read_again_only_when_it_has_changed(
     fetch = AsyncMock(wraps=fetch_dead_letters)
     monkeypatch.setattr(dead_letters, "fetch_dead_letters", fetch)
     monkeypatch.setattr(dead_letters, "REST_FACTOR", 0)
-    async with console_with_dead_letters([make_dead_letter(make_event())]) as (harness, console):
+    older = make_dead_letter(make_event(), seconds=-86_400)
+    async with console_with_dead_letters([older]) as (harness, console):
         for _ in range(3):
             await console.get("/api/dead-letters")
         assert fetch.await_count == 1

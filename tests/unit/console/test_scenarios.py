@@ -117,8 +117,8 @@ async def test_json_number_is_never_ambiguous() -> None:
 
 
 @pytest.mark.parametrize("closing", ["turn.acted", "turn.cancelled"])
-@pytest.mark.parametrize("seconds", [38, 55])
-async def test_closing_after_the_decision_changes_nothing(closing: str, seconds: int) -> None:
+@pytest.mark.parametrize("seconds", [38.001, 55])
+async def test_closing_after_the_decision_changes_nothing(closing: str, seconds: float) -> None:
     steps = [*FORM["steps"], {"at": seconds, "type": closing}]
     [late] = (await run_request({"form": FORM | {"steps": steps}}))["runs"]
     [plain] = (await run_request({"form": FORM}))["runs"]

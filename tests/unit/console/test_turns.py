@@ -58,6 +58,7 @@ async def test_finds_a_turn_by_any_id(harness: WorkerHarness, console: Client, i
         "ending": {
             "how": "applied", "shadow": False, "action": "check", "rule": "check-available",
             "at": "2026-03-01T12:00:05.000000Z", "card": None, "uncovered": None,
+            "played_again": False,
         },
     }  # fmt: skip
 
