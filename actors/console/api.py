@@ -1,4 +1,8 @@
-"""The JSON and server-sent event endpoints under `/api/`."""
+"""The JSON and server-sent event endpoints under `/api/`.
+
+The pages poll the JSON endpoints, and `/api/status` says whether their data is current. `/api/live`
+streams the overview to programs.
+"""
 
 import asyncio
 import json
@@ -216,7 +220,7 @@ class Api:
             return Response(media_type=EVENT_STREAM)
         if self._streams >= MAX_STREAMS:
             raise ApiError(
-                503, "too-many-streams", f"{MAX_STREAMS} pages are open", "Close some of them."
+                503, "too-many-streams", f"{MAX_STREAMS} streams are open", "Close some of them."
             )
         headers = {"x-accel-buffering": "no"}
         cookie = request.cookies.get(COOKIE, "")

@@ -87,8 +87,8 @@ async def find_turns(
     if len(rows) > limit:
         rows.pop()
         warnings.append(f"Only {limit} of the turns in progress are listed.")
-    if monitor.transport:
-        warnings += monitor.errors + monitor.loading
+    if problem := find_seat_problem(monitor):
+        warnings.append(f"Turns in progress may be missing or out of date. {problem.label}.")
 
     try:
         found = await _search(monitor, match, limit, before)
