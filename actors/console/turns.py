@@ -236,6 +236,7 @@ def summarize_record(record: TimelineRecord) -> Json:
         "late_ms": None,
         "at": find_time(data),
         "open": False,
+        "played_again": "replay" in data,
     }
     if decision := find_decision(data["entries"]):
         summary["late_ms"] = decision.get("late_ms")
@@ -254,7 +255,6 @@ def _describe_ending(data: TurnData) -> Json:
         "rule": None,
         "at": ending.at or None,
         "uncovered": ending.uncovered,
-        "played_again": "replay" in data,
     }
 
     decision = ending.decision

@@ -47,8 +47,7 @@ const ENDINGS = {
 };
 
 /** Render how a turn ended. `rule` is set only if the service's decision is the turn's outcome. */
-export function renderEnding(ending) {
-  const { how, action, card, rule, shadow, uncovered } = ending;
+export function renderEnding({ how, action, card, rule, shadow, uncovered }) {
   const chip = (text) => [" ", el("span", { class: "chip" }, text)];
   const origin = uncovered && how === "fallback" ? "by the engine's timer" : ENDINGS[how];
   return [
@@ -57,7 +56,6 @@ export function renderEnding(ending) {
       : [action && [el("strong", {}, renderId(action), card && ` ${printable(card)}`), " "], origin],
     uncovered && how !== "uncovered" && chip(ENDINGS.uncovered),
     shadow && chip("Shadow"),
-    ending.played_again && chip("Played again"),
   ];
 }
 
