@@ -110,6 +110,7 @@ async def test_connected_player_without_events_is_connected(tab: Tab) -> None:
     await page.locator("#steps").get_by_role("button", name="Remove").click()
     await simulate(page)
     await tab.expect_text(".outcome", "counted as connected")
+    await expect(page.locator(".outcome")).not_to_contain_text("No gateway")
 
 
 async def test_address_holds_the_form_and_its_result(tab: Tab) -> None:
