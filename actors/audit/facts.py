@@ -57,6 +57,8 @@ class Decision(NamedTuple):
     ending: Ending
     late_disconnect: LateDisconnectEntry | None = None
     """A disconnect that was reported only after the decision."""
+    is_played_again: bool = False
+    """Whether the decision was a fold that did not stand."""
 
     @property
     def is_unapplied(self) -> bool:

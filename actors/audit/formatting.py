@@ -389,6 +389,8 @@ def format_decision(decision: Decision) -> str:
     data = decision.event["data"]
     action = _format_action(data["action"], data.get("card"))
     summary = f"{action} ({data['rule']})  {_format_response(decision.ending)}"
+    if decision.is_played_again:
+        summary += ", then played again"
     notes = [f"policy {data['policy']['name']}", f"decided {format_lateness(data['late_ms'])}"]
     if decision.late_disconnect is not None:
         notes.append(describe_late_disconnect(decision.late_disconnect))

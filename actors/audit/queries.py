@@ -194,8 +194,8 @@ class Coverage(NamedTuple):
     def describe(self) -> str:
         """State why a turn may not have been found."""
         return (
-            f"{self.describe_period()} Uneventful turns, which a connected player played in time,"
-            " are not recorded unless SEATWARDEN_AUDIT_ALL_TURNS is set."
+            f"{self.describe_period()} Uneventful turns, which a connected player played within"
+            " the turn timer, are not recorded unless SEATWARDEN_AUDIT_ALL_TURNS is set."
         )
 
 
@@ -322,7 +322,8 @@ def find_decisions(
         late = next((entry for entry in entries if entry["kind"] == "late_disconnect"), None)
         if turn and late:
             late = with_last_contact(turn["data"], late)
-        decisions.append(Decision(event, find_ending(entries), late))
+        is_played_again = turn is not None and "replay" in turn["data"]
+        decisions.append(Decision(event, find_ending(entries), late, is_played_again))
     return decisions
 
 

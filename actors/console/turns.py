@@ -257,6 +257,9 @@ def _describe_ending(data: TurnData) -> Json:
         "uncovered": ending.uncovered,
     }
 
+    if "replay" in data:
+        return description | {"how": "played_again", "action": None}
+
     decision = ending.decision
     stands = ending.how is How.APPLIED or (ending.how is How.UNCONFIRMED and not ending.is_shadow)
     if decision and stands:

@@ -82,6 +82,7 @@ def test_both_turns_say_that_the_player_called(tmp_path: Path, fold: str) -> Non
     assert pages.keys() == {FIRST, "again"}
     first = pages[FIRST]
     assert first["explanation"][0] == "Played again: the player acted (call) at 20:15:45.000."
+    assert (first["ending"]["how"], first["ending"]["action"]) == ("played_again", None)
     for page in pages.values():
         assert "did not stand" in " ".join(page["explanation"])
         assert "played again" in page["reply"]
@@ -96,6 +97,8 @@ def test_lookup_of_the_fold_alone_finds_the_later_turn(tmp_path: Path) -> None:
     result = invoke("explain", "--turn", str(FIRST), "--archive", str(tmp_path / "archive.db"))
     assert result.stdout.startswith("Played again: the player acted (call)")
     assert "received the decision" in result.stdout
+    period = ("--since", "2026-03-01T00:00:00Z", "--archive", str(tmp_path / "archive.db"))
+    assert "then played again" in invoke("explain", *period).stdout
 
 
 @pytest.mark.parametrize(
