@@ -33,7 +33,7 @@ def set_handler(when: str) -> None:
         sys.modules["gevent"].signal_handler(signal.SIGTERM, calls.append, None)
 
 
-def has_no_handler_of_ours() -> bool:
+def are_handlers_restored() -> bool:
     handlers = [signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGURG)]
     return not any("seatwarden_client" in getattr(each, "__module__", "") for each in handlers)
 
@@ -72,7 +72,7 @@ async def run_asyncio() -> None:
         await until(lambda: not silent.is_alive)
     await asyncio.sleep(0.05)
     report(early, late, silent)
-    assert has_no_handler_of_ours()
+    assert are_handlers_restored()
 
 
 def run_blocking() -> None:
@@ -93,7 +93,7 @@ def run_blocking() -> None:
     late.close("1012")
     until(lambda: not silent.is_alive)
     Thread(target=gateway.close).start()
-    until(has_no_handler_of_ours)
+    until(are_handlers_restored)
     report(*(session._session for session in (early, late, silent)))  # noqa: SLF001
 
     os.kill(os.getpid(), signal.SIGTERM)  # The handler still runs.

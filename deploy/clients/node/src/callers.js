@@ -1,4 +1,4 @@
-// Tells whether a call comes from a table's loop, or from an async function that the loop has called.
+// Finds out whether a call comes from a table's loop, or from an async function that the loop has called.
 //
 // `AsyncLocalStorage` cannot do this, because it also passes to the sockets and timers that the loop creates. If a
 // loop opened the connection on which the server later gets its command to stop, that command would count as the

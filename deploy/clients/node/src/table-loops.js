@@ -1,6 +1,6 @@
 // Runs the backend's loop for each table, and lets a stop wait for those loops.
 //
-// A player is told that their action counts before the table's loop has saved it. So a stop never interrupts a loop.
+// `turn.act` accepts a player's action before the table's loop has saved it. So a stop never interrupts a loop.
 // It aborts the loop's signal, and waits. A loop is *stopping* from then until it has ended, and its table can start
 // no turn in that time.
 import { setMaxListeners } from 'node:events';

@@ -1,6 +1,6 @@
 """Runs the backend's loop for each table, and lets a stop wait for those loops.
 
-A player is told that their action counts before the table's loop has saved it. So a stop never
+`Turn.act` accepts a player's action before the table's loop has saved it. So a stop never
 interrupts a loop. It asks the loop to end, and waits. A loop is *stopping* from that request until
 it has ended, and its table can start no turn in that time.
 """
@@ -31,7 +31,7 @@ class TableLoop:
         backend: Runs the backend's function.
         open_table: Makes one attempt to open the table.
         play: The backend's function, with its arguments.
-        notify: Tells that function to return.
+        notify: Sets the event by which that function learns of a stop.
         awaited: The loops for whose end this loop is waiting.
     """
 
