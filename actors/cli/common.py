@@ -1,4 +1,8 @@
-"""Exit statuses, options and prompts shared by the commands."""
+"""Exit statuses, options and prompts shared by the commands.
+
+`--version` and `--help` load this module too. It therefore imports from `statecharts` only inside
+functions, because any such import loads the whole statechart.
+"""
 
 import asyncio
 import signal
@@ -10,9 +14,6 @@ from pathlib import Path
 from typing import Annotated, NoReturn
 
 import typer
-
-from statecharts.base.formatting import escape_unprintable
-from statecharts.base.time import from_rfc3339
 
 EXIT_FAILURE = 1
 """An operation or a check failed."""
@@ -65,6 +66,8 @@ def option_group(build: Callable[..., object]) -> Callable[[Command], Command]:
 
 def print_line(text: object, *, err: bool = False) -> None:
     """Print one line that may contain users' text, which then cannot control the terminal."""
+    from statecharts.base.formatting import escape_unprintable  # noqa: PLC0415 - slow import
+
     typer.echo(escape_unprintable(text), err=err)
 
 
@@ -88,6 +91,8 @@ def confirm_or_exit(question: str) -> None:
 
 def format_cell(value: object) -> str:
     """Return a table cell that is safe to print, with a dash for a missing value."""
+    from statecharts.base.formatting import escape_unprintable  # noqa: PLC0415 - slow import
+
     if value is None:
         return "-"
     return escape_unprintable(value)
@@ -98,6 +103,8 @@ def parse_time(option: str, value: str | None) -> int | None:
 
     A time without a zone is UTC, and a note on standard error says so.
     """
+    from statecharts.base.time import from_rfc3339  # noqa: PLC0415 - slow import
+
     if value is None:
         return None
     try:

@@ -18,7 +18,7 @@ from typer.core import TyperGroup
 from typer.main import get_command
 from typer.testing import CliRunner
 
-from actors.cli.app import HELP_SECTIONS
+from actors.cli.app import HELP_SECTIONS, build_requested_app
 from actors.contract import files
 from tests.support.cli import app, invoke
 from tests.support.service import ROOT
@@ -171,6 +171,30 @@ def test_help_groups_commands_by_audience() -> None:
     listed = re.findall(r"^╭─ (.+?) ─|^│ ([a-z][a-z-]*)", output, re.MULTILINE)
     expected = [entry for heading, names in HELP_SECTIONS.items() for entry in (heading, *names)]
     assert [heading or name for heading, name in listed] == ["Options", *expected]
+
+
+@pytest.mark.parametrize("arguments", [[], ["--help"], ["archve", "run"], ["--", "schema"]])
+def test_requested_app_prints_the_same_as_the_complete_one(
+    arguments: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(sys, "argv", ["seatwarden", *arguments])
+    actual = CliRunner().invoke(build_requested_app(), arguments)
+    expected = CliRunner().invoke(app, arguments)
+    assert (actual.exit_code, actual.output) == (expected.exit_code, expected.output)
+
+
+def find_imports(*arguments: str) -> set[str]:
+    """Run a command in a new process, and return the modules that its statements import."""
+    argv = [sys.executable, "-X", "importtime", "-m", "actors", *arguments]
+    result = subprocess.run(argv, capture_output=True, cwd=ROOT, check=False, text=True)
+    return set(re.findall(r"^import time:.*\| +(\S+)$", result.stderr, re.MULTILINE))
+
+
+@pytest.mark.parametrize("argument", ["--version", "--help", "archve"])
+def test_no_command_is_imported_unless_requested(argument: str) -> None:
+    modules = find_imports(argument)
+    assert "typer" in modules
+    assert not modules & {"sqlalchemy", "statecharts"}
 
 
 def command_lines(command: object, *path: str) -> Iterator[tuple[str, ...]]:
