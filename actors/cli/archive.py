@@ -7,21 +7,16 @@ import os
 import re
 import sys
 import time
-from collections.abc import Iterator
-from contextlib import AsyncExitStack, contextmanager, suppress
+from contextlib import AsyncExitStack, suppress
 from dataclasses import asdict
 from importlib.metadata import version
-from pathlib import Path
 from typing import Annotated
 from urllib.parse import urlsplit
 
-import sqlalchemy as sa
 import typer
 from pydantic import ValidationError
 from rich.console import Console
-from rich.progress import Progress
 from rich.table import Column, Table
-from yarl import URL
 
 from actors.admin.connection import with_connection
 from actors.audit import retention, verification
@@ -29,14 +24,12 @@ from actors.audit.archiver import Archiver
 from actors.audit.database import Archive, ArchiveError
 from actors.audit.export import Format, export
 from actors.audit.queries import TurnFilter, coverage
-from actors.audit.records import VerificationError, describe_skipped
+from actors.audit.records import VerificationError
 from actors.audit.report import Report, Rows, ShadowReport, build_report, format_wait
 from actors.audit.retention import MAX_TEXT_LENGTH, Attribution
 from actors.audit.schema import Kind, records
 from actors.broker.clock import SystemClock
 from actors.broker.failover import check_subscribes
-from actors.broker.streams import StreamMissingError
-from actors.broker.transport import Connection, TransportError
 from actors.cli.common import (
     EXIT_FAILURE,
     YesOption,
@@ -44,55 +37,35 @@ from actors.cli.common import (
     exit_with_error,
     flag,
     format_cell,
-    option_group,
     parse_range,
     parse_time,
     print_line,
     stop_on_signal,
 )
 from actors.cli.connection import AmqpOption, JsonOption, create_transport
+from actors.cli.reading import (
+    DEFAULT_ARCHIVE,
+    ArchiveOption,
+    SinceOption,
+    UntilOption,
+    read_archive,
+    read_snapshot,
+    require_archive,
+    warn_of_skipped,
+    with_turn_filter,
+)
 from actors.cli.run import ReadyFile, require_service_settings
 from actors.cli.settings import Settings, load_settings
-from actors.cli.spool import spool_output
 from actors.cli.watchdog import watch_event_loop
 from actors.worker.tasks import run_unless_stopped
 from actors.worker.telemetry.endpoint import listen, parse_address
 from actors.worker.telemetry.logs import create_logger
 from actors.worker.telemetry.metrics import DroppedLogLines
-from statecharts.base.digests import digest128
 from statecharts.base.formatting import format_time_of_day
 
-DEFAULT_ARCHIVE = "seatwarden-archive.db"
 PROGRESS_SECONDS = 5
 
 
-def _id_option(noun: str) -> object:
-    def check(value: str | None) -> str | None:
-        if value and value.encode(errors="replace").decode() != value:
-            raise typer.BadParameter("must be valid UTF-8")
-        return value
-
-    return typer.Option(metavar="ID", help=f"Select this {noun}.", callback=check)
-
-
-ArchiveOption = Annotated[
-    str | None,
-    typer.Option(
-        "--archive",
-        metavar="PATH|URL",
-        help="SQLite file or PostgreSQL URL. Overrides SEATWARDEN_ARCHIVE_URL.",
-    ),
-]
-SinceOption = Annotated[
-    str | None,
-    typer.Option(
-        metavar="TIME",
-        help="Start of the time range, such as 2026-01-31T20:15. The default zone is UTC.",
-    ),
-]
-UntilOption = Annotated[
-    str | None, typer.Option(metavar="TIME", help="End of the time range (exclusive).")
-]
 ReasonOption = Annotated[
     str | None,
     typer.Option(metavar="TEXT", help="Why, for the audit record, such as a ticket. Required."),
@@ -111,92 +84,6 @@ Wrapping such a table would split its ids and times across lines.
 archive_app = typer.Typer(help="Keep audit records in a database.", no_args_is_help=True)
 
 
-@contextmanager
-def require_archive(url: str | None, *, writable: bool = False) -> Iterator[Archive]:
-    """Open the archive at `url`, or else the configured one, and check its version."""
-    url = load_settings(archive_url=url).archive_url or DEFAULT_ARCHIVE
-    with Archive(url, writable=writable) as archive:
-        archive.check()
-        yield archive
-
-
-@contextmanager
-def _read_snapshot(archive: Archive) -> Iterator[sa.Connection]:
-    """Provide a read-only transaction that ends without waiting for the command's output.
-
-    The output is queued by `spool_output`, because a pager can block it for days. A transaction
-    that stayed open for that long would make SQLite's write-ahead log grow, make `erase` fail, and
-    keep PostgreSQL from vacuuming.
-    """
-    with spool_output(), archive.read() as db:
-        yield db
-
-
-@contextmanager
-def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connection]:
-    """Provide a read-only transaction on the archive that the options or the settings select.
-
-    With neither option, that is the configured archive, or else `DEFAULT_ARCHIVE` in the current
-    directory. If no archive is configured and that file does not exist, or if only `amqp_url` is
-    given, the user's local copy of the audit stream is updated from the broker, and read instead.
-    """
-    settings = load_settings(amqp_url, archive_url=url)
-    if not url and not amqp_url:
-        url = settings.archive_url
-        if not url and Path(DEFAULT_ARCHIVE).exists():
-            url = DEFAULT_ARCHIVE
-            typer.echo(f"Reading {url} in the current directory.", err=True)
-    if not url:
-        url = _update_local_archive(settings)
-    with require_archive(url) as archive, _read_snapshot(archive) as db:
-        try:
-            yield db
-        finally:
-            _warn_of_skipped(db)
-
-
-def _warn_of_skipped(db: sa.Connection) -> bool:
-    """Print a warning for the records that were skipped, and return whether there were any."""
-    warnings = describe_skipped(db)
-    for line in warnings:
-        typer.echo(line, err=True)
-    return bool(warnings)
-
-
-def _update_local_archive(settings: Settings) -> str:
-    """Copy new audit records to this user's archive for the virtual host, and return its path."""
-    broker = URL(min(settings.amqp_urls))
-    name = digest128(str(broker.origin()), broker.path[1:] or "/")
-    state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")  # noqa: PTH111 - Path.home can raise
-    path = Path(state, "seatwarden", f"{name}.db")
-    console = Console(stderr=True)
-
-    async def catch_up(connection: Connection) -> None:
-        progress = Progress(console=console, transient=True, disable=not console.is_terminal)
-        with Archive(path, writable=True) as archive, progress:
-            task = progress.add_task("Updating the local archive", total=None)
-            await Archiver(archive).catch_up(
-                connection, lambda done, total: progress.update(task, completed=done, total=total)
-            )
-
-    try:
-        path.parent.mkdir(0o700, parents=True, exist_ok=True)
-        path.touch(0o600)
-        asyncio.run(with_connection(create_transport(settings, "explain"), catch_up))
-    except StreamMissingError as error:
-        exit_with_error(
-            f"{error}: check --amqp, and that the service has run on this broker", EXIT_FAILURE
-        )
-    except TransportError as error:
-        exit_with_error(f"cannot read the audit stream: {error}; check --amqp, or use --archive")
-    except (ArchiveError, OSError) as error:
-        exit_with_error(
-            f"cannot write the local archive: {error}; delete it, set XDG_STATE_HOME to a"
-            " writable directory, or use --archive"
-        )
-    return str(path)
-
-
 def _require_attribution(user: str | None, reason: str | None) -> Attribution:
     """Return the values of --user and --reason, or exit if either is missing or invalid."""
     if user is None:
@@ -209,20 +96,6 @@ def _require_attribution(user: str | None, reason: str | None) -> Attribution:
             f"--{error.errors()[0]['loc'][0]}: the audit record needs this option, with up to"
             f" {MAX_TEXT_LENGTH} characters of text"
         )
-
-
-@option_group
-def with_turn_filter(
-    *,
-    turn: Annotated[str | None, _id_option("turn")] = None,
-    hand: Annotated[str | None, _id_option("hand")] = None,
-    table: Annotated[str | None, _id_option("table")] = None,
-    player: Annotated[str | None, _id_option("player")] = None,
-    since: SinceOption = None,
-    until: UntilOption = None,
-) -> TurnFilter:
-    """Give a command the options that select turns."""
-    return TurnFilter(turn, table, hand, player, *parse_range(since, until))
 
 
 @archive_app.command()
@@ -434,7 +307,7 @@ def verify(
         if match is None:
             exit_with_error("--head: must be NUMBER:HASH, exactly as this command printed it")
         saved = verification.Head(int(match[1]), bytes.fromhex(match[2]))
-    with require_archive(url) as archive, _read_snapshot(archive) as db:
+    with require_archive(url) as archive, read_snapshot(archive) as db:
         try:
             current = verification.verify(db, saved, full=full, progress=_show_progress())
         except VerificationError as error:
@@ -478,10 +351,10 @@ def export_records(
     conditions = turns.conditions()
     if kind:
         conditions.append(records.c.kind.in_(kind))
-    with require_archive(url) as archive, _read_snapshot(archive) as db:
+    with require_archive(url) as archive, read_snapshot(archive) as db:
         count = export(db, sys.stdout.buffer, format_, *conditions)
         typer.echo(f"Records exported: {count}. {coverage(db).describe()}", err=True)
-        if _warn_of_skipped(db):
+        if warn_of_skipped(db):
             raise typer.Exit(EXIT_FAILURE)
 
 
@@ -507,7 +380,7 @@ def prune(
     by = _require_attribution(user, reason)
     with require_archive(url, writable=True) as archive:
         try:
-            with _read_snapshot(archive) as db:
+            with read_snapshot(archive) as db:
                 plan = retention.plan_prune(db, cutoff, now)
                 if check:
                     start = verification.find_pruned(db)

@@ -7,7 +7,6 @@ from typing import Annotated, Concatenate, ParamSpec, TypeVar
 import typer
 
 from actors import policy as policies
-from actors.admin.connection import with_connection
 from actors.broker.failover import NodeCheck, check_confirms, with_failover
 from actors.broker.transport import Connection, Transport
 from actors.cli.common import exit_with_error, flag
@@ -56,5 +55,7 @@ def run_on_broker(
     **kwargs: P.kwargs,
 ) -> T:
     """Call an operation with a new connection and these arguments, and return its result."""
+    from actors.admin.connection import with_connection  # noqa: PLC0415 - slow import
+
     transport = create_transport(settings)
     return asyncio.run(with_connection(transport, lambda each: operation(each, *args, **kwargs)))

@@ -22,9 +22,9 @@ from actors.audit.database import Archive
 from actors.broker.clock import Clock, SystemClock
 from actors.broker.failover import check_subscribes
 from actors.broker.transport import Transport
-from actors.cli.archive import ArchiveOption
 from actors.cli.common import exit_with_error, stop_on_signal
 from actors.cli.connection import AmqpOption, create_transport, require_policies
+from actors.cli.reading import ArchiveOption
 from actors.cli.settings import (
     PREFIX,
     EnvironmentSettings,

@@ -15,9 +15,9 @@ from actors.audit.answer import explain_outcome
 from actors.audit.queries import TurnFilter
 from actors.audit.records import MALFORMED
 from actors.audit.reply import write_reply
-from actors.cli.archive import ArchiveOption, read_archive, with_turn_filter
 from actors.cli.common import EXIT_FAILURE, exit_with_error, flag, print_line
 from actors.cli.connection import AmqpOption
+from actors.cli.reading import ArchiveOption, read_archive, with_turn_filter
 from actors.contract.audit import TimelineRecord
 from statecharts.base.formatting import escape_unprintable
 

@@ -1,7 +1,7 @@
 """Output that does not make a command wait for a pager, a slow pipe or a paused terminal.
 
 The archive's commands print while they have a database transaction open, and that transaction must
-end soon (see `cli.archive._read_snapshot`). Their output is therefore queued in memory or in a
+end soon (see `cli.reading.read_snapshot`). Their output is therefore queued in memory or in a
 temporary file, and a thread writes it to the real streams. The *reader* is whatever receives those
 streams, such as a pager.
 """

@@ -28,7 +28,7 @@ from actors.audit.queries import (
 )
 from actors.audit.reply import write_reply
 from actors.audit.report import build_report
-from actors.cli import archive
+from actors.cli import local_archive, reading
 from actors.shard.shard import build_refusal_notice
 from actors.timeline import audit_messages
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
@@ -358,7 +358,7 @@ def test_table_with_time_range() -> None:
 
 
 def test_moved_flag(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with archived(tmp_path / archive.DEFAULT_ARCHIVE, moved_turn(), moved_turn("u")):
+    with archived(tmp_path / reading.DEFAULT_ARCHIVE, moved_turn(), moved_turn("u")):
         monkeypatch.chdir(tmp_path)
     result = call("--moved", *SINCE)
     assert (result.exit_code, result.stdout.splitlines()[0]) == (0, MOVED)
@@ -431,7 +431,7 @@ def test_local_archive_is_private_and_per_virtual_host(
     async def with_connection(_transport: object, operation: Any) -> None:
         await operation(await audit_with(*next(streams)))
 
-    monkeypatch.setattr(archive, "with_connection", with_connection)
+    monkeypatch.setattr(local_archive, "with_connection", with_connection)
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     listings = [call(*SINCE, "--amqp", f"amqp://u:p@localhost/{vhost}").stdout for vhost in "aba"]
     assert [text.splitlines() for text in listings] == [[FOLD], [], [FOLD, CHECK]]

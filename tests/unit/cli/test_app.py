@@ -197,6 +197,12 @@ def test_no_command_is_imported_unless_requested(argument: str) -> None:
     assert not modules & {"sqlalchemy", "statecharts"}
 
 
+def test_explain_does_not_import_the_services() -> None:
+    modules = find_imports("explain", "--help")
+    assert "actors.audit.queries" in modules
+    assert not modules & {"actors.audit.archiver", "actors.worker.worker", "aio_pika"}
+
+
 def command_lines(command: object, *path: str) -> Iterator[tuple[str, ...]]:
     yield path
     if isinstance(command, TyperGroup):
