@@ -1,5 +1,6 @@
 """Entry point for `seatwarden` and `python -m actors`."""
 
+import gc
 import signal
 import sys
 
@@ -16,9 +17,14 @@ def main() -> None:
     has_default_handler = signal.getsignal(signal.SIGINT) is signal.default_int_handler
     if has_default_handler:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
+    # Imports create objects that last until the process exits. Without `disable` and `freeze`, the
+    # garbage collector would scan them repeatedly: during the imports, the command and the exit.
+    gc.disable()
     from actors.cli import app  # noqa: PLC0415 - signal handlers must be installed first
 
     command = app.build_requested_app()
+    gc.freeze()
+    gc.enable()
     if has_default_handler:
         signal.signal(signal.SIGINT, signal.default_int_handler)
     app.run(command)
