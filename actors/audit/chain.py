@@ -39,9 +39,10 @@ BATCH_SIZE = 500
 _MAX_BODY_BYTES = 32 << 20
 _EMPTY_ROW = dict.fromkeys(records.c.keys())
 _SCALARS = sorted(_EMPTY_ROW.keys() - {"body", "prev_hash", "hash"})
-# Matches the value of each `player_id` key. Text inside a JSON string cannot be mistaken for that
-# key, because its quotes are escaped.
-_PLAYER_ID = re.compile(rb'(?<=[{,]"player_id":)"(?:[^"\\]|\\.)*"')
+# Matches each `player_id` key, and captures its value. Text inside a JSON string cannot be mistaken
+# for that key, because its quotes are escaped. The pattern starts with a literal, which `re` can
+# search for quickly. If it started with the lookbehind, `re` would try that at every byte.
+_PLAYER_ID = re.compile(rb'"player_id":(?<=[{,]"player_id":)("(?:[^"\\]|\\.)*")')
 
 
 def record_hash(row: Mapping[Any, Any]) -> bytes:
@@ -173,7 +174,7 @@ def find_players(body: bytes) -> list[str]:
 
 def _replace_players(body: bytes, names: Mapping[str, str]) -> bytes:
     def replace(match: re.Match[bytes]) -> bytes:
-        old_name = pydantic_core.from_json(match[0])
-        return pydantic_core.to_json(names.get(old_name, ERASED))
+        old_name = pydantic_core.from_json(match[1])
+        return b'"player_id":' + pydantic_core.to_json(names.get(old_name, ERASED))
 
     return _PLAYER_ID.sub(replace, body)
