@@ -11,6 +11,12 @@ TRANSIT_MS = 10
 """The service applies a resume or an extension when it arrives, and the engine when it is sent."""
 
 
+@pytest.fixture(autouse=True)
+def _leave_turns_uncovered(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Send no `if_uncovered`, as if the workers' `timer-only` did not cover the turn either."""
+    monkeypatch.setattr("seatwarden_client.engine.TIMER_ONLY", None)
+
+
 @pytest.mark.parametrize("turn_seconds", [0.001, 1, 5])
 @pytest.mark.parametrize("seed", range(40))
 def test_charges_agree(seed: int, turn_seconds: float) -> None:

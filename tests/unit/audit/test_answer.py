@@ -506,7 +506,7 @@ def test_reply_states_the_loss_once_and_no_milliseconds(
     applied = {**DECISION_APPLIED, "action": "check" if "to_call" in turn else "fold"}
     reply = write_reply(record_turn(*events, TimedEvent("turn.acted", 48.1, applied))) or ""
     assert reply.count("contact") == is_dated
-    assert reply.count("not connected") == (not is_dated)
+    assert reply.count("did not show you as connected") == (not is_dated)
     assert not re.search(r"\.\d\d| ms", reply)
 
 
