@@ -20,7 +20,7 @@ from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.machine import forecast_decision
 from statecharts.messages.outputs import DecisionMade
 from statecharts.model.clock import Interval
-from statecharts.model.presence import LEFT, Presence
+from statecharts.model.presence import LEFT, Presence, last_ended_session
 from statecharts.model.seat import Seat
 from statecharts.policies.rules import Basis, explain_to_player
 
@@ -150,7 +150,10 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
     if turn.stakes.to_call is not None:
         description["to_call"] = str(turn.stakes.to_call)
     if decision := forecast_decision(seat, shard.context(seat.table_id)):
-        description["pending"] = _describe_forecast(decision, has_left=has_left)
+        # If no gateway has reported a session, there was no contact to lose.
+        has_ended_session = last_ended_session(seat.sessions, seat.player) is not None
+        is_contact_lost = has_ended_session and not has_left
+        description["pending"] = _describe_forecast(decision, is_contact_lost=is_contact_lost)
     return description
 
 
@@ -163,8 +166,8 @@ def describe_rule_source(basis: str, clause: str | None = None) -> str:
     return "Stated in the policy"
 
 
-def _describe_forecast(decision: DecisionMade, *, has_left: bool) -> Json:
-    message = explain_to_player(decision.rule, decision.action, is_loss_stated=has_left)
+def _describe_forecast(decision: DecisionMade, *, is_contact_lost: bool) -> Json:
+    message = explain_to_player(decision.rule, decision.action, is_loss_stated=not is_contact_lost)
     return {
         "at": to_rfc3339(decision.at),
         "action": decision.action.value,

@@ -116,7 +116,8 @@ function showSeats({ seats, omitted_seats: omitted }, isComplete) {
   setText(byId("omitted-seats"), omitted > 0 ? `${formatNumber(omitted)} more not shown` : "");
   const rules = new Map();
   for (const { pending } of seats) {
-    if (pending) rules.set(`${pending.rule} ${pending.action} ${pending.rule_source}`, pending);
+    if (!pending) continue;
+    rules.set(`${pending.rule} ${pending.rule_source} ${pending.player_message}`, pending);
   }
   ruleTable.update([...rules.values()].sort((a, b) => a.rule.localeCompare(b.rule)));
 }

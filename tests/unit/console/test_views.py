@@ -60,6 +60,19 @@ async def test_player_who_left_is_not_listed_as_disconnected(
     assert "lost contact" not in seat["pending"]["player_message"]
 
 
+async def test_only_a_player_who_had_a_session_has_lost_contact(
+    harness: WorkerHarness, console: Client
+) -> None:
+    await harness.start_turn()
+    await harness.disconnect_player()
+    await harness.start_turn("u2", "t2/1", connected=False)
+    await harness.advance(21)
+    data = await console.wait_for(in_state("buffer", 2))
+    messages = {seat["table_id"]: seat["pending"]["player_message"] for seat in data["seats"]}
+    assert "lost contact" in messages["t1"]
+    assert "lost contact" not in messages["t2"]
+
+
 async def test_decisions_are_counted_by_rule_and_minute(
     harness: WorkerHarness, console: Client
 ) -> None:
