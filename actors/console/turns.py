@@ -236,7 +236,6 @@ def summarize_record(record: TimelineRecord) -> Json:
         "late_ms": None,
         "at": find_time(data),
         "open": False,
-        "played_again": "replay" in data,
     }
     if decision := find_decision(data["entries"]):
         summary["late_ms"] = decision.get("late_ms")
@@ -257,9 +256,6 @@ def _describe_ending(data: TurnData) -> Json:
         "uncovered": ending.uncovered,
     }
 
-    if "replay" in data:
-        return description | {"how": "played_again", "action": None}
-
     decision = ending.decision
     stands = ending.how is How.APPLIED or (ending.how is How.UNCONFIRMED and not ending.is_shadow)
     if decision and stands:
@@ -269,6 +265,8 @@ def _describe_ending(data: TurnData) -> Json:
             description["rule"] = decision["rule"]
         if not ending.is_held:
             description["at"] = decision["deadline"]
+    if "replay" in data:
+        description |= {"how": "played_again", "action": None, "rule": None}
     return description
 
 

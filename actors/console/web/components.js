@@ -44,7 +44,7 @@ const ENDINGS = {
   no_action: "No action reported",
   uncovered: "Left to the engine",
   unconfirmed: "Not confirmed",
-  played_again: "Played again",
+  played_again: "Played again: the fold did not stand",
 };
 
 /** Render how a turn ended. `rule` is set only if the service's decision is the turn's outcome. */

@@ -113,8 +113,7 @@ function getKey({ table_id: table, seat, hand_id: hand, turn_id: turn, at, open 
 
 function renderOutcome(turn) {
   if (turn.open) return el("span", { class: "chip" }, "In progress");
-  const replay = turn.played_again && [" ", el("span", { class: "chip warning" }, "Played again")];
-  return [renderEnding(turn.ending), replay];
+  return renderEnding(turn.ending);
 }
 
 // A single turn

@@ -84,12 +84,20 @@ async def test_fold_that_is_played_again_is_marked_in_the_list(tab: Tab, room: R
     await room.decide_fold()
     await room.act("decision", "fold")
     await room.archive()
-    await tab.open("/turn")
+    page = await tab.open("/turn")
     await tab.expect_text("#results", "nothing-in-pot")
     await room.harness.start_turn("u2", connected=True)
     await room.act("player", "call", "u2")
     await room.archive()
-    await tab.expect_text("#results tbody", "Played again")
+    outcome = "Played again: the fold did not stand"
+    await expect(page.locator("td[data-label=Outcome]")).to_have_text(outcome)
+    await tab.check_layout("replay-latest")
+    await tab.open("/turn?q=p1")
+    await expect(page.locator("td[data-label=Outcome]").last).to_have_text(outcome)
+    await tab.check_layout("replay-search")
+    await page.get_by_role("link", name="u1").click()
+    await expect(page.locator('dt:text-is("Outcome") + dd')).to_have_text(outcome)
+    await tab.check_layout("replay-turn")
 
 
 async def test_discard_has_a_reply_and_gains_its_card_when_the_hand_ends(
