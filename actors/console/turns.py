@@ -140,7 +140,9 @@ class TurnLookup:
     def __init__(self, monitor: Monitor) -> None:
         """Create a lookup that has seen no turns."""
         self._monitor = monitor
-        self._sightings = OrderedDict[tuple[str | None, str | None], _Sighting]()
+        self._sightings = OrderedDict[TurnFilter, _Sighting]()
+        """By the whole filter. A lookup with another player's id finds no record of a fold either,
+        and must not conclude from someone else's sighting that the player acted."""
 
     async def get(self, match: TurnFilter, at: int | None = None) -> Json:
         """Return a turn: its seat if it is open, or else its explained record.
@@ -158,12 +160,14 @@ class TurnLookup:
         monitor = self._monitor
         await monitor.catch_up()
         if at is None and (seat := next(_open_turns(monitor, match), None)):
-            self._remember(match, _Sighting(started=from_rfc3339(seat["since"])))
+            if match.until is None:  # Otherwise the filter may exclude the turn's record.
+                self._remember(match, _Sighting(started=from_rfc3339(seat["since"])))
             return {**NO_RECORD, "open": seat, "at": to_rfc3339(monitor.clock.now())}
 
         found = await _search(monitor, match, 1, None, linked_at=at)
         if not found.page.turns:
-            raise self._explain_absence(match, found)
+            searched = match if at is None else replace(match, since=at)
+            raise self._explain_absence(searched, found)
         data = found.page.turns[0]["data"]
         is_closed = find_ending(data["entries"]).by is not None
         settled_at = from_rfc3339(find_time(data)) + CONFIRMATION_WAIT
@@ -195,7 +199,7 @@ class TurnLookup:
 
     def _note_end(self, match: TurnFilter) -> _Sighting:
         """Return what is known of a turn, after noting whether its seat shows that it has ended."""
-        sighting = self._sightings.get((match.table, match.turn), _Sighting())
+        sighting = self._sightings.get(match, _Sighting())
         seats = (seat for _, seat in self._monitor.seats(*State) if seat.table_id == match.table)
         if sighting.ended_by is None and any(seat.has_closed(match.turn or "") for seat in seats):
             sighting.ended_by = self._monitor.clock.now()
@@ -203,7 +207,7 @@ class TurnLookup:
         return sighting
 
     def _remember(self, match: TurnFilter, sighting: _Sighting) -> None:
-        self._sightings[match.table, match.turn] = sighting
+        self._sightings[match] = sighting
         if len(self._sightings) > MAX_WATCHED_TURNS:
             self._sightings.popitem(last=False)
 

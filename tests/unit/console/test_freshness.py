@@ -8,6 +8,7 @@ import pytest
 
 from actors.audit.chain import append
 from actors.audit.schema import Kind
+from actors.console.projections.journal import JournalFollower
 from actors.console.views import Json
 from statecharts.base.time import to_rfc3339
 from tests.support.archiver import new_archive
@@ -64,6 +65,57 @@ async def test_stopped_worker_is_reported(harness: WorkerHarness, console: Clien
     await harness.advance(6)
     await console.update_archive()
     await wait_for_problems(console, "Delayed data")
+
+
+async def test_console_that_is_behind_the_journal_says_how_far(
+    harness: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await harness.advance(1)
+    await console.update_archive()
+    await wait_for_problems(console)
+    with monkeypatch.context() as patch:
+        patch.setattr(JournalFollower, "read_lag", lambda *_: 12.4)
+        [problem] = (await console.get("/api/status")).json["problems"]
+        assert (problem["label"], problem["severity"]) == ("Delayed data", "warning")
+        assert problem["messages"] == ["The console is 12 s behind."]
+        assert (await console.get(TURN)).json["reason"] == "pending"
+    await wait_for_problems(console)
+
+
+@pytest.mark.parametrize(
+    "condition", ["player=p2", "hand=h2", "until=2026-03-01T12:00:02", "at=2026-03-02"]
+)
+async def test_fold_that_a_lookup_excludes_was_not_played_in_time(
+    harness: WorkerHarness, console: Client, condition: str
+) -> None:
+    path = f"{TURN}&{condition}"
+    await console.update_archive()
+    await harness.start_turn(connected=False, turn_seconds=3, contributed=0)
+    await harness.advance(1)
+    assert (await console.get(TURN)).json["open"]
+    await console.get(path)
+    await harness.advance(5)
+    await console.wait_for(in_state("auto_action"))
+    await console.get(path)
+    await harness.advance(1)
+    await console.update_archive()
+    assert (await console.get(TURN)).json["ending"]["action"] == "fold"
+    assert (await console.get(path)).json["reason"] == "unrecorded"
+
+
+async def test_watched_turn_whose_table_closes_is_pending_until_it_is_archived(
+    harness: WorkerHarness, console: Client
+) -> None:
+    await console.update_archive()
+    await harness.start_turn()
+    await harness.advance(1)
+    assert (await console.get(TURN)).json["open"]
+    await harness.publish("table.closed", {}, subject="t1")
+    await harness.advance(1)
+    await console.wait_for(in_state("acting", 0))
+    assert (await console.get(TURN)).json["reason"] == "pending"
+    await console.update_archive()
+    assert (await console.get(TURN)).json["ending"]["how"] == "no_action"
 
 
 @pytest.mark.parametrize(("has_gap", "reason"), [(False, "acted-in-time"), (True, "unrecorded")])
