@@ -26,7 +26,7 @@ from actors.audit.turns import check_explainable, load_turns
 from actors.contract.audit import Entry, GapData, PolicyRecord, TimelineRecord
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
-from statecharts.base.time import from_rfc3339, to_rfc3339
+from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -65,6 +65,22 @@ def turn_time(table: sa.FromClause = records) -> sa.ColumnElement[int]:
     return sa.case((is_prompt, column.decided_at), else_=column.time)
 
 
+_MAX_HOLD = 3_600 * SECOND
+"""How far from its deadline a decision can be dated, which limits the search for a period."""
+_DECISION_TIME = sa.func.coalesce(
+    sa.select(turn_time(_other))
+    .where(
+        _SAME_IDS,
+        _other.c.kind == Kind.TURN,
+        _other.c.decided_at == records.c.time,
+        sa.func.abs(_other.c.time - records.c.time) < _MAX_HOLD,
+    )
+    .order_by(_other.c.ended_by.is_(None), _other.c.seq)
+    .limit(1)
+    .scalar_subquery(),
+    records.c.time,
+)
+"""Dates a decision by its turn, so that both belong to the same period."""
 _SKIPPED = sa.bindparam("skipped", type_=sa.BigInteger, expanding=True, literal_execute=True)
 _SIBLING = _SAME_TURN & (_other.c.kind == records.c.kind)
 IS_BEST_RECORD = ~sa.exists().where(_SIBLING, _rank(_other) > _rank(records))
@@ -300,7 +316,7 @@ def find_decisions(
 
     Args:
         db: The transaction.
-        turns: The filter. A decision's time is its deadline.
+        turns: The filter. Its time range applies to the `turn_time` of a decision's turn.
         limit: The most decisions to return.
         unapplied: Whether to omit shadow turns, and those for which an engine reported an action.
     """
@@ -309,7 +325,8 @@ def find_decisions(
         decided = _SAME_IDS & (_other.c.decided_at == records.c.time)
         is_settled = _other.c.ended_by.in_(ACKNOWLEDGED) | (_other.c.shadow > 0)
         query = query.where(~sa.exists().where(decided, is_settled))
-    stored = _read(db, query.where(*turns.conditions()).limit(limit))
+    conditions = turns.dated_conditions(_DECISION_TIME, _MAX_HOLD)
+    stored = _read(db, query.where(*conditions).limit(limit))
     loaded = load_turns(db, {row["turn_key"] for row, _ in stored})
 
     decisions = []

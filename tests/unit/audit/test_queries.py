@@ -273,6 +273,18 @@ def test_fold_that_is_confirmed_in_the_next_period_counts_at_its_deadline(
         assert len(find_decisions(db, period, 10)) == count
 
 
+@pytest.mark.parametrize(
+    ("since", "until", "count"), [(None, DEADLINE + 1, 0), (DEADLINE + 1, None, 1)]
+)
+def test_held_decision_is_listed_in_the_period_of_its_turn(
+    archive_url: str, since: int | None, until: int | None, count: int
+) -> None:
+    held = play(*FOLDED[:3], TimedEvent("turn.acted", 55, DECISION_APPLIED))
+    with archived(archive_url, held) as db:
+        assert build_report(db, since, until).turns == count
+        assert len(find_decisions(db, TurnFilter(since=since, until=until), 10)) == count
+
+
 def test_late_disconnect_counts_in_the_period_of_its_turn(archive_url: str) -> None:
     with archived(archive_url, reported_late(200)) as db:
         [decision] = find_decisions(db, TurnFilter(), 10)
@@ -343,7 +355,7 @@ def test_unapplied_filter(audit: list[DecisionMade]) -> None:
 
 @pytest.mark.usefixtures("audit")
 def test_no_decisions_exits_with_1() -> None:
-    result = call("--since", to_rfc3339(LATER + 1))
+    result = call("--since", to_rfc3339(START + 130 * SECOND + 1))  # after the last hand's end
     assert result.exit_code == 1
     assert "SEATWARDEN_AUDIT_ALL_TURNS" in result.stderr
     all_applied = call("--unapplied", *SINCE, "--until", to_rfc3339(LATER))
