@@ -10,7 +10,7 @@ import base64
 import json
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -182,10 +182,35 @@ async def fetch_dead_letters(
 ) -> FetchResult:
     """Return the selected dead letters, which stay in the queue.
 
+    The other arguments and the errors are those of `scan_dead_letters`.
+    """
+    letters = []
+
+    def keep(letter: DeadLetter) -> None:
+        if selection.matches(letter):
+            letters.append(letter)
+
+    unread = await scan_dead_letters(
+        connection, keep, assume_no_delivery_limit=assume_no_delivery_limit
+    )
+    return FetchResult(letters, unread)
+
+
+async def scan_dead_letters(
+    connection: Connection,
+    visit: Callable[[DeadLetter], None],
+    *,
+    assume_no_delivery_limit: bool = False,
+) -> int:
+    """Pass each dead letter to a function, in queue order. The messages stay in the queue.
+
     Args:
         connection: An open broker connection.
-        selection: Selects the messages to return.
+        visit: The function.
         assume_no_delivery_limit: Assume that a broker policy has disabled the delivery limit.
+
+    Returns:
+        The number of messages that were not fetched.
 
     Raises:
         QueueUnavailableError: If the queue is missing, is in use or may have a delivery limit.
@@ -203,17 +228,14 @@ async def fetch_dead_letters(
         )
     if has_delivery_limit(connection.broker_version) and not assume_no_delivery_limit:
         await _check_delivery_limit(connection)
-    letters = []
     scanned = 0
     async with subscribe(connection, DEAD_LETTERS, PREFETCH) as subscription:
         with suppress(StreamTimeoutError):
             while scanned < min(stats.messages, PREFETCH):
                 delivery = await subscription.next(TIMEOUT_SECONDS)
-                letter = parse_dead_letter(delivery)
+                visit(parse_dead_letter(delivery))
                 scanned += 1
-                if selection.matches(letter):
-                    letters.append(letter)
-    return FetchResult(letters, stats.messages - scanned)
+    return stats.messages - scanned
 
 
 async def _wait_until_unused(connection: Connection) -> QueueStats | None:

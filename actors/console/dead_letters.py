@@ -6,18 +6,17 @@ from bisect import insort
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from functools import partial
-from typing import NamedTuple, Self
+from typing import NamedTuple
 
 from pydantic import ValidationError
 
 from actors.admin.connection import with_connection
 from actors.admin.dead_letters import (
     DeadLetter,
-    Filter,
     QueueUnavailableError,
-    fetch_dead_letters,
     get_cause,
     get_remedy,
+    scan_dead_letters,
 )
 from actors.broker.topology import DEAD_LETTERS
 from actors.broker.transport import Connection, Transport, TransportError, is_access_refused
@@ -31,8 +30,13 @@ MAX_EXAMPLES = 20
 PAGE_SIZE = 100
 MAX_BODY_BYTES = 4_096
 MAX_CACHED_PAGES = 16
-CACHE_SECONDS = 300.0
-"""How long a page is reused while the queue's length stays the same."""
+CACHE_SECONDS = 30.0
+"""How long a page is reused while the queue's length stays the same.
+
+The content can change all the same, as when the queue is purged and another event is refused.
+"""
+UNCHANGED_REST_FACTOR = 100
+"""Replaces `REST_FACTOR` while the queue's length stays the same."""
 REST_FACTOR = 10
 """A page is reused for at least this many times as long as it took to read.
 
@@ -58,15 +62,19 @@ class Selection(NamedTuple):
     before: Position | None = None
 
 
-class _CachedPage(NamedTuple):
+class CachedPage(NamedTuple):
+    """A page, with when it was read and how many seconds that took."""
+
     content: Json
     read_at: float
     duration: float
 
     def is_usable(self, now: float, queue_length: int) -> bool:
+        """Return whether the page can be served without reading the queue again."""
         age = now - self.read_at
-        is_unchanged = queue_length == self.content["total"] and age < CACHE_SECONDS
-        return is_unchanged or age < REST_FACTOR * self.duration
+        if queue_length == self.content["total"]:
+            return age < max(CACHE_SECONDS, UNCHANGED_REST_FACTOR * self.duration)
+        return age < REST_FACTOR * self.duration
 
 
 @dataclass
@@ -75,7 +83,7 @@ class DeadLetters:
 
     _transport: Transport | None
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
-    _cache: dict[Selection, _CachedPage] = field(default_factory=dict)
+    _cache: dict[Selection, CachedPage] = field(default_factory=dict)
 
     async def get_page(self, selection: Selection) -> Json:
         """Return the selected dead letters grouped by error code, leaving them in the queue.
@@ -104,25 +112,21 @@ class DeadLetters:
         if cached and stats and cached.is_usable(started, stats.messages):
             return cached.content
 
-        page = _PageFilter(selection)
-        _, unread = await fetch_dead_letters(connection, page)
+        page = _Page(selection)
+        unread = await scan_dead_letters(connection, page.add)
         total = page.counts.total() + unread
         content = {"total": total, "unread": unread, "groups": page.describe_groups()}
         if len(self._cache) >= MAX_CACHED_PAGES:
             self._cache.clear()
-        self._cache[selection] = _CachedPage(content, loop.time(), loop.time() - started)
+        self._cache[selection] = CachedPage(content, loop.time(), loop.time() - started)
         return content
 
 
-class _PageFilter(Filter):
+class _Page:
     """Counts the dead letters as they are read, and keeps only those of one page.
 
-    It matches none, so `fetch_dead_letters` keeps none, and a long queue needs no more memory than
-    a short one.
+    A long queue therefore needs no more memory than a short one.
     """
-
-    def __new__(cls, _: Selection) -> Self:
-        return super().__new__(cls)
 
     def __init__(self, selection: Selection) -> None:
         self.counts = Counter[str]()
@@ -130,14 +134,14 @@ class _PageFilter(Filter):
         self._size = MAX_EXAMPLES if selection.code is None else PAGE_SIZE
         self._newest = defaultdict[str, list[DeadLetter]](list)
 
-    def matches(self, letter: DeadLetter) -> bool:
+    def add(self, letter: DeadLetter) -> None:
+        """Count a dead letter, and keep it if it is among the page's newest."""
         self.counts[letter.code] += 1
         code, before = self._selection
         if code in (None, letter.code) and (before is None or _locate(letter) < before):
             newest = self._newest[letter.code]
             insort(newest, letter, key=_locate)
             del newest[: -self._size - 1]  # One more than a page shows that there are older ones.
-        return False
 
     def describe_groups(self) -> list[Json]:
         """Describe each code's dead letters. The code of the newest dead letter comes first."""

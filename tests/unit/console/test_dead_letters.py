@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from actors.admin.dead_letters import fetch_dead_letters, get_cause
+from actors.admin.dead_letters import get_cause, scan_dead_letters
 from actors.broker.memory import MemoryTransport
 from actors.broker.streams import subscribe
 from actors.broker.topology import DEAD_LETTERS
@@ -85,8 +85,8 @@ async def test_pages_reach_every_dead_letter_newest_first() -> None:
 async def test_queue_is_read_again_only_when_it_has_changed(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    fetch = AsyncMock(wraps=fetch_dead_letters)
-    monkeypatch.setattr(dead_letters, "fetch_dead_letters", fetch)
+    fetch = AsyncMock(wraps=scan_dead_letters)
+    monkeypatch.setattr(dead_letters, "scan_dead_letters", fetch)
     monkeypatch.setattr(dead_letters, "REST_FACTOR", 0)
     older = make_dead_letter(make_event(), seconds=-86_400)
     async with console_with_dead_letters([older]) as (harness, console):
@@ -98,6 +98,14 @@ async def test_queue_is_read_again_only_when_it_has_changed(
         newest, _older = (await console.get("/api/dead-letters")).json["groups"]
     [example] = newest["examples"]
     assert example["detail"].endswith(f"and {len(example['omitted_problems'])} more")
+
+
+@pytest.mark.parametrize(("read_seconds", "is_reused"), [(0.01, False), (5, True)])
+def test_queue_of_the_same_length_is_read_again_unless_that_is_slow(
+    read_seconds: float, is_reused: bool
+) -> None:
+    page = dead_letters.CachedPage({"total": 1}, read_at=0, duration=read_seconds)
+    assert page.is_usable(now=60, queue_length=1) == is_reused
 
 
 async def test_queue_held_by_another_client() -> None:
