@@ -5,6 +5,7 @@ that could mean two things is refused. Every `ValueError` here has a message for
 typed the value, which the page shows at the field.
 """
 
+import math
 import re
 
 from statecharts.base.time import from_rfc3339
@@ -26,8 +27,12 @@ _TIME = re.compile(
 )
 
 
-def read_number(text: str) -> str:
+def read_number(text: str, maximum: float = math.inf) -> str:
     """Return a typed number as a decimal string, with a point and without thousands separators.
+
+    Args:
+        text: The number as typed.
+        maximum: The field's largest value. If that is 600, `47.999` cannot mean 47999.
 
     Raises:
         ValueError: If the text is not one number, or if its separator is ambiguous.
@@ -38,7 +43,8 @@ def read_number(text: str) -> str:
     text = " ".join(text.split())  # This also replaces the no-break spaces in a pasted number.
     sign = "-" if text.startswith("-") else ""
     digits = text.removeprefix(sign or "+")
-    if match := _AMBIGUOUS.fullmatch(digits):
+    match = _AMBIGUOUS.fullmatch(digits)
+    if match and int(match["before"] + match["after"]) <= maximum:
         before, separator, after = match.groups()
         raise ValueError(
             f"The {_SEPARATORS[separator]} in {text} could separate thousands or decimals."

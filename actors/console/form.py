@@ -1,5 +1,6 @@
 """The Simulator page's form: one turn as it was typed, and its scenario events."""
 
+import math
 import re
 from decimal import Decimal
 from typing import Annotated, Any, Literal, Self
@@ -37,11 +38,11 @@ class FieldError(ValueError):
         self.path = path
 
 
-def _to_decimal(value: object) -> str:
+def _to_decimal(value: object, maximum: float = math.inf) -> str:
     """Read typed text. A program may also send a JSON number, which is never ambiguous."""
     if type(value) in (int, float):
         return str(value)
-    return read_number(str(value))
+    return read_number(str(value), maximum)
 
 
 def _read_amount(value: object) -> str:
@@ -57,12 +58,16 @@ def _read_amount(value: object) -> str:
 
 def _seconds_between(low: float, high: float) -> BeforeValidator:
     def read(value: object) -> float:
-        seconds = float(_to_decimal(value))
+        seconds = float(_to_decimal(value, high))
         if not low <= seconds <= high:
             raise ValueError(f"Enter a number of seconds from {low:g} to {high:g}.")
         return seconds
 
     return BeforeValidator(read)
+
+
+def _blank_to_zero(value: object) -> object:
+    return value if str(value).strip() else 0
 
 
 def _read_cards(text: object) -> tuple[str, ...]:
@@ -114,7 +119,9 @@ class Form(_Model):
     chosen: Name | None = None
     """The card that the player selected before a discard turn."""
     turn_seconds: Annotated[float, _seconds_between(0.001, MAX_TURN_SECONDS)] = 20
-    time_bank_seconds: Annotated[float, _seconds_between(0, MAX_SECONDS)] = 0
+    time_bank_seconds: Annotated[
+        float, _seconds_between(0, MAX_SECONDS), BeforeValidator(_blank_to_zero)
+    ] = 0
     connected: bool | None = None
     steps: list[FormStep] = Field(default_factory=list, max_length=MAX_STEPS)
 

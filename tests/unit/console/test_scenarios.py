@@ -97,6 +97,7 @@ async def test_form_exports_a_passing_scenario(changes: dict[str, Any], tmp_path
         ({"contributed": "451"}, "contributed"),
         ({"turn_seconds": "601"}, "turn_seconds"),
         ({"time_bank_seconds": "1e9999"}, "time_bank_seconds"),
+        ({"time_bank_seconds": "1,200"}, "time_bank_seconds"),
         ({"policy": "misspelt"}, "policy"),
         ({"steps": [{"at": "-1", "type": "turn.acted"}]}, "steps.0.at"),
         ({"steps": [{"at": "1", "type": "card.chosen"}]}, "steps.0.type"),
@@ -109,6 +110,20 @@ async def test_form_exports_a_passing_scenario(changes: dict[str, Any], tmp_path
 async def test_error_names_its_field(changes: dict[str, Any], field: str) -> None:
     response = await run_request({"form": FORM | changes}, 422)
     assert list(response["fields"]) == [field]
+
+
+@pytest.mark.parametrize(
+    ("changes", "seconds"),
+    [
+        ({"turn_seconds": "7.125", "steps": []}, 10.125),
+        ({"turn_seconds": "7,125", "steps": []}, 10.125),
+        ({"steps": [{"at": "19.999", "type": "player.disconnected"}]}, 38),
+        ({"time_bank_seconds": ""}, 38),
+    ],
+)
+async def test_seconds_with_one_meaning_are_read(changes: dict[str, Any], seconds: float) -> None:
+    [run] = (await run_request({"form": FORM | changes}))["runs"]
+    assert run["decision"]["at_seconds"] == seconds
 
 
 async def test_json_number_is_never_ambiguous() -> None:
