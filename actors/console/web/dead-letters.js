@@ -22,6 +22,7 @@ const view = new View(byId("letters"), {
   show: showDeadLetters,
   intervalMs: INTERVAL_MS,
   isCostly: true,
+  keepsSelection: true,
 });
 
 function showDeadLetters({ total, unread, groups }, query) {

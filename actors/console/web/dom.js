@@ -32,16 +32,24 @@ export function updateChildren(element, ...children) {
 }
 
 /** Replace the children with `render()`, unless they were last rendered from equal data. This suits
-    content that changes after it is rendered. A `details` element with a `data-key` stays open. */
+    content that changes after it is rendered. A `details` element with a `data-key` stays open, and
+    its summary or a link keeps the focus. */
 export function showIfChanged(element, data, render) {
   const json = JSON.stringify(data);
   if (renderedData.get(element) === json) return;
   const findDetails = () => [...element.querySelectorAll("details[data-key]")];
   const openKeys = findDetails().flatMap(({ open, dataset }) => (open ? [dataset.key] : []));
+  const focusKey = element.contains(document.activeElement) && getFocusKey(document.activeElement);
   setChildren(element, render());
   renderedData.set(element, json);
   for (const details of findDetails()) details.open = openKeys.includes(details.dataset.key);
+  if (focusKey) {
+    const controls = [...element.querySelectorAll("a, summary")];
+    controls.find((control) => getFocusKey(control) === focusKey)?.focus({ preventScroll: true });
+  }
 }
+
+const getFocusKey = (control) => control.getAttribute("href") ?? control.parentElement.dataset.key;
 
 /** Replace the text only if it differs, so that screen readers do not repeat it. */
 export function setText(element, text) {

@@ -37,7 +37,9 @@ export class View {
    * @param options.answers By error code, functions that show an error which is a valid answer.
    * @param options.form The form at whose fields the server's objections are shown.
    * @param options.intervalMs The time between requests. Without it, the data is loaded once.
-   * @param options.isCostly Whether to rest after a slow request, and while the tab is hidden.
+   * @param options.isCostly Whether to rest after a slow request.
+   * @param options.runsWhileHidden Whether to keep updating while the tab is hidden.
+   * @param options.keepsSelection Whether to pause while text is selected, as `show` would lose it.
    */
   constructor(container, options) {
     this.#container = container;
@@ -87,9 +89,13 @@ export class View {
     try {
       const showAnswer = await this.#load();
       if (request !== this.#latestRequest) return;
-      this.#hasAnswer = true;
-      this.#mark(null);
-      showAnswer();
+      if (this.#isPaused()) {
+        this.#mark("Updates are paused while text is selected.");
+      } else {
+        this.#hasAnswer = true;
+        this.#mark(null);
+        showAnswer();
+      }
       showFailure(this, null);
       if (this.#hasFailed) wakeViews(); // Whatever has recovered may have failed them too.
       this.#hasFailed = false;
@@ -136,7 +142,13 @@ export class View {
 
   #onTimer() {
     if (this.#container?.isConnected === false) this.close();
-    else if (!(document.hidden && this.#options.isCostly)) this.#refresh();
+    else if (!document.hidden || this.#options.runsWhileHidden) this.#refresh();
+  }
+
+  #isPaused() {
+    if (!this.#options.keepsSelection || !this.#hasAnswer) return false;
+    const selection = getSelection();
+    return !selection.isCollapsed && selection.containsNode(this.#container, true);
   }
 
   #cancelTimer() {

@@ -7,7 +7,8 @@ import { formatNumber } from "./format.js";
 import { View, wakeViews } from "./live.js";
 
 const SIGNED_OUT_URL = "/sign-in?signed-out=1";
-const LIVE_PAGES = ["/overview", "/chart", "/dead-letters"];
+const MONITORING_PAGES = ["/overview", "/chart"];
+const LIVE_PAGES = [...MONITORING_PAGES, "/dead-letters"];
 const STATUS_INTERVAL_MS = 1000;
 /** The server answers at once, so a longer silence means that the network has failed. */
 const STATUS_TIMEOUT_MS = 5000;
@@ -30,7 +31,11 @@ export function initPage() {
 
 function followStatus() {
   const load = () => get("/api/status", {}, STATUS_TIMEOUT_MS);
-  new View(null, { load, show: applyStatus, intervalMs: STATUS_INTERVAL_MS }).open();
+  // Each request keeps the server following the journals and polling the archive. That is worth it
+  // for a hidden tab only if it is there to monitor the service, as its title shows any problem.
+  const runsWhileHidden = MONITORING_PAGES.includes(location.pathname);
+  const options = { load, show: applyStatus, intervalMs: STATUS_INTERVAL_MS, runsWhileHidden };
+  new View(null, options).open();
 }
 
 function applyStatus(status) {

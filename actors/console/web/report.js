@@ -55,6 +55,7 @@ const view = new View(byId("report"), {
   form,
   intervalMs: INTERVAL_MS,
   isCostly: true,
+  keepsSelection: true,
 });
 
 function showAddress(period) {

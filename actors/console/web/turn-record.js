@@ -116,7 +116,7 @@ function formatSessionDate({ status, since }) {
 function renderSessions(sessions) {
   return el(
     "details",
-    { class: "sessions" },
+    { class: "sessions", "data-key": "sessions" },
     el("summary", {}, `Sessions at turn start (${sessions.length})`),
     renderTable("Sessions", SESSION_COLUMNS, sessions),
   );
@@ -139,7 +139,7 @@ function renderEntries(entries, start) {
       render: ({ entry, properties }) =>
         el(
           "details",
-          {},
+          { "data-key": `entry-${entry.number}` },
           el("summary", {}, printable(entry.reason ?? "Details")),
           renderProperties(properties),
           renderProperties(formatValues(entry.payload ?? {})),

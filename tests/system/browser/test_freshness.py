@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from playwright.async_api import expect
 
@@ -12,6 +14,17 @@ from tests.system.browser.room import Room
 from tests.system.browser.tab import Tab
 
 TURN = "/turn?table=t1&turn=u1"
+HIDDEN_TAB = """
+    window.isHidden = true;
+    window.requests = 0;
+    Object.defineProperty(document, "hidden", { get: () => isHidden });
+    const send = fetch;
+    window.fetch = (...request) => {
+        requests += 1;
+        return send(...request);
+    };
+"""
+"""Makes a tab appear hidden, which a headless browser's tabs never are, and counts its requests."""
 
 
 async def test_watched_fold_gets_its_reply_only_with_the_confirmation(tab: Tab, room: Room) -> None:
@@ -148,3 +161,51 @@ async def test_dead_letters_show_the_newest_first_and_reach_the_rest(tab: Tab, r
     await page.get_by_role("link", name="Older").click()
     await expect(letters.first).to_contain_text("e1981")
     await expect(letters).to_have_count(100)
+
+
+async def test_expanded_entry_stays_open_when_the_confirmation_arrives(
+    tab: Tab, room: Room
+) -> None:
+    await room.decide_fold()
+    await room.archive()
+    page = await tab.open(TURN)
+    summary = page.locator(".entries summary").first
+    await summary.click()
+    await room.act("decision", "fold")
+    await room.archive()
+    await tab.expect_text(".reply", "your hand was folded")
+    await expect(page.locator(".entries details[open]")).to_have_count(1)
+    await expect(summary).to_be_focused()
+
+
+async def test_new_dead_letter_does_not_clear_a_selection(tab: Tab, room: Room) -> None:
+    await room.harness.publish("turn.started", {})
+    await room.harness.advance(1)
+    page = await tab.open("/dead-letters")
+    reason = page.locator(".dead-letters strong").first
+    await reason.select_text()
+    await room.harness.publish("turn.acted", {})
+    await room.harness.advance(1)
+    await expect(page.locator("#letters")).to_have_attribute("data-stale", re.compile("paused"))
+    await tab.check_layout("dead-letters-paused")
+    assert await page.evaluate("String(getSelection())") == await reason.text_content()
+    await page.evaluate("getSelection().removeAllRanges()")
+    await expect(page.locator(".dead-letters > li")).to_have_count(2)
+
+
+async def test_hidden_tab_sends_no_requests_until_it_is_shown(tab: Tab, room: Room) -> None:
+    await room.decide_fold()
+    await room.archive()
+    await tab.page.clock.install()
+    await tab.page.add_init_script(HIDDEN_TAB)
+    page = await tab.open(TURN)
+    await tab.expect_text(".outcome", "Decided to fold")
+    await tab.expect_text("#status", "UTC")
+    await page.locator(".badge-step").first.wait_for()
+    requests = await page.evaluate("requests")
+    await page.clock.run_for(4_000)
+    assert await page.evaluate("requests") == requests
+    await room.act("decision", "fold")
+    await room.archive()
+    await page.evaluate("isHidden = false; document.dispatchEvent(new Event('visibilitychange'))")
+    await tab.expect_text(".reply", "your hand was folded")
