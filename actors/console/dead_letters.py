@@ -8,8 +8,6 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple
 
-from pydantic import ValidationError
-
 from actors.admin.connection import with_connection
 from actors.admin.dead_letters import (
     DeadLetter,
@@ -22,8 +20,8 @@ from actors.broker.topology import DEAD_LETTERS
 from actors.broker.transport import Connection, Transport, TransportError, is_access_refused
 from actors.console.errors import CHECK_ACCESS, ApiError
 from actors.console.views import Json
-from statecharts.messages.errors import EventRefusedError, format_errors
-from statecharts.messages.events import MAX_REPORTED_ERRORS, decode
+from statecharts.messages.errors import EventRefusedError
+from statecharts.messages.events import decode
 
 MAX_EXAMPLES = 20
 """How many dead letters are shown of each code, unless one code is selected."""
@@ -192,9 +190,7 @@ def _find_omitted_problems(letter: DeadLetter) -> list[str]:
     try:
         decode(letter.body)
     except EventRefusedError as refusal:
-        if isinstance(refusal.__context__, ValidationError):
-            problems = format_errors(refusal.__context__, "amounts")
-            return [f"data.{problem}" for problem in problems[MAX_REPORTED_ERRORS:][:PAGE_SIZE]]
+        return refusal.omitted_problems[:PAGE_SIZE]
     return []
 
 

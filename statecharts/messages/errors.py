@@ -67,11 +67,13 @@ class EventRefusedError(Exception):
         code: The machine-readable reason.
         detail: A description of the problem, for the publisher.
         identity: The ids of the event.
+        omitted_problems: The problems that `detail` only counts.
     """
 
     code: RefusalCode
     detail: str
     identity: EventIdentity = field(default_factory=EventIdentity)
+    omitted_problems: list[str] = field(default_factory=list)
 
     def __str__(self) -> str:
         return f"{self.code}: {self.detail}"

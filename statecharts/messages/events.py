@@ -273,11 +273,15 @@ def _parse_payload(raw: dict[str, Any], model: type[Payload]) -> Payload:
     try:
         return model.model_validate(data)
     except ValidationError as error:
-        detail = _describe_problems(error)
+        problems = [f"data.{problem}" for problem in format_errors(error, "amounts")]
+        omitted = problems[MAX_REPORTED_ERRORS:]
+        detail = "; ".join(problems[:MAX_REPORTED_ERRORS])
+        if omitted:
+            detail += f"; and {len(omitted)} more"
         missing = required - data.keys()
         if any(to_snake(name) in missing for name in data):
             detail += "; field names must be in snake_case"
-        raise EventRefusedError(RefusalCode.INVALID, detail) from None
+        raise EventRefusedError(RefusalCode.INVALID, detail, omitted_problems=omitted) from None
 
 
 def _find_turn_model(kind: object) -> type[TurnStarted]:
@@ -287,14 +291,6 @@ def _find_turn_model(kind: object) -> type[TurnStarted]:
         detail = f"data.kind: must be one of {', '.join(TURN_MODELS)}"
         raise EventRefusedError(RefusalCode.INVALID, detail)
     return TURN_MODELS[kind]
-
-
-def _describe_problems(error: ValidationError) -> str:
-    problems = format_errors(error, "amounts")
-    detail = "; ".join(f"data.{problem}" for problem in problems[:MAX_REPORTED_ERRORS])
-    if omitted := problems[MAX_REPORTED_ERRORS:]:
-        detail += f"; and {len(omitted)} more"
-    return detail
 
 
 @cache
