@@ -14,6 +14,7 @@ from rich.console import Console
 
 from actors.cli.interrupt import die_if_interrupted
 from seatwarden_client import ClientError
+from tests.bench.command_inputs import Inputs
 from tests.bench.fleet import Model
 from tests.bench.parts import DISTURBED, PARTS, Benchmark, Results, Size
 from tests.bench.peers import task_queues
@@ -44,6 +45,7 @@ QUICK = Size(
     sockets=20,
     model=Model(tables=200, workers=2, shards=2, calm_seconds=1),
     busy_room=Plan(turn_interval=0.2, most_tables=10, sample_seconds=0.5, calm_seconds=1),
+    command_inputs=Inputs(turns=20, live_turns=2, dead_letters=2, hands=1, tiers=1, scenarios=1),
 )
 
 

@@ -41,10 +41,11 @@ async def wait_for(condition: Callable[[], bool], description: str) -> None:
         await asyncio.sleep(POLL_SECONDS)
 
 
-def cpu_seconds(pid: int) -> float:
+def cpu_seconds(pid: int, *, with_exited_children: bool = False) -> float:
     """Return the CPU time of all threads of a Linux process."""
-    user, system = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
-    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    ticks = fields[11:15] if with_exited_children else fields[11:13]
+    return sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")
 
 
 def peak_memory(pid: int) -> int:
@@ -211,8 +212,8 @@ class Service:
                 profiler.send_signal(signal.SIGINT)
 
     def _spawn(self, *command: str, **settings: str) -> subprocess.Popen[bytes]:
-        environment = _environment(self.shards) | settings
-        process = subprocess.Popen(command, env=environment, stdout=self._log, stderr=self._log)
+        variables = environment(self.shards) | settings
+        process = subprocess.Popen(command, env=variables, stdout=self._log, stderr=self._log)
         self._cleanup.enter_context(process)
         self._cleanup.callback(process.kill)
         self._pid = process.pid
@@ -225,7 +226,7 @@ def open_service(node: Node, profiler: str | None, shards: int = SHARDS) -> Iter
     with node.vhost() as url, tempfile.TemporaryFile("a+") as log, ExitStack() as cleanup:
         command = [EXECUTABLE, "topology", "apply", "--amqp", url]
         applied = subprocess.run(
-            command, env=_environment(shards), capture_output=True, text=True, check=False
+            command, env=environment(shards), capture_output=True, text=True, check=False
         )
         if applied.returncode:
             raise BenchmarkError(f"cannot create the topology: {applied.stderr}")
@@ -236,7 +237,8 @@ def open_service(node: Node, profiler: str | None, shards: int = SHARDS) -> Iter
             raise BenchmarkError(f"{error}\nWorker log:\n{log.read()[-2000:]}") from error
 
 
-def _environment(shards: int) -> dict[str, str]:
+def environment(shards: int) -> dict[str, str]:
+    """Return the environment of a program that must not inherit the user's settings."""
     excluded = ("SEATWARDEN_", "PYTHONPATH")
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(excluded)}
     return {**inherited, "SEATWARDEN_SHARDS": str(shards)}

@@ -15,8 +15,9 @@ from typing import Any, NamedTuple, TypeVar
 
 import uvloop
 
-from tests.bench import archive, baselines, fleet, mixed_storm, pings, recovery, room
+from tests.bench import archive, baselines, commands, fleet, mixed_storm, pings, recovery, room
 from tests.bench.backend import EVENTS_PER_TURN, TURNS_AHEAD, Table, open_backend
+from tests.bench.command_inputs import Inputs
 from tests.bench.harness import Counters, Service, open_service, wait_for
 from tests.bench.peers import task_queues
 from tests.bench.recovery import OpenBackend
@@ -27,7 +28,7 @@ LATENCY_SHARE = 1 / 3
 DISTURBED = "disturbed by"
 QUIET_SECONDS = 5
 """The time between the start of a storm's last turn and its first deadline."""
-STORM_TARGETS = {"Celery with one UPDATE": 0.45, "Celery": 0.85, "Dramatiq": 0.6}
+STORM_TARGETS = {"Celery with one UPDATE": 0.45, "Celery": 0.7, "Dramatiq": 0.6}
 
 T = TypeVar("T")
 Results = Iterator[Result | Figure]
@@ -53,6 +54,7 @@ class Size:
     sockets: int = 1000
     model: fleet.Model = field(default_factory=fleet.Model)
     busy_room: recovery.Plan = field(default_factory=recovery.Plan)
+    command_inputs: Inputs = field(default_factory=Inputs)
 
 
 class Play(NamedTuple):
@@ -214,6 +216,10 @@ class Benchmark:
         with open_service(self.node, self.profiler) as service:
             yield from archive.sizes(service, self.size.archived_turns)
 
+    def commands(self) -> Results:
+        new_service = partial(open_service, self.node, self.profiler)
+        yield from commands.measure(new_service, self.size.command_inputs)
+
     def _measure(self, measure: Callable[[Service], Coroutine[Any, Any, T]]) -> T:
         """Run a measurement on a new service."""
         with open_service(self.node, self.profiler) as service:
@@ -347,5 +353,6 @@ PARTS = {
         Benchmark.recovery,
         Benchmark.pings,
         Benchmark.archive,
+        Benchmark.commands,
     )
 }

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from tests.bench import recovery
+from tests.bench import commands, recovery
 from tests.bench.__main__ import run_rounds
 from tests.bench.backend import open_backend, wrong_turns
 from tests.bench.harness import Service, open_service
@@ -53,6 +53,13 @@ def test_figure_is_the_ratio_of_the_medians() -> None:
     assert median_figure(rounds).value == 3
 
 
+def test_growth_is_the_ratio_of_the_cpu_times() -> None:
+    small = {"verify": commands.Cost("1 turn", cpu=2, elapsed=3)}
+    large = {"verify": commands.Cost("10 turns", cpu=50, elapsed=60)}
+    results = commands.describe(small, large)
+    assert [result.value for result in results] == [2000, 50_000, 60_000, 25]
+
+
 @pytest.mark.slow
 async def test_unexpected_decision_fails_the_measurement(shared_node: Node) -> None:
     async def let_a_turn_expire(service: Service) -> None:
@@ -77,5 +84,5 @@ def test_quick_run_reports_every_part_and_figure(tmp_path: Path) -> None:
     assert [part for part, results in report.items() if results] == list(PARTS)
     targets = [each["target"] for part in report.values() for each in part if "target" in each]
     has_peers = task_queues.are_installed()
-    assert targets == [0.45, 0.85, 0.6] * has_peers + [2.5, 3, 2.1]
+    assert targets == [0.45, 0.7, 0.6] * has_peers + [2.5, 3, 2.1]
     assert ("`make bench`" in printed) != has_peers

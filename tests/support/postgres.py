@@ -57,6 +57,12 @@ class Postgres:
             finally:
                 server.stop()
 
+    @property
+    def pid(self) -> int:
+        """The id of the running server's main process."""
+        assert self._process is not None
+        return self._process.leader.pid
+
     def url(self, database: str = "postgres") -> str:
         """Return the superuser's URL."""
         return f"postgresql://postgres:{self._password}@{LOCALHOST}:{self.port}/{database}"

@@ -1,0 +1,1 @@
+"""Engines whose turns all expire, one for each client."""
