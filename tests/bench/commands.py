@@ -29,7 +29,7 @@ from actors.broker.topology import ENGINE_EVENTS
 from actors.broker.transport import Message
 from actors.policy import load_bundled
 from actors.timeline import audit_messages
-from statecharts.base.time import to_rfc3339
+from statecharts.base.time import from_rfc3339, to_rfc3339
 from tests.bench.command_inputs import Inputs, hand_history, scenario_file, tiered_policy
 from tests.bench.harness import (
     EXECUTABLE,
@@ -116,6 +116,8 @@ class Run:
         self._time("simulate", f"{self.inputs.turns:,} turns", ["simulate", file])
 
         records = simulated_records(events)
+        # A prune stops at the first newer record, so it would delete little in any other order.
+        records.sort(key=lambda record: from_rfc3339(record["time"]))
         asyncio.run(_publish(self.service, _audit_messages(records)))
         asyncio.run(self.service.start_worker())
         self._time_archive("SQLite", str(self.directory / "archive.db"), records)

@@ -21,7 +21,7 @@ func main() {
 	turns := map[string]*turn{}
 	for number := 0; number < count; number++ {
 		table := fmt.Sprintf("go-%d", number)
-		engine.takeOver(table)
+		engine.takeOver(table) // This waits for a reply, and accounts for most of the elapsed time.
 		turns[table] = &turn{
 			seat: table + "/1", seconds: 1, show: func(time.Time) {},
 			data: fields{
