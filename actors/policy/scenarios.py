@@ -29,7 +29,7 @@ from actors.shard.shard import Shard, build_refusal_notice
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds
 from statecharts.messages.errors import EventRefusedError, format_errors_with_paths
-from statecharts.messages.events import decode
+from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import (
     DecisionMade,
     EventRefused,
@@ -52,6 +52,9 @@ _YEAR = 365 * 86_400
 Seconds = Annotated[float, Field(allow_inf_nan=False, ge=-_YEAR, le=_YEAR)]
 EventEntry = tuple[Seconds, str, dict[str, Any]]
 """An event's time, type and data."""
+
+Arrival = tuple[int, Event | EventRefused]
+"""The time at which an event arrives, and the decoded event or the decoder's refusal."""
 
 Entry = list[Any]
 """An output in scenario notation: positional values, then a mapping of attributes."""
@@ -289,18 +292,28 @@ def run_events(scenario: Scenario, shard: Shard) -> Iterator[Result]:
     Yields:
         The result of each tick and event, in order.
     """
-    arrivals = []
-    for index, (seconds, name, data) in enumerate(scenario.events):
+    return run_arrivals(decode_events(scenario.events), shard)
+
+
+def decode_events(events: Iterable[EventEntry]) -> list[Arrival]:
+    """Pass a scenario's events through the service's decoder, and sort them by arrival."""
+    arrivals: list[Arrival] = []
+    for index, (seconds, name, data) in enumerate(events):
         arrival = START + from_seconds(data.get("arrives", seconds))
         message = encode_event(str(index), START + from_seconds(seconds), name, data)
-        arrivals.append((arrival, message))
-
-    for arrival, message in sorted(arrivals, key=lambda pair: pair[0]):
-        yield shard.fire(arrival)
         try:
-            event = decode(message)
+            arrivals.append((arrival, decode(message)))
         except EventRefusedError as error:
-            yield Result(outputs=[build_refusal_notice(error, arrival)])
+            arrivals.append((arrival, build_refusal_notice(error, arrival)))
+    return sorted(arrivals, key=lambda pair: pair[0])
+
+
+def run_arrivals(arrivals: Iterable[Arrival], shard: Shard) -> Iterator[Result]:
+    """Do what `run_events` does, with events that are already decoded."""
+    for arrival, event in arrivals:
+        yield shard.fire(arrival)
+        if isinstance(event, EventRefused):
+            yield Result(outputs=[event])
         else:
             yield shard.apply(event, arrival)
     yield shard.fire(END_OF_TIME)

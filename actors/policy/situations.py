@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from itertools import pairwise, product
 from typing import Any, NamedTuple
 
-from actors.policy.scenarios import START, EventEntry, Scenario, run_events
+from actors.policy.scenarios import START, Arrival, EventEntry, decode_events, run_arrivals
 from actors.shard.shard import Shard
 from statecharts.base.formatting import pluralize
 from statecharts.base.time import SECOND, from_seconds
@@ -341,7 +341,8 @@ class Comparison:
         """
         if situation not in self._outcomes:
             events = self.events(situation)
-            runs = [_play(events, policy) for policy in self.policies]
+            arrivals = decode_events(events)
+            runs = [_play(events, arrivals, policy) for policy in self.policies]
             for count, outcomes in enumerate(zip(*runs, strict=True), 1):
                 if situation.earlier is None or count == situation.timeouts:
                     self._outcomes[replace(situation, timeouts=count)] = outcomes
@@ -467,8 +468,10 @@ def _break_events(situation: Situation, at: float) -> Iterator[EventEntry]:
         yield at - 1 + (hand + 1) / situation.break_hands, "hand.ended", {"hand_id": f"b{hand}"}
 
 
-def _play(events: Sequence[EventEntry], policy: Policy) -> list[Outcome]:
-    """Return the outcome of each turn."""
+def _play(
+    events: Sequence[EventEntry], arrivals: Sequence[Arrival], policy: Policy
+) -> list[Outcome]:
+    """Return the outcome of each turn. `arrivals` are the same events, decoded."""
     shard = Shard(Policies({policy.name: policy}, policy.name), all_changes=False)
     timer_ends = {
         data["turn_id"]: START + from_seconds(at + data["turn_seconds"])
@@ -478,8 +481,7 @@ def _play(events: Sequence[EventEntry], policy: Policy) -> list[Outcome]:
 
     endings: dict[str, DecisionMade | TurnUncovered] = {}
     advice: list[SeatAdvice] = []
-    scenario = Scenario.model_construct(name="", events=tuple(events))
-    for result in run_events(scenario, shard):
+    for result in run_arrivals(arrivals, shard):
         if result.refusal:
             raise result.refusal
         for output in result.outputs:
