@@ -175,7 +175,7 @@ clean: ## Remove the virtual environment and caches
 	@.venv/bin/uv pip install --quiet --python $(@D) --only-binary :all: --resolution lowest-direct \
 		-r deploy/clients/python/pyproject.toml
 	@.venv/bin/uv pip install --quiet --python $(@D) -c requirements.lock eventlet gevent hypothesis \
-		msgspec 'psycopg[binary]' pytest pytest-asyncio pytest-xdist PyYAML websockets
+		msgspec 'psycopg[binary]' pytest pytest-asyncio pytest-xdist PyYAML uvloop websockets
 	@touch $@
 
 .venv/python-%/ready: .venv/ready
