@@ -22,7 +22,7 @@ def choose(engine: Engine, card: str | None, hand_id: str = "h1") -> None:
 def discard(engine: Engine, *cards: str) -> Turn:
     event = DiscardTurn(
         table_id="t1", seat=1, hand_id="h1", turn_id="-".join(cards), player_id="p1",
-        format="cash", turn_seconds=600, cards=cards,
+        format="cash", turn_seconds=600, cards=list(cards),
     )  # fmt: skip
     return engine.start_turn(event)
 
