@@ -137,7 +137,7 @@ diagrams: .venv/ready ## Regenerate the statechart diagrams
 schemas: .venv/ready ## Regenerate the JSON Schemas, AsyncAPI document, and policy key, settings and client references
 	.venv/bin/seatwarden schema --write
 	.venv/bin/seatwarden policy keys > statecharts/policies/keys.md
-	.venv/bin/python -m tests.support.settings > deploy/settings.md
+	.venv/bin/python -m tests.support.settings > deploy/docs/settings.md
 	.venv/bin/python -m tests.support.client_reference > deploy/clients/python/reference.md
 
 clean: ## Remove the virtual environment and caches

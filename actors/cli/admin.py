@@ -80,8 +80,8 @@ def recreate(
     are lost. Connected players count as disconnected until you restart the
     gateways. So run this command only as a step of one of these procedures:
 
-    - a repair (deploy/runbooks.md, "Recreating a journal");
-    - a new shard count (deploy/sizing.md, "Changing the number of shards").
+    - a repair (deploy/docs/runbooks.md, "Recreating a journal");
+    - a new shard count (deploy/docs/sizing.md, "Changing the number of shards").
 
     Without --force, stop the workers first. With --force, you can leave them
     running, because they move to the new journals by themselves.
@@ -94,8 +94,8 @@ def recreate(
                 f"nothing was changed: {'; '.join(obstacles)}. Let the turns end and stop the"
                 " workers, or pass --force. Either way, this command empties every shard, so all"
                 " open turns, sessions and pauses are lost. Follow the runbook"
-                ' (deploy/runbooks.md, "Recreating a journal") or, for a new shard count, the guide'
-                ' (deploy/sizing.md, "Changing the number of shards")',
+                ' (deploy/docs/runbooks.md, "Recreating a journal") or, for a new shard count,'
+                ' the guide (deploy/docs/sizing.md, "Changing the number of shards")',
                 EXIT_FAILURE,
             )
     old = run_on_broker(settings, layout.find) or Layout(settings.shards)

@@ -86,7 +86,7 @@ class EnvironmentSettings(BaseSettings):
 
 
 class Settings(EnvironmentSettings):
-    """Settings for workers and operator commands. deploy/settings.md is generated from these.
+    """Settings for workers and operator commands. deploy/docs/settings.md is generated from these.
 
     Durations are in seconds. Field order matters: the validator of `amqp_url` adds the
     settings declared before it to each URL.
@@ -159,7 +159,7 @@ class Settings(EnvironmentSettings):
     """Number of shards on a new broker.
 
     To change it later, use `seatwarden topology recreate`. That command empties every shard, so
-    follow the guide (deploy/sizing.md, "Changing the number of shards").
+    follow the guide (deploy/docs/sizing.md, "Changing the number of shards").
     """
     audit_days: int = Field(DEFAULT_RETENTION.days, ge=1, le=36_500)
     """Maximum age of records in the audit stream. Does not change an existing stream."""

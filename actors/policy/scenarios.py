@@ -1,7 +1,7 @@
 """Load and run scenario files, which test a policy in virtual time.
 
 Scenarios use the same decoder, shard and statechart as the service. The policy guide describes
-the format (statecharts/policies/README.md, "Test a policy").
+the format (deploy/docs/policies.md, "Test a policy").
 """
 
 import json

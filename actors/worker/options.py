@@ -13,7 +13,7 @@ COMMIT_INTERVAL_SECONDS = 0.1
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """A worker's configuration, described in deploy/settings.md. Durations are in seconds."""
+    """A worker's configuration, described in deploy/docs/settings.md. Durations are in seconds."""
 
     prefetch: ClassVar[int] = 1000
     """The most unacknowledged deliveries per shard.

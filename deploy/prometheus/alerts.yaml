@@ -1,4 +1,4 @@
-# Each alert has a runbook in deploy/runbooks.md. The workers' scrape job must be named `seatwarden`.
+# Each alert has a runbook in deploy/docs/runbooks.md. The workers' scrape job must be named `seatwarden`.
 # The rules work at any scrape interval up to Prometheus's default of 1m, at which a rate needs a
 # range of over 2m.
 groups:
@@ -10,7 +10,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: No worker is processing any shard, so no decisions are being made.
-          runbook: deploy/runbooks.md#noliveshards
+          runbook: deploy/docs/runbooks.md#noliveshards
 
       # Workers are scraped at different times, so during a rolling restart their latest samples
       # can keep missing the shards that have moved.
@@ -22,7 +22,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: Some shards have no active worker, so their tables get no decisions.
-          runbook: deploy/runbooks.md#shardsunowned
+          runbook: deploy/docs/runbooks.md#shardsunowned
 
       # The ratio passes a half 30s after the stalls begin, and drops below it 30s after they end.
       - alert: ShardClockStopped
@@ -31,7 +31,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The clock of shard {{ $labels.shard }} has mostly been stopped for two minutes, so its tables wait."
-          runbook: deploy/runbooks.md#shardclockstopped
+          runbook: deploy/docs/runbooks.md#shardclockstopped
 
       - alert: WorkerNotReady
         expr: seatwarden_ready == 0 or up{job="seatwarden"} == 0
@@ -39,28 +39,28 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} is not ready or is unreachable."
-          runbook: deploy/runbooks.md#workernotready
+          runbook: deploy/docs/runbooks.md#workernotready
 
       - alert: PolicyReloadFailed
         expr: seatwarden_policy_reload_failed == 1
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} could not reload its policies, and would not start again."
-          runbook: deploy/runbooks.md#policyreloadfailed
+          runbook: deploy/docs/runbooks.md#policyreloadfailed
 
       - alert: DecisionsUnroutable
         expr: increase(seatwarden_unroutable_decisions_total[5m]) > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} has made decisions that matched no queue."
-          runbook: deploy/runbooks.md#decisionsunroutable
+          runbook: deploy/docs/runbooks.md#decisionsunroutable
 
       - alert: DecisionsUnapplied
         expr: sum(increase(seatwarden_unapplied_decisions_total[10m])) > 0
         labels: {severity: page}
         annotations:
           summary: An engine has not applied decisions in the last 10 minutes.
-          runbook: deploy/runbooks.md#decisionsunapplied
+          runbook: deploy/docs/runbooks.md#decisionsunapplied
 
       - alert: DecisionsLate
         expr: >-
@@ -70,7 +70,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: The 99th percentile of decision latency is above one second.
-          runbook: deploy/runbooks.md#decisionslate
+          runbook: deploy/docs/runbooks.md#decisionslate
 
       - alert: BrokerBlocked
         expr: seatwarden_blocked == 1
@@ -78,7 +78,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: The broker is blocking publishers because of a memory or disk alarm.
-          runbook: deploy/runbooks.md#brokerblocked
+          runbook: deploy/docs/runbooks.md#brokerblocked
 
       - alert: BacklogHigh
         expr: max by (shard) (seatwarden_backlog_messages) > 5000
@@ -86,7 +86,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} messages are waiting for shard {{ $labels.shard }}."
-          runbook: deploy/runbooks.md#backloghigh
+          runbook: deploy/docs/runbooks.md#backloghigh
 
       # Compose and Kubernetes limit a worker to 512 MiB. Change this threshold with that limit.
       - alert: WorkerMemoryHigh
@@ -95,21 +95,21 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanize1024 }}B of memory, and may be killed at 512 MiB."
-          runbook: deploy/runbooks.md#workermemoryhigh
+          runbook: deploy/docs/runbooks.md#workermemoryhigh
 
       - alert: InternalErrors
         expr: increase(seatwarden_internal_errors_total[10m]) > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} has logged an internal error."
-          runbook: deploy/runbooks.md#internalerrors
+          runbook: deploy/docs/runbooks.md#internalerrors
 
       - alert: GatewayWithoutHeartbeats
         expr: sum by (gateway) (seatwarden_sessions_without_heartbeats) > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.gateway }} reports sessions but no heartbeats, so its players can lose their grace periods."
-          runbook: deploy/runbooks.md#gatewaywithoutheartbeats
+          runbook: deploy/docs/runbooks.md#gatewaywithoutheartbeats
 
       - alert: HeartbeatsUnreadable
         expr: seatwarden_heartbeats_unreadable == 1 and seatwarden_connected == 1 and seatwarden_blocked == 0
@@ -117,7 +117,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} cannot read the gateways' heartbeats, so every turn on its shards is impaired."
-          runbook: deploy/runbooks.md#heartbeatsunreadable
+          runbook: deploy/docs/runbooks.md#heartbeatsunreadable
 
       - alert: OutputsStalled
         expr: sum by (recipient) (seatwarden_stalled_messages) > 0
@@ -125,14 +125,14 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "A queue that receives the messages for {{ $labels.recipient }} has no leader or is full."
-          runbook: deploy/runbooks.md#outputsstalled
+          runbook: deploy/docs/runbooks.md#outputsstalled
 
       - alert: MessagesDropped
         expr: increase(seatwarden_dropped_messages_total[10m]) > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} dropped undeliverable outputs or invalid heartbeats."
-          runbook: deploy/runbooks.md#messagesdropped
+          runbook: deploy/docs/runbooks.md#messagesdropped
 
       # The loss can be found at start-up, before the first scrape, which increase() would miss.
       - alert: ShardDataLost
@@ -142,7 +142,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The broker has lost part of a shard: {{ $labels.reason }}."
-          runbook: deploy/runbooks.md#sharddatalost
+          runbook: deploy/docs/runbooks.md#sharddatalost
 
       # The threshold is 60 more than twice the average for 3 minutes of the previous half hour.
       # That average is too low when traffic returns after a pause or a tournament starts, so it is
@@ -156,7 +156,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: Far more players than usual have disconnected in the last 3 minutes.
-          runbook: deploy/runbooks.md#disconnectratehigh
+          runbook: deploy/docs/runbooks.md#disconnectratehigh
 
       # Engines report their fallbacks only after a failure, whose own page may have resolved by
       # then. A worker that starts after an outage counts them before its first scrape.
@@ -170,7 +170,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: Engines have timed players out by fallback, without the policy.
-          runbook: deploy/runbooks.md#turnsfellback
+          runbook: deploy/docs/runbooks.md#turnsfellback
 
       # If the cause has paged already, someone must still review these players' turns.
       - alert: TurnsFellBack
@@ -182,14 +182,14 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: Engines have timed players out by fallback, after a failure that has already paged.
-          runbook: deploy/runbooks.md#turnsfellback
+          runbook: deploy/docs/runbooks.md#turnsfellback
 
       - alert: LeasesLost
         expr: sum(increase(seatwarden_leases_lost_total{reason!="connection"}[15m])) > 3
         labels: {severity: ticket}
         annotations:
           summary: Workers lost shard ownership {{ $value }} times in 15 minutes.
-          runbook: deploy/runbooks.md#leaseslost
+          runbook: deploy/docs/runbooks.md#leaseslost
 
       # A worker that starts after an outage counts it before its first scrape.
       - alert: OutageDetected
@@ -199,14 +199,14 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: The service had an outage, and moved the deadlines of open turns.
-          runbook: deploy/runbooks.md#outagedetected
+          runbook: deploy/docs/runbooks.md#outagedetected
 
       - alert: GatewayExpired
         expr: sum(increase(seatwarden_gateway_expiries_total[10m])) > 0
         labels: {severity: ticket}
         annotations:
           summary: A gateway stopped sending heartbeats, so its players' turns are impaired.
-          runbook: deploy/runbooks.md#gatewayexpired
+          runbook: deploy/docs/runbooks.md#gatewayexpired
 
       # One failure impairs turns for at most five minutes, which leave the window in five more.
       - alert: TurnsImpaired
@@ -217,7 +217,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Over 2% of turns are getting free extra time, with the cause {{ $labels.cause }}."
-          runbook: deploy/runbooks.md#turnsimpaired
+          runbook: deploy/docs/runbooks.md#turnsimpaired
 
       - alert: EventsRefused
         expr: sum by (code) (rate(seatwarden_refused_events_total[10m])) > 0.1
@@ -225,14 +225,14 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Events are being refused with the code {{ $labels.code }}."
-          runbook: deploy/runbooks.md#eventsrefused
+          runbook: deploy/docs/runbooks.md#eventsrefused
 
       - alert: ClockSkew
         expr: increase(seatwarden_future_dated_events_total[10m]) > 0
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} is receiving timestamps more than 2 seconds in the future."
-          runbook: deploy/runbooks.md#clockskew
+          runbook: deploy/docs/runbooks.md#clockskew
 
       # A gateway's series starts with its first late disconnect, which increase() would miss.
       - alert: DisconnectsReportedLate
@@ -243,7 +243,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Players on {{ $labels.gateway }} timed out before their disconnects were reported."
-          runbook: deploy/runbooks.md#disconnectsreportedlate
+          runbook: deploy/docs/runbooks.md#disconnectsreportedlate
 
       - alert: EventLoopLag
         expr: >-
@@ -253,7 +253,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has more than 200 ms of event loop lag."
-          runbook: deploy/runbooks.md#eventlooplag
+          runbook: deploy/docs/runbooks.md#eventlooplag
 
   - name: seatwarden-archive
     rules:
@@ -263,7 +263,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: No archiver is working, so recent turns cannot be explained.
-          runbook: deploy/runbooks.md#archiverdown
+          runbook: deploy/docs/runbooks.md#archiverdown
 
       - alert: ArchiveBehind
         expr: min(seatwarden_archive_lag_seconds) > 3600 or absent_over_time(seatwarden_archive_lag_seconds[1h])
@@ -271,7 +271,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: The archive is over an hour behind. Records are lost if the audit stream drops them first.
-          runbook: deploy/runbooks.md#archivebehind
+          runbook: deploy/docs/runbooks.md#archivebehind
 
       # A gap is usually found at start-up, which delta() would miss. `>= 0` drops the initial NaN.
       - alert: ArchiveGap
@@ -281,7 +281,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: The broker lost audit records before they were archived.
-          runbook: deploy/runbooks.md#archivegap
+          runbook: deploy/docs/runbooks.md#archivegap
 
       - alert: ArchiveRecordsUnreadable
         expr: >-
@@ -290,7 +290,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: The archiver has set aside records that it cannot read.
-          runbook: deploy/runbooks.md#archiverecordsunreadable
+          runbook: deploy/docs/runbooks.md#archiverecordsunreadable
 
   # These need the rabbitmq_prometheus plugin and the scrape job in prometheus.yaml.
   - name: seatwarden-broker
@@ -301,4 +301,4 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left."
-          runbook: deploy/runbooks.md#brokerdisklow
+          runbook: deploy/docs/runbooks.md#brokerdisklow

@@ -29,7 +29,7 @@ _MESSAGES = {
 
 
 class RefusalCode(StrEnum):
-    """Why an event was refused. `deploy/clients/protocol.md` gives the fix for each code."""
+    """Why an event was refused. `deploy/docs/protocol.md` gives the fix for each code."""
 
     MALFORMED = "malformed"
     UNKNOWN_TYPE = "unknown-type"

@@ -33,7 +33,7 @@ from tests.support.timelines import FOLDED, play
 from tests.support.tools import require_linux, require_program, run_tool
 
 ROOT = Path(__file__).parents[2]
-GUIDE = (ROOT / "deploy/upgrades.md").read_text()
+GUIDE = (ROOT / "deploy/docs/upgrades.md").read_text()
 SINCE = f"--since {to_rfc3339(0)}"
 WAIT_SECONDS = 60
 INTERRUPTED_COMMAND = """

@@ -1,6 +1,6 @@
 """Judge decisions by what happened to a player's sockets, not by the events that reported it.
 
-The gateways here follow the protocol (`deploy/clients/protocol.md`, "Timing limits"), up to
+The gateways here follow the protocol (`deploy/docs/protocol.md`, "Timing limits"), up to
 the worst it allows. The expected times come from the sockets and the policy's values alone. The
 player never acts, so a decision's time shows how long they had. Times are in milliseconds.
 """

@@ -1,6 +1,6 @@
 """Every pair of failures, judged from the player's seat.
 
-The only exemptions are the limits in deploy/limits.md. With SEATWARDEN_TEST_LONG=1, each
+The only exemptions are the limits in deploy/docs/limits.md. With SEATWARDEN_TEST_LONG=1, each
 pair is played with every policy and player, and at other offsets.
 """
 

@@ -21,8 +21,9 @@ HEADER = """\
 
 <!-- Generated from the client's docstrings by `make schemas`. -->
 
-Start with the [integration guide](../README.md). Import these classes from `seatwarden_client`,
-unless a section names another module. You never need to import the base classes. For Node.js, see
+Start with the [integration guide](../../docs/integration.md). Import these classes from
+`seatwarden_client`, unless a section names another module. You never need to import the base
+classes. For Node.js, see
 [`index.d.ts`](../node/src/index.d.ts) and [`events.d.ts`](../node/src/events.d.ts).
 """
 BLOCKING_TYPES = "In this section, `Turn` and `Session` mean the blocking classes."
@@ -36,7 +37,10 @@ SECTIONS: dict[str, tuple[str, list[ModuleType]]] = {
         [events],
     ),
     "Outputs": (
-        "These come from `on_event` and `query`. See the [protocol](../protocol.md#output-events).",
+        (
+            "These come from `on_event` and `query`."
+            " See the [protocol](../../docs/protocol.md#output-events)."
+        ),
         [outputs],
     ),
     "Errors": ("A wrong argument raises `TypeError` or `ValueError` instead.", [errors]),
@@ -45,7 +49,10 @@ SECTIONS: dict[str, tuple[str, list[ModuleType]]] = {
         [sync],
     ),
     "Testing": (
-        "pytest loads `seatwarden_client.testing` by itself. See its [options](../testing.md).",
+        (
+            "pytest loads `seatwarden_client.testing` by itself."
+            " See its [options](../../docs/testing.md)."
+        ),
         [testing],
     ),
 }

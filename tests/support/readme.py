@@ -42,7 +42,7 @@ def render_documents() -> dict[Path, str]:
     rows = timeline[timeline.rindex("\n", 0, timeline.index("Player disconnected")) + 1 :]
     examples = {
         ROOT / "README.md": f"{command}\n{outcome}\n...\n{headings}\n...\n{rows}",
-        ROOT / "deploy" / "explain.md": _explain(DISPUTED),
+        ROOT / "deploy/docs/explain.md": _explain(DISPUTED),
     }
     return {
         path: _BLOCK.sub(f"{example}```", path.read_text("utf-8"), count=1)

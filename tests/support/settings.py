@@ -1,4 +1,4 @@
-"""Generate deploy/settings.md from the settings' docstrings: `python -m tests.support.settings`."""
+"""Generate deploy/docs/settings.md from docstrings: `python -m tests.support.settings`."""
 
 from __future__ import annotations
 

@@ -78,7 +78,9 @@ def test_sections_cited_in_comments_exist() -> None:
 
 
 def test_references_in_deployment_files_exist() -> None:
-    files = [path for path in (ROOT / "deploy").glob("*/*") if path.is_file()]
+    files = [
+        path for path in (ROOT / "deploy").glob("*/*") if path.is_file() and path.suffix != ".png"
+    ]
     text = "".join(path.read_text("utf-8") for path in [*files, ROOT / "deploy/compose.yaml"])
     references = re.findall(r'"([^"\n]+)" in (deploy/[\w/]+\.md)', text)
     assert references
@@ -87,7 +89,9 @@ def test_references_in_deployment_files_exist() -> None:
 
 
 def test_settings_reference_is_current() -> None:
-    assert (ROOT / "deploy/settings.md").read_text("utf-8") == render_reference(), "make schemas"
+    assert (ROOT / "deploy/docs/settings.md").read_text("utf-8") == render_reference(), (
+        "make schemas"
+    )
 
 
 def test_client_reference_is_current() -> None:
@@ -112,13 +116,13 @@ def test_client_reference_has_every_public_class_and_method() -> None:
 
 
 def test_every_refusal_code_is_documented() -> None:
-    protocol = (ROOT / "deploy/clients/protocol.md").read_text("utf-8")
+    protocol = (ROOT / "deploy/docs/protocol.md").read_text("utf-8")
     assert [code for code in RefusalCode if f"`{code}`" not in protocol] == []
 
 
-@pytest.mark.parametrize("name", ["README.md", "protocol.md"])
+@pytest.mark.parametrize("name", ["integration.md", "protocol.md"])
 def test_client_guides_list_every_action(name: str) -> None:
-    text = (ROOT / "deploy" / "clients" / name).read_text()
+    text = (ROOT / "deploy/docs" / name).read_text()
     [table] = re.findall(r"action` \| What .*?\n\n", text, re.DOTALL)
     first_column = "".join(re.findall(r"^\|[^|]*", table, re.MULTILINE))
     assert set(re.findall(r"`(\w+)`", first_column)) == set(Action)

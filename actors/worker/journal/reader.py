@@ -41,7 +41,7 @@ FIRST_WINDOW = 8
 YIELD_EVERY = 200
 """The number of seats to restore before yielding to the event loop."""
 RECREATE_HINT = (
-    'follow the runbook (deploy/runbooks.md, "Recreating a journal"). Do not run'
+    'follow the runbook (deploy/docs/runbooks.md, "Recreating a journal"). Do not run'
     " `seatwarden topology recreate --force` without its other steps: the command empties every"
     " shard, so all open turns, sessions and pauses are lost"
 )

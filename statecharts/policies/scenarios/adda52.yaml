@@ -1,4 +1,4 @@
-# Every clause of the adda52 policy. See ../adda52.md for the clauses and ../README.md for the format.
+# Every clause of the adda52 policy. See ../adda52.md for the clauses and deploy/docs/policies.md for the format.
 policy: adda52
 scenarios:
   # I: the player acts or reconnects before the turn ends.

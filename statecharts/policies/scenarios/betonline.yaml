@@ -1,5 +1,5 @@
 # BetOnline cash games.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy: betonline
 scenarios:
   - name: player facing a bet is folded after 30 s

@@ -1,5 +1,5 @@
 # Only a decision that the engine applied is charged. So is grace time, unless the turn is cancelled.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 x-values:
   - &bet {to_call: 100, contributed: 50, pots: [450]}
   - &party {<<: *bet, policy: partypoker-classic, connected: false}

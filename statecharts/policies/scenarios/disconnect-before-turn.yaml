@@ -1,5 +1,5 @@
 # A player disconnects before the turn, and the disconnect is reported again during it.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy:
   name: away-before
   grace: [{seconds: 120}]

@@ -1,5 +1,5 @@
 # Edge cases: late, reordered and unusual events.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy: adda52
 scenarios:
   - name: reconnect during the turn that is reported in the buffer keeps the grace period

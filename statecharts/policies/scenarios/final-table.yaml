@@ -1,5 +1,5 @@
 # Grace periods that shrink with consecutive disconnected turns, under a fictional policy.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy:
   name: final-table
   grace: [{pot_below_big_blinds: 2, seconds: 100}, {seconds: 240}]

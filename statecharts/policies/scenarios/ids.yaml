@@ -1,5 +1,5 @@
 # Turn starts that reuse an id or are out of order, and the duplicates that resemble them.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy: adda52
 scenarios:
   - name: redeliveries are ignored while the turn is open, decided or closed

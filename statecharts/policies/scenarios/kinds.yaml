@@ -1,5 +1,5 @@
 # Stud and draw games: on a timeout, the player posts the bring-in or stands pat.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy:
   name: stud-and-draw
   covers_bring_ins: true

@@ -1,5 +1,5 @@
 # Grace budgets, use limits and seat advice, under a fictional policy.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy:
   name: limits
   grace: [{seconds: 30}]

@@ -1,5 +1,5 @@
 # 9stacks tournaments.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy: ninestacks-tournament
 scenarios:
   - name: player facing a bet is folded at the end of the turn

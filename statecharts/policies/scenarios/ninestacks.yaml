@@ -1,5 +1,5 @@
 # 9stacks cash games.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy: ninestacks
 scenarios:
   - name: player is folded 75 s after the end of the turn

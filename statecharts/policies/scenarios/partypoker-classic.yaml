@@ -1,4 +1,4 @@
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy: partypoker-classic
 scenarios:
   - name: disconnected player with money in the pot gets all-in protection

@@ -1,5 +1,5 @@
 # PokerMagnet cash games.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy: pokermagnet
 scenarios:
   - name: 30 s turn gives a 60 s grace period

@@ -1,5 +1,5 @@
 # Relax Gaming cash games and tournaments.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy: relax
 scenarios:
   - name: player facing a bet is folded after 20 s

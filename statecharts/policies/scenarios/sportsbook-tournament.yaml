@@ -1,5 +1,5 @@
 # Sportsbook.ag tournaments.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy: sportsbook-tournament
 scenarios:
   - name: player is folded at the end of the turn regardless of the pot

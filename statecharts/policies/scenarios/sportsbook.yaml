@@ -1,5 +1,5 @@
 # Sportsbook.ag cash games.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy: sportsbook
 scenarios:
   - name: small pot gives a 30 s grace period

@@ -1,4 +1,4 @@
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy: {name: house, grace: [], advice: [{advise: sit_out, after_decisions: 1, timeouts: all}]}
 scenarios:
   - name: a connected player who times out is sat out

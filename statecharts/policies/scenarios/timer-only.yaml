@@ -1,5 +1,5 @@
 # A turn timer, a time bank and a buffer, with no grace period.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy: timer-only
 x-values:
   - &bet {format: tournament, to_call: 100, contributed: 50, pots: [450]}

@@ -1,6 +1,6 @@
 # Less common settings: a voluntary contribution for the grace period, tiers by main pot,
 # a time bank that requires money in the pot, and time limits after a reconnect.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy:
   name: voluntary
   grace: [{pot_at_most_big_blinds: 5, seconds: 10}, {seconds: 40}]

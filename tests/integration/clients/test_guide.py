@@ -40,7 +40,7 @@ class Site:
         self.sent: list[str] = []
 
     def start_turn(self, event: BettingTurn) -> None:
-        code, _ = guide_section("callbacks.md", "For each turn")
+        code, _ = guide_section("docs/callbacks.md", "For each turn")
         names = {"engine": self.engine, "game": self.game, "apply": self.apply, "event": event}
         exec(code, names)  # noqa: S102 - the project's own guide
 
@@ -92,12 +92,12 @@ async def site(seatwarden: Seatwarden) -> AsyncIterator[Site]:
 
 
 def test_discard_example(seatwarden: Seatwarden) -> None:
-    script, output = guide_section("topics.md", "Discards")
+    script, output = guide_section("docs/game-features.md", "Discards")
     assert run(sys.executable, "-c", script, seatwarden.amqp_url, cwd=CLIENTS / "python") == output
 
 
 def test_asyncio_quick_start(seatwarden: Seatwarden) -> None:
-    _, script, transcript = guide_section("python/README.md", "Quick start")
+    _, script, transcript = guide_section("clients/python/README.md", "Quick start")
     script = script.replace("amqp://127.0.0.1:5673/", seatwarden.amqp_url)
     assert seatwarden.amqp_url in script
     output = run(sys.executable, "-c", script, cwd=CLIENTS / "python")
@@ -189,7 +189,7 @@ async def test_restarted_discard_follows_the_stored_selection(
         old.start_turn(discard(turn_id="u1", turn_seconds=600)).choose("Kd")
         await old.release_table("t1")
 
-    (code,) = guide_section("failover.md", "Restart an engine or take over a table")
+    (code,) = guide_section("docs/failover.md", "Restart an engine or take over a table")
     async with Engine(seatwarden.amqp_url) as engine:
         await engine.open_table("t1")
         names = {"engine": engine, "CardChosen": CardChosen, "stored_card": stored_card}

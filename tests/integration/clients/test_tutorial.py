@@ -10,8 +10,8 @@ from seatwarden_client.testing import Seatwarden
 from tests.support.cli import invoke
 from tests.support.clients import CLIENTS, guide_section, run
 
-PAGE = (CLIENTS / "tutorial.md").read_text()
-(SCRIPT,) = guide_section("tutorial.md", "The whole file")
+PAGE = (CLIENTS.parent / "docs/tutorial.md").read_text()
+(SCRIPT,) = guide_section("docs/tutorial.md", "The whole file")
 
 
 def find_messages(output: str) -> list[str]:

@@ -287,7 +287,7 @@ def test_the_period_covered_cannot_reach_into_the_future(site: Site) -> None:
 @pytest.mark.extended
 @on_postgresql
 def test_the_recommended_check_detects_an_edit_of_an_old_record(site: Site, tmp_path: Path) -> None:
-    guide = (Path(__file__).parents[3] / "deploy/README.md").read_text()
+    guide = (Path(__file__).parents[3] / "deploy/docs/installation.md").read_text()
     first, daily, weekly = re.findall(r"^\$SW archive verify.*", guide, re.MULTILINE)
     command = Path(sys.executable).with_name("seatwarden")
     environment = {"SW": str(command), "SEATWARDEN_ARCHIVE_URL": site.reader, "PATH": os.defpath}

@@ -1,5 +1,5 @@
 # A disconnect is reported twice with different reasons. The first counts.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy: partypoker-classic
 scenarios:
   - name: app moves to the background and then misses its pings

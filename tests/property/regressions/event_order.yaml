@@ -1,5 +1,5 @@
 # Late and duplicate events from sources with different clocks.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy:
   name: event-order
   grace: [{seconds: 120}]

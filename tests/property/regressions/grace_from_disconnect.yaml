@@ -1,5 +1,5 @@
 # Attempts to exceed a budget that counts from the disconnect.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy: ggpoker
 scenarios:
   # The grace period starts at the earliest disconnect since the player was last connected.

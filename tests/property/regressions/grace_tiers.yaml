@@ -1,5 +1,5 @@
 # Budget charges when the grace period is shorter than the budget.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy:
   name: short-grace
   grace: [{seconds: 20}]

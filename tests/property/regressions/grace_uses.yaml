@@ -1,5 +1,5 @@
 # Limits on grace uses, combined with table pauses.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy:
   name: uses
   grace: [{seconds: 30}]

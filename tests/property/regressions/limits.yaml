@@ -1,5 +1,5 @@
 # Limits that apply across turns.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy:
   name: hand-budget
   grace: [{seconds: 30}]

@@ -1,5 +1,5 @@
 # Minimal examples of presence and ordering bugs.
-# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+# Rows start with a time in seconds. See deploy/docs/policies.md for the format.
 policy: adda52
 scenarios:
   # A connect with `sole: true` closes the player's other sessions, unless it is obsolete.

@@ -82,7 +82,7 @@ async def play_ordinary(url: str, directory: Path) -> Json:
         session.close("closed")
         _, fold = await wait_for_end(turn)
         record = await find_record(site, fold, "turn.acted")
-        await take_picture(site, ROOT / "deploy" / "console.png")
+        await take_picture(site, ROOT / "deploy/docs/console.png")
     return record
 
 

@@ -41,7 +41,7 @@ ASYNC_EDITS = {
 
 
 def load_page(edits: dict[str, str], **names: Any) -> dict[str, Any]:
-    _, code = guide_section("callbacks.md", "For each turn")
+    _, code = guide_section("docs/callbacks.md", "For each turn")
     for old, new in edits.items():
         assert old in code, old
         code = code.replace(old, new)

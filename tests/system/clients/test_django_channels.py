@@ -101,7 +101,7 @@ def change() -> str:
 @pytest.fixture
 def command() -> str:
     """Provide the page's command. A test can override it."""
-    *_, command = guide_section("python/README.md", "With Django Channels")
+    *_, command = guide_section("clients/python/README.md", "With Django Channels")
     return f"{command} --port PORT"
 
 
@@ -116,7 +116,7 @@ def _handle_sigint() -> Iterator[None]:
 @pytest.fixture
 def _project(change: str, tmp_path: Path) -> None:
     """Write a Django project with the page's code."""
-    consumers, lifetime, _ = guide_section("python/README.md", "With Django Channels")
+    consumers, lifetime, _ = guide_section("clients/python/README.md", "With Django Channels")
     files = {
         "poker/consumers.py": consumers + change,
         "poker/models.py": MODELS,

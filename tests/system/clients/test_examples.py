@@ -106,7 +106,9 @@ def test_go_example_with_the_bundled_users(go_binary: Path, deployed: DeployedBr
 
 
 def test_go_example_cites_every_duty() -> None:
-    duties = re.findall(r"^#### Duty (\d+)\. ", (CLIENTS / "protocol.md").read_text(), re.MULTILINE)
+    duties = re.findall(
+        r"^#### Duty (\d+)\. ", (CLIENTS.parent / "docs/protocol.md").read_text(), re.MULTILINE
+    )
     code = "".join(path.read_text() for path in (CLIENTS / "go").glob("*.go"))
     cited = re.findall(r"[Dd]ut(?:y|ies) (\d+)(?: to (\d+))?", code)
     numbers = {n for first, last in cited for n in range(int(first), int(last or first) + 1)}

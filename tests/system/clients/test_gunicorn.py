@@ -149,7 +149,7 @@ def deployed(installation: Installation) -> Iterator[DeployedBroker]:
 
 @pytest.fixture
 async def room(deployed: DeployedBroker, postgres: Postgres, tmp_path: Path) -> AsyncIterator[Room]:
-    (configuration,) = guide_section("callbacks.md", "Stop or move a table")
+    (configuration,) = guide_section("docs/callbacks.md", "Stop or move a table")
     (tmp_path / "gunicorn.conf.py").write_text(configuration)
     (tmp_path / "room.py").symlink_to(Path(__file__).with_name("room.py"))
     deployed.reset()

@@ -28,7 +28,7 @@ from tests.system.deployment.files import (
     unit,
 )
 
-GUIDE = (DEPLOY / "README.md").read_text()
+GUIDE = (DEPLOY / "docs/installation.md").read_text()
 CONFIG_MAPS = read("kubernetes/kustomization.yaml")["configMapGenerator"]
 ALL_INTERFACES = "0.0.0.0"  # noqa: S104 - translated to loopback
 _PATH = re.compile(r"(?<![\w/])/(?=(etc|opt|run|usr/local)/)")

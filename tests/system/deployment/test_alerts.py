@@ -37,10 +37,10 @@ def test_every_alert_is_tested_firing_and_inactive() -> None:
 
 
 def test_every_alert_has_a_runbook() -> None:
-    page = (ROOT / "deploy" / "runbooks.md").read_text()
+    page = (ROOT / "deploy/docs/runbooks.md").read_text()
     sections = {title.lower() for title in re.findall(r"^### (\w+)$", page, re.MULTILINE)}
     runbooks = {alert["annotations"]["runbook"] for alert in alerts()}
-    assert runbooks == {f"deploy/runbooks.md#{alert['alert'].lower()}" for alert in alerts()}
+    assert runbooks == {f"deploy/docs/runbooks.md#{alert['alert'].lower()}" for alert in alerts()}
     assert {runbook.partition("#")[2] for runbook in runbooks} == sections
 
 

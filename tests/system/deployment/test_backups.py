@@ -1,4 +1,4 @@
-"""No backup command in `deploy/upgrades.md` replaces a good file with a broken or an older one.
+"""No backup command in `deploy/docs/upgrades.md` replaces a good file with a broken or older one.
 
 The commands run as printed, with the real programs. A wrapper can stop a program halfway through
 its output, or make it fail there.
@@ -26,7 +26,9 @@ from tests.support.postgres import Postgres
 from tests.support.tools import require_linux, require_program, run_tool
 from tests.system.deployment.files import DEPLOY
 
-SECTION = (DEPLOY / "upgrades.md").read_text().partition("## Back up")[2].partition("## Restore")[0]
+SECTION = (
+    (DEPLOY / "docs/upgrades.md").read_text().partition("## Back up")[2].partition("## Restore")[0]
+)
 SETUP, *BLOCKS = re.findall(r"^```\n(.*?)^```", SECTION, re.MULTILINE | re.DOTALL)
 COMMANDS = [command for block in BLOCKS for command in re.split(r"\n(?=[a-z])", block)]
 PATTERNS = {

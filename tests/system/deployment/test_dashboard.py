@@ -88,7 +88,7 @@ def test_panels_have_descriptions_and_link_every_runbook() -> None:
     linked = [re.findall(r"\[(\w+)\]\(\$\{docs\}#(\w+)\)", item["description"]) for item in PANELS]
     assert all(anchor == name.lower() for links in linked for name, anchor in links)
     assert {name for links in linked for name, _ in links} == {item["alert"] for item in alerts()}
-    runbooks = (ROOT / "deploy" / "runbooks.md").read_text()
+    runbooks = (ROOT / "deploy/docs/runbooks.md").read_text()
     for links in linked:
         assert all(f"\n### {name}\n" in runbooks for name, _ in links)
     assert all(len(panel["description"].split()) >= 8 for panel in PANELS)

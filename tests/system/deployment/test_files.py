@@ -80,7 +80,7 @@ def test_compose_ports_bind_to_loopback() -> None:
 def test_compose_can_be_diagnosed_during_a_failure() -> None:
     services = compose()["services"]
     assert not services["operator"]["depends_on"]
-    runbooks = (DEPLOY / "runbooks.md").read_text()
+    runbooks = (DEPLOY / "docs/runbooks.md").read_text()
     for name in WORKERS:
         (_, published, port) = services[name]["ports"][0].split(":")
         assert port == HEALTH

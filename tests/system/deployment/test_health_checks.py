@@ -63,7 +63,7 @@ def test_wget_uses_no_proxy() -> None:
 
 
 def test_curl_uses_no_proxy() -> None:
-    guides = "".join(file.read_text() for file in DEPLOY.glob("*.md"))
+    guides = "".join(file.read_text() for file in DEPLOY.glob("docs/*.md"))
     commands = re.findall(r"\bcurl .*", guides)
     assert commands
     assert [command for command in commands if " --noproxy '*' " not in command] == []

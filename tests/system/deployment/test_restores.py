@@ -1,4 +1,4 @@
-"""Each restore in `deploy/upgrades.md` works as printed, or fails and leaves the data alone.
+"""Each restore in `deploy/docs/upgrades.md` works as printed, or fails and leaves the data alone.
 
 PostgreSQL is set up, backed up and restored by an administrator who is no superuser, as on a
 managed server. The platforms' own programs are stand-ins.
@@ -26,7 +26,7 @@ from tests.support.tools import TIMEOUT_SECONDS, require_linux, require_program,
 from tests.system.deployment.broker import generate_passwords
 from tests.system.deployment.files import DEPLOY
 
-GUIDE = (DEPLOY / "README.md").read_text() + (DEPLOY / "upgrades.md").read_text()
+GUIDE = (DEPLOY / "docs/installation.md").read_text() + (DEPLOY / "docs/upgrades.md").read_text()
 CODE = re.compile(r"^```\n(.*?)^```|`([^`\n]+)`", re.MULTILINE | re.DOTALL)
 COMMANDS = [block or span for block, span in CODE.findall(GUIDE)]
 POSTGRESQL_RESTORES = {

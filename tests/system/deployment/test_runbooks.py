@@ -23,7 +23,7 @@ from tests.support.tools import require_linux
 from tests.system.deployment.broker import DeployedBroker
 from tests.system.deployment.test_users import SESSION, publish, running_worker
 
-RUNBOOKS = (Path(__file__).parents[3] / "deploy" / "runbooks.md").read_text()
+RUNBOOKS = (Path(__file__).parents[3] / "deploy/docs/runbooks.md").read_text()
 QUEUE = "seatwarden.shard.0"
 
 

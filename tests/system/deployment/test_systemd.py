@@ -40,7 +40,7 @@ def test_program_is_restarted_unless_its_settings_are_invalid(file: Path) -> Non
 
 @pytest.mark.parametrize("file", [*UNITS, DEPLOY / "systemd" / "seatwarden"])
 def test_guide_has_the_commands_in_the_files_header(file: Path) -> None:
-    guide = (DEPLOY / "README.md").read_text()
+    guide = (DEPLOY / "docs/installation.md").read_text()
     section = guide.partition("\n## With systemd\n")[2].partition("\n## ")[0]
     blocks = re.findall(r"^```\n(.*?)^```", section, re.MULTILINE | re.DOTALL)
     groups = re.findall(r"(?:^#   \S.*\n)+", file.read_text(), re.MULTILINE)

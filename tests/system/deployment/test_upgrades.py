@@ -1,4 +1,4 @@
-"""The commands in `deploy/upgrades.md` work, as far as they can run without their platform."""
+"""The commands in `deploy/docs/upgrades.md` work, as far as they can run without their platform."""
 
 import asyncio
 import os
@@ -27,7 +27,7 @@ from tests.support.workload import DisconnectStorm
 from tests.system.deployment.broker import generate_passwords
 from tests.system.deployment.files import DEPLOY, unit
 
-GUIDE = (DEPLOY / "upgrades.md").read_text().replace("\\\n", "")
+GUIDE = (DEPLOY / "docs/upgrades.md").read_text().replace("\\\n", "")
 COMMANDS = re.findall(r"^[a-z].*(?:\n  .*)*", GUIDE, re.MULTILINE)
 """Each line that could start a command, with the indented lines that continue it."""
 HOUSE = "name: house\ngrace: [{seconds: 9}]\n"

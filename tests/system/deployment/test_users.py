@@ -213,7 +213,7 @@ def test_topology_check_does_not_take_a_refusal_for_a_difference(
 
 def change_password_as_documented(clone: Path, node: Node) -> None:
     """Run the guide's commands for the user `engine`, with the node's folder as /etc/rabbitmq."""
-    guide = (DEPLOY / "README.md").read_text()
+    guide = (DEPLOY / "docs/installation.md").read_text()
     section = guide.partition("### Changing a broker password")[2].partition("\n#")[0]
     commands = re.findall(r"(?:^ +|`)((?:rm|install) [^`\n]+)", section, re.MULTILINE)
     script = "\n".join(commands)

@@ -102,7 +102,7 @@ async def test_unreadable_journal_can_be_recreated(
     assert name in problem
     assert "version 99" in problem
     assert "empties every shard" in problem
-    assert "deploy/runbooks.md" in problem
+    assert "deploy/docs/runbooks.md" in problem
     [obstacle] = await topology.find_obstacles(connection, POLICIES)
     assert name in obstacle
     await journal.close()

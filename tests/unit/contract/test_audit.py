@@ -136,7 +136,7 @@ def archive_path(tmp_path: Path) -> Path:
 
 
 def test_every_kind_of_record_matches_the_schema_that_the_guide_names(archive_path: Path) -> None:
-    guide = (ROOT / "deploy" / "archive.md").read_text()
+    guide = (ROOT / "deploy/docs/archive.md").read_text()
     schemas = dict(re.findall(r"^\| `(\w+)` \| \[`([\w.]+)`\]", guide, re.MULTILINE))
     output = BytesIO()
     with new_archive(archive_path) as archive, archive.read() as db:

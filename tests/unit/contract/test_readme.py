@@ -13,7 +13,7 @@ from statecharts.messages.events import decode
 from statecharts.messages.payloads import full_type
 from tests.support.schemas import event_name, message_validator, strict_validator
 
-GUIDE = (Path(__file__).parents[3] / "deploy" / "clients" / "protocol.md").read_text("utf-8")
+GUIDE = (Path(__file__).parents[3] / "deploy/docs/protocol.md").read_text("utf-8")
 EXAMPLES: list[Any] = [
     json.loads(block)
     for block in re.findall(r"^```json\n(.*?)^```", GUIDE, re.MULTILINE | re.DOTALL)

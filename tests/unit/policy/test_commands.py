@@ -217,7 +217,9 @@ def test_key_reference_includes_nested_keys() -> None:
 
 
 def test_guide_examples_work(tmp_path: Path) -> None:
-    examples = re.findall(r"```yaml\n(.*?)```", (FOLDER / "README.md").read_text(), re.DOTALL)
+    examples = re.findall(
+        r"```yaml\n(.*?)```", (FOLDER.parents[1] / "deploy/docs/policies.md").read_text(), re.DOTALL
+    )
     for command, example in zip(("check", "test"), examples, strict=True):
         file = tmp_path / f"{command}.yaml"
         file.write_text(example)
