@@ -2,6 +2,11 @@
 
 The recorder keeps the unfinished records, such as the timeline of each open turn. The journal
 stores them with their seat or table, so that a new owner of the shard can continue them.
+
+Each step of a seat can add to three kinds of record. A *timeline* lists what happened in a turn
+(see `turns` and `uncovered`). A *late report* is a disconnect or reconnect that arrives too late to
+affect a timeout (see `late_reports`). A *shadow comparison* compares an engine's own timeout with
+what the policy would have done (see `shadow`).
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -10,6 +15,7 @@ from dataclasses import dataclass, field
 from msgspec import Struct
 from msgspec.structs import replace
 
+from actors.shard.published import user_of
 from actors.shard.result import (
     Abandonment,
     Eviction,
@@ -19,17 +25,21 @@ from actors.shard.result import (
     TableEvent,
 )
 from actors.shard.snapshots import Key, SeatKey, ShardSnapshot
-from actors.timeline import turns
+from actors.timeline import late_reports, shadow, turns, uncovered
 from actors.timeline.gaps import Gap
 from actors.timeline.hands import DiscardHand, HandEnd, follow_hand
 from actors.timeline.late_reports import LateReport
+from actors.timeline.recording import SeatRecording, remember_user
 from actors.timeline.shadow import Comparison
 from actors.timeline.timeline import Timeline, empty_timeline
-from actors.timeline.turns import SeatRecording
+from actors.timeline.timeouts import remember_timeout
 from statecharts.admission import Admission
+from statecharts.base.digests import digest64
+from statecharts.base.states import PRESENCE_TRIGGERS
 from statecharts.machine import Outcome
 from statecharts.messages.events import Event
-from statecharts.messages.payloads import DiscardTurn
+from statecharts.messages.payloads import DiscardTurn, SessionPayload
+from statecharts.model.step import TimerFired
 
 AuditRecord = Timeline | LateReport | Comparison | HandEnd | Gap
 
@@ -78,7 +88,8 @@ class Recorder:
                 case Refusal() if step.key:
                     self._record_refusal(step.key, step, recorded)
                 case Abandonment() if step.key in self._seats:
-                    recorded.records.extend(turns.record_abandonment(self._seats[step.key], step))
+                    recording = self._seats[step.key]
+                    recorded.records.extend(uncovered.record_abandonment(recording, step))
                 case PolicyReplacement():
                     turns.record_replacement(self._seats[step.key], step)
                 case Eviction():
@@ -119,9 +130,7 @@ class Recorder:
             recorded.changed.append(key)
 
         try:
-            records = list(
-                turns.record_step(recording, outcome, skip_uneventful=not self._all_turns)
-            )
+            records = list(self._follow_seat(recording, outcome))
         except Exception as error:  # noqa: BLE001 - recording must never prevent a decision
             recording.timeline = None
             recording.uncovered = None
@@ -132,6 +141,25 @@ class Recorder:
 
         if outcome.admission is Admission.TURN_STARTED and isinstance(outcome.cause, Event):
             recorded.records.extend(self._follow_hand(outcome.cause, outcome.at, outcome.date))
+
+    def _follow_seat(self, recording: SeatRecording, outcome: Outcome) -> Iterator[AuditRecord]:
+        """Add a step to a seat's unfinished records, and yield the records that it completes."""
+        cause = outcome.cause
+        if isinstance(cause, Event) and isinstance(cause.data, SessionPayload):
+            remember_user(recording, outcome.seat, digest64(cause.data.session_id), user_of(cause))
+        if recording.timeouts and outcome.trigger in PRESENCE_TRIGGERS:
+            recording.timeouts, reports = late_reports.follow(recording.timeouts, outcome)
+            yield from reports
+
+        if isinstance(cause, Event):
+            yield from uncovered.follow(recording, cause, outcome)
+        if isinstance(cause, TimerFired):
+            remember_timeout(recording, outcome)
+        yield from turns.follow(recording, outcome, skip_uneventful=not self._all_turns)
+
+        if recording.shadows or shadow.is_engine_timeout(outcome):
+            recording.shadows, comparisons = shadow.follow(recording.shadows, outcome)
+            yield from comparisons
 
     def _record_refusal(self, key: SeatKey, step: Refusal, recorded: Recorded) -> None:
         # Create a recording only if the message reached the shard, and so created a seat.
@@ -144,6 +172,7 @@ class Recorder:
             return
 
         turns.record_refusal(recording, step)
+        uncovered.record_refusal(recording, step)
         if recording.timeline or recording.uncovered:
             recorded.changed.append(key)
         if step.event and isinstance(step.event.data, DiscardTurn):

@@ -22,7 +22,7 @@ from actors.broker.transport import Delivery
 from actors.shard.snapshots import SnapshotEntry
 from actors.timeline.gaps import GapReason
 from actors.timeline.recorder import RecorderSnapshot
-from actors.timeline.turns import drop_turn
+from actors.timeline.uncovered import drop_turn
 from actors.worker.deduplication import dedup_key
 from actors.worker.journal import Record
 from statecharts.base.states import State

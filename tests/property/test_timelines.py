@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from actors.audit.formatting import format_turn
 from actors.shard.snapshots import Key
+from actors.timeline.recording import SeatRecording
 from actors.timeline.timeline import MAX_ENTRIES, Timeline
-from actors.timeline.turns import SeatRecording
 from actors.worker.journal import Record
 from statecharts.base.states import OPEN_STATES, State
 from statecharts.base.time import SECOND

@@ -28,9 +28,9 @@ from actors.broker.topology import MAX_MESSAGE_BYTES
 from actors.broker.transport import Delivery, Message
 from actors.shard import snapshots
 from actors.shard.snapshots import Key, SeatKey, ShardSnapshot, SnapshotEntry
-from actors.timeline import turns
 from actors.timeline.hands import DiscardHand
 from actors.timeline.recorder import RecorderSnapshot
+from actors.timeline.recording import SeatRecording, load_seat_recording
 from statecharts.model.seat import SnapshotError, dump_model
 from statecharts.policies.policy import Policies, Policy
 
@@ -461,12 +461,12 @@ def load_owner(values: list[Any] | None) -> Owner | None:
     return Owner(*known)
 
 
-def load_recording(seat: list[Any], policies: Mapping[str, Policy]) -> turns.SeatRecording | None:
+def load_recording(seat: list[Any], policies: Mapping[str, Policy]) -> SeatRecording | None:
     """Decode the unfinished audit records in one entry of a record's `seats`."""
     _, _, recording, *_ = seat
     if not recording:
         return None
-    return turns.load(recording, policies)
+    return load_seat_recording(recording, policies)
 
 
 def load_hands(tables: Mapping[str, list[Any]]) -> dict[str, DiscardHand]:

@@ -101,7 +101,7 @@ async def test_decision_and_replaced_policy_are_audited_without_a_timeline(
         if failover:
             await harness.kill()
             harness.start()
-        with patch("actors.timeline.turns._effect_entries", side_effect=RuntimeError):
+        with patch("actors.timeline.entries._effect_entries", side_effect=RuntimeError):
             await harness.advance(15)
         audit = harness.broker.messages(AUDIT)
         last = [message for message in audit if audit_records([message], "decision")]
