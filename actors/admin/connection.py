@@ -8,7 +8,7 @@ from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection, ConnectionLostError, Transport, TransportError
 from actors.worker.journal import JournalError
 from actors.worker.layout import LayoutError
-from actors.worker.worker import WorkerAbortedError
+from actors.worker.readiness import WorkerAbortedError
 
 T = TypeVar("T")
 

@@ -9,17 +9,20 @@ If the stream fails, the gateways expire, which can only give their players more
 forgotten until the stream is readable again (`GatewayMonitor.postpone_forgetting`).
 """
 
+import asyncio
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from statistics import median_low
 from typing import NamedTuple
 
 from msgspec.structs import replace
 from structlog.typing import FilteringBoundLogger
 
+from actors.broker.clock import Clock
 from actors.broker.slots import HEARTBEAT_KEY
-from actors.broker.topology import GATEWAY_EVENTS
-from actors.broker.transport import Delivery
+from actors.broker.topology import GATEWAY_EVENTS, HEARTBEATS
+from actors.broker.transport import Delivery, Transport, TransportError
+from actors.worker.live_stream import RETRY_SECONDS, LiveStream
 from actors.worker.roles import authorize
 from actors.worker.telemetry.metrics import Metrics
 from actors.worker.ticks import Ticker
@@ -116,6 +119,52 @@ class HeartbeatDecoder:
         if estimate < stored_after:
             return latest
         return min(estimate, latest)
+
+
+class HeartbeatReader:
+    """Reads the heartbeat stream, and passes each valid heartbeat to `on_heartbeat`."""
+
+    def __init__(
+        self,
+        transport: Transport,
+        clock: Clock,
+        log: FilteringBoundLogger,
+        metrics: Metrics,
+        on_heartbeat: Callable[[DecodedHeartbeat], None],
+    ) -> None:
+        self.stream = LiveStream(HEARTBEATS, clock, self._read)
+        self._transport = transport
+        self._clock = clock
+        self._log = log
+        self._decoder = HeartbeatDecoder(log, metrics)
+        self._on_heartbeat = on_heartbeat
+
+    async def run(self) -> None:
+        """Read the gateways' heartbeats on a connection of their own, until cancelled.
+
+        If RabbitMQ cannot convert a message in a stream, it closes the connections of the stream's
+        readers. A number in the header `x-basic-type` is enough to cause that. If heartbeats were
+        read on the main connection, any gateway could thus end every worker's leases, as often as
+        it liked.
+        """
+        while True:
+            try:
+                connection = await self._transport.connect()
+                try:
+                    await self.stream.run(connection)
+                finally:
+                    await connection.close()
+            except TransportError as error:
+                self._log.warning("heartbeats_interrupted", reason=str(error))
+            await asyncio.sleep(RETRY_SECONDS)
+
+    def _read(self, delivery: Delivery) -> None:
+        # Drop a delayed heartbeat, which could make a crashed gateway seem live.
+        if self.stream.is_delayed:
+            return
+        heartbeat = self._decoder.decode(delivery, self.stream.read_until, self._clock.now())
+        if heartbeat:
+            self._on_heartbeat(heartbeat)
 
 
 class HeartbeatQueue:

@@ -1,4 +1,4 @@
-"""Finding and creating the shards' queues and journals, and restoring deleted topology.
+"""Finding and creating the shards' queues and journals.
 
 The number of shards, called the *layout*, is stored only in the definitions of the broker's queues.
 It is not stored as a message in a stream, because a power cut can lose such a message.
@@ -6,36 +6,21 @@ It is not stored as a message in a stream, because a power cut can lose such a m
 
 from contextlib import suppress
 from dataclasses import replace
-from functools import lru_cache
 
 from actors.broker import streams
 from actors.broker.slots import SLOTS
 from actors.broker.topology import (
-    AUDIT,
-    DEAD_LETTERS,
-    EVENT_EXCHANGES,
-    HEARTBEATS,
     LAYOUT,
-    PROBE_TYPE,
     Layout,
     Retention,
     shared_topology,
 )
 from actors.broker.transport import (
-    Binding,
     Connection,
-    Message,
-    PublishResult,
     Queue,
     Topology,
     TopologyConflictError,
 )
-
-REBIND_ROUNDS = 16
-"""The number of checks over which `restore_queues` declares every shard binding again.
-
-AMQP cannot list bindings, so the worker cannot look for the missing ones.
-"""
 
 
 class LayoutError(Exception):
@@ -134,44 +119,3 @@ async def create(connection: Connection, layout: Layout, audit: Retention) -> li
     for topology in (shared_topology(audit), journals, layout.queues(), layout.bindings()):
         created += await declare_missing(connection, topology, wait=is_new)
     return created
-
-
-async def restore_routing(connection: Connection, layout: Layout, check: int) -> list[str]:
-    """Restore deleted exchanges and their shard bindings, and return what was wrong.
-
-    `check` counts the calls, and selects the slot to probe.
-    """
-    exchanges = Topology(shared_topology().exchanges)
-    problems = await connection.differences(exchanges)
-    if not problems:  # Publishing to a missing exchange would close the connection.
-        for exchange in EVENT_EXCHANGES:
-            probe = Message(exchange, str(check % SLOTS), b"", kind=PROBE_TYPE, expires=1)
-            if await connection.publish(probe) is PublishResult.RETURNED:
-                problems.append(f"bindings of '{exchange}': missing")
-    if problems:
-        await connection.declare(replace(exchanges, bindings=_shard_bindings(layout)))
-    return problems
-
-
-async def restore_queues(
-    connection: Connection, layout: Layout, audit: Retention, check: int
-) -> list[str]:
-    """Restore deleted shared queues and streams, and return what was wrong.
-
-    `check` counts the calls, and selects the shard bindings to declare again. Shard queues and
-    journals need no check, because deleting one cancels its consumers.
-    """
-    shared = shared_topology(audit)
-    bindings = _shard_bindings(layout)[check % REBIND_ROUNDS :: REBIND_ROUNDS]
-    # These need a check. The main connection consumes the other shared queues, and so notices their
-    # deletion.
-    unwatched = {AUDIT, DEAD_LETTERS, HEARTBEATS}
-    queues = tuple(queue for queue in shared.queues if queue.name in unwatched)
-    queues += layout.claim().queues
-    created = await declare_missing(connection, Topology((), queues, shared.bindings + bindings))
-    return [f"queue '{name}': missing" for name in created]
-
-
-@lru_cache(maxsize=1)
-def _shard_bindings(layout: Layout) -> tuple[Binding, ...]:
-    return layout.bindings().bindings

@@ -10,6 +10,8 @@ from actors.broker.transport import Connection, Delivery, Headers, Message, clos
 
 WRITE_SECONDS = 1.0
 """The *interval* at which the reader appends a message of its own."""
+RETRY_SECONDS = 0.5
+"""The pause before a stream whose reading has failed is read again."""
 MAX_UNREAD = 3
 """The reader subscribes again when this many of its own messages are unread.
 

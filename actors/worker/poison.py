@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
 
 from actors.broker.transport import Delivery, Message
+from actors.worker.backoff import backoff_seconds
 from actors.worker.context import WorkerContext
 from actors.worker.deduplication import dedup_key
 from actors.worker.processor import DeliveryProcessor
@@ -121,5 +122,5 @@ class PoisonGuard:
         failures = max(self._count_failures(delivery) for delivery in suspects)
         if not failures:
             return
-        age = min(RETRY_SECONDS * 2**failures, self._context.options.lease_seconds / 2)
+        age = backoff_seconds(failures + 1, RETRY_SECONDS, self._context.options.lease_seconds / 2)
         await self._context.clock.wait(asyncio.Event(), self._taken_over_at + from_seconds(age))

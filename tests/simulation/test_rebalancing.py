@@ -114,7 +114,7 @@ def run(scenario: Callable[[Group], Awaitable[None]], seed: int = 0, shards: int
         latency=(0.0002, 0.002),
         lag=(0.0, 0.005),
         clock_offsets=(0,) * 3 * WORKERS,
-        sizes={"actors.worker.worker.TOPOLOGY_CHECK_SECONDS": 60},  # They are costly to simulate.
+        sizes={"actors.worker.topology.TOPOLOGY_CHECK_SECONDS": 60},  # They are costly to simulate.
     )
     with open_world(setup) as world:
         world.loop.run_until_complete(start_and_run(Group(world)))

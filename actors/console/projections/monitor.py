@@ -36,6 +36,7 @@ from actors.console.archive import (
 )
 from actors.console.errors import CHECK_ACCESS, ApiError
 from actors.console.projections.journal import JournalFollower, ShardState
+from actors.worker.backoff import backoff_seconds
 from actors.worker.layout import LayoutError, require
 from actors.worker.tasks import propagate_cancellation, unwrap_group
 from statecharts.base.states import State
@@ -163,7 +164,7 @@ class Monitor:
                 group.create_task(self._follow_broker(self.transport))
 
     async def _follow_broker(self, transport: Transport) -> None:
-        delay = MIN_RETRY_SECONDS
+        failures = 1
         while True:
             if self._seconds_until_idle() <= 0:
                 self._reset()
@@ -171,9 +172,9 @@ class Monitor:
             try:
                 await propagate_cancellation(self._follow(transport))
             except (TransportError, LayoutError) as error:
-                delay = min(2 * delay, MAX_RETRY_SECONDS) if self._error else MIN_RETRY_SECONDS
+                failures = failures + 1 if self._error else 1
                 self._record_error(error)
-                await asyncio.sleep(delay)
+                await asyncio.sleep(backoff_seconds(failures, MIN_RETRY_SECONDS, MAX_RETRY_SECONDS))
             # Free the previous connection's shard states. The tracebacks of the followers'
             # exceptions refer to them from a reference cycle, which only a full collection frees.
             # The collector does not track seats (`gc=False`), so creating them triggers no such

@@ -29,6 +29,7 @@ from structlog.typing import FilteringBoundLogger
 from actors.broker.clock import Clock
 from actors.broker.topology import AUDIT, DECISIONS
 from actors.broker.transport import Connection, Message, PublishResult
+from actors.worker.backoff import backoff_seconds
 from actors.worker.journal import OutboxEntry
 from actors.worker.messages import merge_batches
 from actors.worker.outbox.lanes import Copy, Lane
@@ -287,7 +288,8 @@ class Outbox:
         while True:
             await self._has_failures.wait()
             failures = (copy.failures for lane in self._lanes.values() for copy in lane.failed)
-            await asyncio.sleep(_backoff_seconds(max(failures, default=1)))
+            most = max(failures, default=1)
+            await asyncio.sleep(backoff_seconds(most, MIN_RETRY_SECONDS, MAX_RETRY_SECONDS))
             self._has_failures.clear()
             for lane in self._lanes.values():
                 lane.retry_failed()
@@ -372,8 +374,3 @@ def _is_final(message: Message, result: PublishResult) -> bool:
     if result is PublishResult.RETURNED:
         return message.exchange == DECISIONS
     return result is PublishResult.CONFIRMED
-
-
-def _backoff_seconds(failures: int) -> float:
-    doublings = min(failures - 1, 8)  # Without a limit, the power would eventually overflow.
-    return min(MIN_RETRY_SECONDS * 2.0**doublings, MAX_RETRY_SECONDS)

@@ -13,7 +13,7 @@ from actors.broker.topology import HEARTBEATS, ROSTER
 from actors.broker.transport import CUT_OFF, AuthenticationError, ConnectError, VhostAccessError
 from actors.worker.journal import LeaseLossReason
 from actors.worker.options import Options
-from actors.worker.worker import WorkerAbortedError
+from actors.worker.readiness import WorkerAbortedError
 from tests.simulation.loop import SimLoop
 from tests.support.broker import FaultyBroker, FaultyConnection
 from tests.support.workers import JOURNAL, WorkerHarness, running_worker, yield_to_loop

@@ -75,7 +75,7 @@ def faults(monkeypatch: pytest.MonkeyPatch) -> Faults:
     monkeypatch.setattr("tests.support.broker.FaultyConnection", SlowConnection)
     monkeypatch.setattr("actors.worker.live_stream.WRITE_SECONDS", INTERVAL)
     monkeypatch.setattr("actors.worker.rebalancer.REBALANCE_SECONDS", INTERVAL)
-    monkeypatch.setattr("actors.worker.worker.TOPOLOGY_CHECK_SECONDS", INTERVAL)
+    monkeypatch.setattr("actors.worker.topology.TOPOLOGY_CHECK_SECONDS", INTERVAL)
     return faults
 
 
