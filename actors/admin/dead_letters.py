@@ -30,7 +30,7 @@ from actors.broker.transport import (
     has_delivery_limit,
     is_access_refused,
 )
-from actors.worker.messages import PUBLISHER
+from actors.worker.refusals import PUBLISHER
 from statecharts.base.digests import digest128
 from statecharts.base.formatting import escape_unprintable, pluralize, process_name
 from statecharts.base.time import from_rfc3339

@@ -5,8 +5,9 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 
 from actors.broker.transport import Delivery
-from actors.worker.messages import sanitize
 from actors.worker.options import Options
+from actors.worker.oversized import truncate_oversized
+from actors.worker.roles import resolve_publisher
 from actors.worker.ticks import is_tick
 
 
@@ -32,7 +33,7 @@ class Mailbox:
 
     def put(self, delivery: Delivery) -> None:
         """Append a delivery."""
-        self._received.append(sanitize(delivery, self._service_user))
+        self._received.append(truncate_oversized(resolve_publisher(delivery, self._service_user)))
         self.last_tag = delivery.tag
         self.wakeup.set()
         if is_tick(delivery) or len(self._received) >= self._full_batch:

@@ -1,10 +1,25 @@
-"""A limit on the messages that one batch can cause by being invalid."""
+"""The notices and dead letters for refused events, and their limit for one batch."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
+from actors.broker.topology import DEAD_LETTER_EXCHANGE
+from actors.broker.transport import Delivery, Message
+from actors.shard.shard import build_refusal_notice
+from actors.worker import roles
+from actors.worker.outputs import output_message
+from actors.worker.oversized import TRUNCATED, TRUNCATED_BYTES, find_sender, truncate_oversized
+from statecharts.base.digests import digest128
+from statecharts.base.time import to_rfc3339
+from statecharts.messages import batches, events
 from statecharts.messages.errors import EventRefusedError, RefusalCode
+from statecharts.messages.outputs import (
+    EventRefused,
+)
+from statecharts.messages.payloads import Role
 
+PUBLISHER = "publisher"
+"""Dead-letter header with the authenticated broker user that published the event."""
 MIN_EVENT_BYTES = 64
 """An element that is shorter than this cannot be an event: the required attributes need more."""
 MAX_SEPARATE = 16
@@ -14,6 +29,52 @@ BYTES_PER_SEPARATE = 200
 
 This is about the size of a small valid event, so invalid bytes cost little more than valid ones.
 """
+
+
+def build_notice(refused: Delivery, refusal: EventRefusedError, now: int) -> EventRefused:
+    """Return the `event.refused` for a delivery, addressed to its sender if that is known."""
+    notice = build_refusal_notice(refusal, now, digest128(refused.body.hex()))
+    source = notice.recipient or find_sender(refused)
+    return notice.model_copy(update={"recipient": source, "refused_user": refused.user})
+
+
+def notice_message(notice: EventRefused, refused: Delivery) -> Message:
+    """Return the message that sends a refusal to its publisher's queue.
+
+    The refusal is sent to an engine only if the refused message came through the engines' exchange.
+    Otherwise a gateway could send an invalid event with an engine's source and turn id, and the
+    engine would give that turn up when it received the refusal.
+    """
+    if roles.role_of(refused) is Role.ENGINE:
+        return output_message(notice)
+    gateways = [notice.recipient] if notice.recipient else []
+    return output_message(notice.model_copy(update={"recipient": None}), gateways)
+
+
+def dead_letter(delivery: Delivery, refusal: EventRefusedError, received: int) -> Message:
+    """Return a dead letter with the body, truncated if oversized, and the refusal.
+
+    Args:
+        delivery: The refused delivery.
+        refusal: The error code and details.
+        received: When the worker processed the delivery, in microseconds since the epoch.
+    """
+    headers: dict[str, str | int] = {
+        "code": refusal.code.value,
+        "detail": refusal.detail,
+        "received": to_rfc3339(received),
+    }
+    if delivery.user is not None:
+        headers[PUBLISHER] = delivery.user
+    # An oversized element of a batch has not been truncated yet.
+    delivery = truncate_oversized(delivery)
+    size = delivery.headers.get(TRUNCATED)
+    if isinstance(size, int):
+        headers[TRUNCATED] = size
+        headers["detail"] = f"{refusal.detail} (truncated to {TRUNCATED_BYTES} bytes)"
+    body = delivery.body
+    content_type = batches.CONTENT_TYPE if batches.is_batch(body) else events.CONTENT_TYPE
+    return Message(DEAD_LETTER_EXCHANGE, refusal.code.value, body, content_type, headers=headers)
 
 
 class BatchRefusals:

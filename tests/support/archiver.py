@@ -14,7 +14,7 @@ from actors.audit.schema import records
 from actors.policy import load_bundled, simulate
 from actors.timeline import audit_messages
 from actors.timeline.timeline import Timeline
-from actors.worker.messages import output_message
+from actors.worker.outputs import output_message
 from tests.support.recorded import RecordedShard
 from tests.support.service import TIMEOUT_SECONDS, Service
 from tests.support.workload import TimedEvent

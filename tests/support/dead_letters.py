@@ -10,7 +10,7 @@ from actors.broker.slots import routing_key
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DEFAULT_RETENTION, ENGINE_EVENTS
 from actors.broker.transport import Connection, Delivery, Message
 from actors.worker import layout
-from actors.worker.messages import dead_letter
+from actors.worker.refusals import dead_letter
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 

@@ -86,8 +86,6 @@ _FIELDS = (
     "tables", "removed_tables", "policies", "outbox", "sent_through", "dedup_keys", "all_keys",
     "dedup_window", "attempts", "unfinished_tick",
 )  # fmt: skip
-_DEFAULTS: Mapping[str, object] = {}
-"""Defaults for fields at the end of `_FIELDS`, which the records of an older release lack."""
 _ENCODER = msgspec.json.Encoder(enc_hook=dump_model)
 
 
@@ -447,7 +445,7 @@ def _name_fields(values: object) -> dict[str, Any]:
         raise SnapshotError(
             f"a record of version {version!r} is not supported (expected {VERSION})"
         )
-    record = {**_DEFAULTS, **dict(zip(_FIELDS, values, strict=False))}
+    record = dict(zip(_FIELDS, values, strict=False))
     if len(record) < len(_FIELDS):
         raise SnapshotError(f"a record has {len(values)} fields instead of {len(_FIELDS)}")
     return record

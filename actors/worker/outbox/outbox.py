@@ -31,7 +31,6 @@ from actors.broker.topology import AUDIT, DECISIONS
 from actors.broker.transport import Connection, Message, PublishResult
 from actors.worker.backoff import backoff_seconds
 from actors.worker.journal import OutboxEntry
-from actors.worker.messages import merge_batches
 from actors.worker.outbox.lanes import Copy, Lane
 from actors.worker.outbox.routing import (
     LOSSLESS_LANES,
@@ -42,6 +41,7 @@ from actors.worker.outbox.routing import (
     normal_lane,
 )
 from actors.worker.outbox.stalls import StallDetector
+from actors.worker.outputs import merge_batches
 from actors.worker.publisher import OutputPublisher
 from actors.worker.storm import Storm
 from actors.worker.telemetry.metrics import Metrics

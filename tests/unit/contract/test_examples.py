@@ -14,7 +14,7 @@ from actors.contract.messages import NAMES, OUTPUTS
 from actors.policy import simulate
 from actors.shard.result import Disposition
 from actors.shard.shard import Shard, build_refusal_notice
-from actors.worker.messages import dead_letter
+from actors.worker.refusals import dead_letter
 from statecharts.messages.batches import Batch
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import decode

@@ -7,7 +7,7 @@ import pytest
 
 from actors.broker.topology import AUDIT, DECISIONS
 from actors.broker.transport import Binding, Message, Queue, Topology
-from actors.worker.messages import merge_batches
+from actors.worker.outputs import merge_batches
 from statecharts.messages import batches
 from statecharts.messages.payloads import Role
 from tests.support.audit import audit_records

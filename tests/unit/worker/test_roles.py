@@ -20,7 +20,7 @@ from actors.broker.transport import (
     Topology,
 )
 from actors.shard.snapshots import ShardSnapshot
-from actors.worker import messages
+from actors.worker import oversized, rerouting
 from actors.worker.journal import Record
 from actors.worker.options import Options
 from actors.worker.processor import DeliveryProcessor
@@ -135,7 +135,7 @@ async def test_backend_cannot_forge_a_tick(harness: WorkerHarness) -> None:
 
 async def test_service_headers_from_a_backend_are_dropped(harness: WorkerHarness) -> None:
     headers: dict[str, str | int] = {
-        messages.TRUNCATED: 10**9,
+        oversized.TRUNCATED: 10**9,
         ORIGINAL_PUBLISHER_HEADER: "engine",
         "seatwarden-sender": "/engines/1",
         "x-delivery-count": 99,
@@ -147,7 +147,7 @@ async def test_service_headers_from_a_backend_are_dropped(harness: WorkerHarness
     assert not headers.keys() & letter.headers.keys()
 
 
-@pytest.mark.parametrize("headers", [{}, {messages.REROUTED: 1, ORIGINAL_PUBLISHER_HEADER: "x"}])
+@pytest.mark.parametrize("headers", [{}, {rerouting.REROUTED: 1, ORIGINAL_PUBLISHER_HEADER: "x"}])
 async def test_shard_never_applies_another_shards_event(
     harness: WorkerHarness, headers: dict[str, str | int]
 ) -> None:
