@@ -137,6 +137,7 @@ diagrams: .venv/ready ## Regenerate the statechart diagrams
 schemas: .venv/ready ## Regenerate the JSON Schemas, AsyncAPI document, and policy key, settings and client references
 	.venv/bin/seatwarden schema --write
 	.venv/bin/seatwarden policy keys > statecharts/policies/keys.md
+	.venv/bin/python -m tests.support.message_reference > deploy/docs/messages.md
 	.venv/bin/python -m tests.support.settings > deploy/docs/settings.md
 	.venv/bin/python -m tests.support.client_reference > deploy/clients/python/reference.md
 
