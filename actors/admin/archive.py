@@ -5,8 +5,8 @@ import asyncio
 import sqlalchemy as sa
 
 from actors.admin.findings import CheckContext, Finding, Level
-from actors.audit.database import Archive, ArchiveError, start_thread
-from actors.audit.schema import state
+from actors.archive.database import Archive, ArchiveError, start_thread
+from actors.archive.schema import state
 from statecharts.base.time import SECOND, to_rfc3339
 
 MAX_LAG = 60 * SECOND

@@ -19,15 +19,15 @@ from rich.console import Console
 from rich.table import Column, Table
 
 from actors.admin.connection import with_connection
-from actors.audit import retention, verification
-from actors.audit.archiver import Archiver
-from actors.audit.database import Archive, ArchiveError
-from actors.audit.export import Format, export
-from actors.audit.queries import TurnFilter, coverage
-from actors.audit.records import VerificationError
-from actors.audit.report import Report, Rows, ShadowReport, build_report, format_wait
-from actors.audit.retention import MAX_TEXT_LENGTH, Attribution
-from actors.audit.schema import Kind, records
+from actors.archive import retention, verification
+from actors.archive.archiver import Archiver
+from actors.archive.database import Archive, ArchiveError
+from actors.archive.export import Format, export
+from actors.archive.queries import TurnFilter, coverage
+from actors.archive.records import VerificationError
+from actors.archive.report import Report, Rows, ShadowReport, build_report, format_wait
+from actors.archive.retention import MAX_TEXT_LENGTH, Attribution
+from actors.archive.schema import Kind, records
 from actors.broker.clock import SystemClock
 from actors.broker.failover import check_subscribes
 from actors.cli.common import (

@@ -17,8 +17,8 @@ from pydantic import AfterValidator, Field, ValidationError, model_validator
 from pydantic_settings import SettingsConfigDict
 from structlog.typing import FilteringBoundLogger
 
-from actors.audit.archiver import Archiver
-from actors.audit.database import Archive
+from actors.archive.archiver import Archiver
+from actors.archive.database import Archive
 from actors.broker.clock import Clock, SystemClock
 from actors.broker.failover import check_subscribes
 from actors.broker.transport import Transport

@@ -17,7 +17,7 @@ from structlog.typing import FilteringBoundLogger
 
 from actors.admin.connection import with_connection
 from actors.admin.owners import count_workers, read_ownership
-from actors.audit.database import Archive
+from actors.archive.database import Archive
 from actors.broker import tls
 from actors.broker.address import redact_url
 from actors.broker.clock import SystemClock

@@ -5,7 +5,7 @@ Any other exception is a bug, unless it is an `OSError` from the operating syste
 
 from actors.admin.connection import BROKER_ERRORS
 from actors.admin.dead_letters import QueueUnavailableError
-from actors.audit.database import ArchiveError
+from actors.archive.database import ArchiveError
 from actors.broker.node import NodeError
 from actors.cli.settings import SettingsError
 from actors.cli.spool import SpoolError

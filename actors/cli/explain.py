@@ -10,15 +10,16 @@ import typer
 from rich.console import Console
 from rich.text import Text
 
-from actors.audit import formatting, queries
-from actors.audit.answer import explain_outcome
-from actors.audit.queries import TurnFilter
-from actors.audit.records import MALFORMED
-from actors.audit.reply import write_reply
+from actors.archive import queries
+from actors.archive.queries import TurnFilter
+from actors.archive.records import MALFORMED
 from actors.cli.common import EXIT_FAILURE, exit_with_error, flag, print_line
 from actors.cli.connection import AmqpOption
 from actors.cli.reading import ArchiveOption, read_archive, with_turn_filter
 from actors.contract.audit import TimelineRecord
+from actors.explain import formatting
+from actors.explain.answer import explain_outcome
+from actors.explain.reply import write_reply
 from statecharts.base.formatting import escape_unprintable
 
 T = TypeVar("T")

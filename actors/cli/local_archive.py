@@ -9,8 +9,8 @@ from rich.progress import Progress
 from yarl import URL
 
 from actors.admin.connection import with_connection
-from actors.audit.archiver import Archiver
-from actors.audit.database import Archive, ArchiveError
+from actors.archive.archiver import Archiver
+from actors.archive.database import Archive, ArchiveError
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection, TransportError
 from actors.cli.common import (

@@ -8,9 +8,9 @@ from typing import Annotated
 import sqlalchemy as sa
 import typer
 
-from actors.audit.database import Archive
-from actors.audit.queries import TurnFilter
-from actors.audit.records import describe_skipped
+from actors.archive.database import Archive
+from actors.archive.queries import TurnFilter
+from actors.archive.records import describe_skipped
 from actors.cli.common import (
     option_group,
     parse_range,

@@ -17,9 +17,9 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response, StreamingResponse
 from starlette.routing import Route
 
-from actors.audit.queries import Cursor, TurnFilter
-from actors.audit.records import describe_skipped
-from actors.audit.report import build_report
+from actors.archive.queries import Cursor, TurnFilter
+from actors.archive.records import describe_skipped
+from actors.archive.report import build_report
 from actors.console import diagrams, freshness, scenarios, turns, views
 from actors.console.access import Access
 from actors.console.archive import query

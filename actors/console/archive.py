@@ -7,10 +7,10 @@ from typing import Any, NamedTuple, TypeVar
 
 import sqlalchemy as sa
 
-from actors.audit import queries
-from actors.audit.database import Archive, ArchiveError, start_thread
-from actors.audit.records import MALFORMED, describe_skipped
-from actors.audit.schema import Kind, records, state
+from actors.archive import queries
+from actors.archive.database import Archive, ArchiveError, start_thread
+from actors.archive.records import MALFORMED, describe_skipped
+from actors.archive.schema import Kind, records, state
 from actors.console.errors import ApiError
 from actors.contract.audit import TurnData
 from statecharts.base.time import SECOND, from_rfc3339

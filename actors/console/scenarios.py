@@ -7,12 +7,12 @@ from typing import Annotated, cast
 import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from actors.audit.ending import How
 from actors.console.errors import ApiError
 from actors.console.form import CLOSINGS, FieldError, Form
 from actors.console.turns import NO_RECORD, describe_record
 from actors.console.views import Json
 from actors.contract.audit import LateRecord, TimelineRecord
+from actors.explain.ending import How
 from actors.policy import PolicyError, documents, scenarios
 from actors.policy.scenarios import Scenario
 from actors.shard.result import ShardStep

@@ -8,21 +8,21 @@ from typing import NamedTuple
 
 import sqlalchemy as sa
 
-from actors.audit import queries
-from actors.audit.answer import explain_sentences, session_ids
-from actors.audit.connection import find_periods
-from actors.audit.ending import How, find_ending
-from actors.audit.entries import find_decision, select_transitions
-from actors.audit.facts import find_start, find_time, get_facts
-from actors.audit.queries import Coverage, Cursor, TurnFilter
-from actors.audit.records import MALFORMED, describe_skipped
-from actors.audit.reply import write_reply
+from actors.archive import queries
+from actors.archive.queries import Coverage, Cursor, TurnFilter
+from actors.archive.records import MALFORMED, describe_skipped
 from actors.console.archive import query
 from actors.console.errors import ApiError
 from actors.console.freshness import find_seat_problem
 from actors.console.projections.monitor import Monitor
 from actors.console.views import Json, describe_rule_source, describe_seat
 from actors.contract.audit import DecisionEntry, TimelineRecord, TurnData
+from actors.explain.answer import explain_sentences, session_ids
+from actors.explain.connection import find_periods
+from actors.explain.ending import How, find_ending
+from actors.explain.entries import find_decision, select_transitions
+from actors.explain.facts import find_start, find_time, get_facts
+from actors.explain.reply import write_reply
 from statecharts.base.states import GRACE_STATES, OPEN_STATES, State
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.decision_table import DECISION_TABLE

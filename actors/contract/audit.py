@@ -3,8 +3,9 @@
 The audit stream also has copies of published messages, such as decisions. Their types are in
 `statecharts.messages.outputs`.
 
-`actors.timeline` and the archive write these records, and `actors.audit` reads them. The docstrings
-become the descriptions in the JSON Schemas, so write them for someone who reads an export.
+`actors.timeline` and the archive write these records, and `actors.explain` reads them. The
+docstrings become the descriptions in the JSON Schemas, so write them for someone who reads an
+export.
 
 Nothing validates a record against these types at run time, because a reader must accept the fields
 and the kinds of entry that a later release adds. Records are kept for years, so a field that is

@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from actors.audit.ending import find_ending
 from actors.contract.audit import TurnData
 from actors.demo.events import InputEvent
+from actors.explain.ending import find_ending
 from actors.shard.shard import Shard
 from actors.timeline.recorder import Recorder
 from actors.timeline.timeline import Timeline

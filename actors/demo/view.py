@@ -14,11 +14,11 @@ from rich.progress_bar import ProgressBar
 from rich.table import Table
 from rich.text import Text
 
-from actors.audit.formatting import format_short_turn
 from actors.broker.clock import Clock
 from actors.demo.events import InputEvent, TableSnapshot, event_name
 from actors.demo.examples import Example
 from actors.demo.live import Comparison, RunRecorder
+from actors.explain.formatting import format_short_turn
 from actors.policy import DEFAULT
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339

@@ -6,7 +6,7 @@ the player plays it in time, it would normally not be recorded, and the archive 
 fold that did not stand.
 
 So a seat remembers its latest recorded fold. A replay's timeline names that fold, and is always
-recorded. `actors.audit.turns` follows that link when it loads the fold.
+recorded. `actors.archive.turns` follows that link when it loads the fold.
 """
 
 from collections.abc import Mapping

@@ -7,7 +7,7 @@ entries (`JsonEntry`) are stored as they appear in the audit record.
 
 A timeline is written to the audit stream when its turn is decided or left to the engine, and again
 when the engine closes the turn. The second record may only add to the first, which
-`actors.audit.turns` checks.
+`actors.archive.turns` checks.
 """
 
 from __future__ import annotations

@@ -6,9 +6,9 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any
 
-from actors.audit.chain import append
-from actors.audit.database import Archive
-from actors.audit.records import to_record
+from actors.archive.chain import append
+from actors.archive.database import Archive
+from actors.archive.records import to_record
 from actors.broker.rabbitmq import RabbitTransport
 from actors.policy import load_bundled
 from actors.timeline import audit_messages

@@ -15,12 +15,12 @@ import pytest
 import sqlalchemy as sa
 import zstandard
 
-from actors.audit import chain, database, retention, verification
-from actors.audit.database import Archive, ArchiveError
-from actors.audit.export import Format, export
-from actors.audit.records import VerificationError, check_record, notice_id, to_record
-from actors.audit.schema import Kind, players, records, state, unreadable
-from actors.audit.verification import Head, verify
+from actors.archive import chain, database, retention, verification
+from actors.archive.database import Archive, ArchiveError
+from actors.archive.export import Format, export
+from actors.archive.records import VerificationError, check_record, notice_id, to_record
+from actors.archive.schema import Kind, players, records, state, unreadable
+from actors.archive.verification import Head, verify
 from actors.timeline import audit_messages
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.support.archiver import BY, new_archive

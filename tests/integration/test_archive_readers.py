@@ -19,10 +19,10 @@ from typing import Any, TextIO
 
 import pytest
 
-from actors.audit import chain, database, retention
-from actors.audit.database import Archive
-from actors.audit.records import to_record
-from actors.audit.schema import records
+from actors.archive import chain, database, retention
+from actors.archive.database import Archive
+from actors.archive.records import to_record
+from actors.archive.schema import records
 from actors.cli import spool
 from actors.cli.app import build_app
 from statecharts.base.time import to_rfc3339

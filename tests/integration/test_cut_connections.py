@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 import uvloop
 
-from actors.audit.database import Archive, ArchiveError
-from actors.audit.schema import state
+from actors.archive.database import Archive, ArchiveError
+from actors.archive.schema import state
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.streams import subscribe
 from actors.broker.transport import (

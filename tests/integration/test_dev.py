@@ -10,7 +10,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from actors.audit.database import Archive
+from actors.archive.database import Archive
 from actors.broker.node import Installation, free_ports, wait_until
 from tests.conftest import Broker
 from tests.support.service import Service

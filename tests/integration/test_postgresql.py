@@ -2,8 +2,8 @@
 
 import sqlalchemy as sa
 
-from actors.audit.database import Archive
-from actors.audit.schema import state
+from actors.archive.database import Archive
+from actors.archive.schema import state
 from actors.broker.node import LOCALHOST, free_ports
 from tests.support.archiver import new_archive
 from tests.support.postgres import Postgres

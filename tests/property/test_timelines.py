@@ -9,7 +9,7 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.audit.formatting import format_turn
+from actors.explain.formatting import format_turn
 from actors.shard.snapshots import Key
 from actors.timeline.timeline import MAX_ENTRIES, Timeline
 from actors.timeline.turns import SeatRecording

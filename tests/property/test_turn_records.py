@@ -8,8 +8,8 @@ from unittest.mock import patch
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.audit.ending import find_ending
-from actors.audit.turns import combine
+from actors.archive.turns import combine
+from actors.explain.ending import find_ending
 from actors.shard.snapshots import ShardSnapshot
 from actors.timeline import audit_messages, timeline
 from actors.timeline.hands import HandEnd

@@ -14,8 +14,8 @@ from typing import Any, NamedTuple
 
 from hypothesis import currently_in_test_context, note
 
-from actors.audit.ending import find_ending
-from actors.audit.facts import count_extra_ms
+from actors.explain.ending import find_ending
+from actors.explain.facts import count_extra_ms
 from actors.timeline.timeline import Timeline
 from statecharts.base.states import Impairment
 from statecharts.base.time import MILLISECOND

@@ -8,9 +8,9 @@ from typing import Any
 
 import sqlalchemy as sa
 
-from actors.audit.database import Archive
-from actors.audit.retention import Attribution
-from actors.audit.schema import records
+from actors.archive.database import Archive
+from actors.archive.retention import Attribution
+from actors.archive.schema import records
 from actors.policy import load_bundled, simulate
 from actors.timeline import audit_messages
 from actors.timeline.timeline import Timeline

@@ -9,14 +9,14 @@ from typing import Any
 
 import sqlalchemy as sa
 
-from actors.audit.archiver import Archiver
-from actors.audit.database import Archive
-from actors.audit.ending import find_ending
-from actors.audit.records import to_record
-from actors.audit.schema import Kind
+from actors.archive.archiver import Archiver
+from actors.archive.database import Archive
+from actors.archive.records import to_record
+from actors.archive.schema import Kind
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.topology import shared_topology
 from actors.broker.transport import Connection, Message
+from actors.explain.ending import find_ending
 from actors.timeline import audit_messages
 from tests.support.timelines import ShardDriver
 

@@ -16,7 +16,7 @@ from functools import partial
 
 from structlog.typing import FilteringBoundLogger
 
-from actors.audit.database import Archive
+from actors.archive.database import Archive
 from actors.broker.clock import Clock
 from actors.broker.topology import DEAD_LETTERS, WORKERS
 from actors.broker.transport import (

@@ -9,7 +9,7 @@ import pytest
 import sqlalchemy as sa
 
 from actors.admin.findings import Finding
-from actors.audit.schema import state
+from actors.archive.schema import state
 from actors.broker.clock import SystemClock
 from statecharts.base.time import SECOND
 from tests.support.archiver import new_archive

@@ -15,11 +15,11 @@ import psycopg
 import pytest
 import sqlalchemy as sa
 
-from actors.audit import chain, retention
-from actors.audit.database import Archive, ArchiveError
-from actors.audit.records import VerificationError, to_record
-from actors.audit.schema import Kind, players, records, state, unreadable
-from actors.audit.verification import verify
+from actors.archive import chain, retention
+from actors.archive.database import Archive, ArchiveError
+from actors.archive.records import VerificationError, to_record
+from actors.archive.schema import Kind, players, records, state, unreadable
+from actors.archive.verification import verify
 from actors.broker.clock import SystemClock
 from actors.timeline import audit_messages
 from statecharts.base.time import SECOND, to_rfc3339

@@ -15,8 +15,8 @@ import structlog
 from starlette import types as asgi
 from structlog.testing import LogCapture
 
-from actors.audit.archiver import Archiver
-from actors.audit.database import Archive
+from actors.archive.archiver import Archiver
+from actors.archive.database import Archive
 from actors.broker.memory import MemoryTransport
 from actors.console import api, views
 from actors.console.access import Access, Proxy

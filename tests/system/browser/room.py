@@ -8,8 +8,8 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from actors.audit.archiver import Archiver
-from actors.audit.database import Archive
+from actors.archive.archiver import Archiver
+from actors.archive.database import Archive
 from actors.broker.memory import MemoryTransport
 from actors.console.access import Access
 from actors.console.app import serve_console

@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from itertools import cycle
 from typing import Any
 
-from actors.audit.report import Report, ShadowReport
+from actors.archive.report import Report, ShadowReport
 from actors.console.views import Json
 from statecharts.base.states import State
 from statecharts.policies.rules import RATIONALES, Rule

@@ -9,9 +9,9 @@ from contextlib import AsyncExitStack, closing, contextmanager
 import pytest
 import sqlalchemy as sa
 
-from actors.audit.chain import load_bodies
-from actors.audit.database import Archive
-from actors.audit.schema import records
+from actors.archive.chain import load_bodies
+from actors.archive.database import Archive
+from actors.archive.schema import records
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import shared_topology
 from actors.timeline import audit_messages

@@ -16,9 +16,9 @@ import pytest
 import sqlalchemy as sa
 
 import seatwarden_client as sw
-from actors.audit.chain import load_bodies
-from actors.audit.database import Archive
-from actors.audit.schema import Kind, records
+from actors.archive.chain import load_bodies
+from actors.archive.database import Archive
+from actors.archive.schema import Kind, records
 from actors.broker.node import Installation
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import Layout

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import pytest
 
-from actors.audit.queries import coverage
+from actors.archive.queries import coverage
 from actors.broker.node import Installation, home
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.streams import subscribe

@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from prometheus_client import generate_latest
 
-from actors.audit.archiver import Archiver
-from actors.audit.database import Archive
+from actors.archive.archiver import Archiver
+from actors.archive.database import Archive
 from tests.support.telemetry import samples, scrape
 from tests.support.tools import require_linux
 from tests.support.workers import running_worker

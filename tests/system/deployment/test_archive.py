@@ -6,8 +6,8 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from actors.audit.database import Archive
-from actors.audit.schema import metadata
+from actors.archive.database import Archive
+from actors.archive.schema import metadata
 from actors.broker.rabbitmq import RabbitTransport
 from actors.timeline import audit_messages
 from statecharts.base.time import SECOND, to_rfc3339

@@ -20,7 +20,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from actors.audit.database import Archive
+from actors.archive.database import Archive
 from actors.broker.node import LOCALHOST
 from tests.support.postgres import Postgres
 from tests.support.tools import require_linux, require_program, run_tool

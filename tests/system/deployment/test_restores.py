@@ -19,7 +19,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from actors.audit.database import Archive
+from actors.archive.database import Archive
 from actors.broker.node import LOCALHOST
 from tests.support.postgres import Postgres
 from tests.support.tools import TIMEOUT_SECONDS, require_linux, require_program, run_tool

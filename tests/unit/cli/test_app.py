@@ -199,8 +199,8 @@ def test_no_command_is_imported_unless_requested(argument: str) -> None:
 
 def test_explain_does_not_import_the_services() -> None:
     modules = find_imports("explain", "--help")
-    assert "actors.audit.queries" in modules
-    assert not modules & {"actors.audit.archiver", "actors.worker.worker", "aio_pika"}
+    assert "actors.archive.queries" in modules
+    assert not modules & {"actors.archive.archiver", "actors.worker.worker", "aio_pika"}
 
 
 def command_lines(command: object, *path: str) -> Iterator[tuple[str, ...]]:

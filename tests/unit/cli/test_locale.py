@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from actors.audit import chain
-from actors.audit.records import to_record
+from actors.archive import chain
+from actors.archive.records import to_record
 from tests.support.archiver import new_archive
 from tests.support.service import ROOT
 from tests.support.timelines import FOLDED, play

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from actors.audit.database import Archive
+from actors.archive.database import Archive
 from tests.support.console.client import TOKEN, Client, running_console
 from tests.support.workers import WorkerHarness, running_worker
 

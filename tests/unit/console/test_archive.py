@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from actors.audit.chain import Record, append, scan
-from actors.audit.database import Archive
-from actors.audit.queries import TurnFilter, coverage, find_turns
-from actors.audit.records import to_record
-from actors.audit.schema import Kind, records, state
+from actors.archive.chain import Record, append, scan
+from actors.archive.database import Archive
+from actors.archive.queries import TurnFilter, coverage, find_turns
+from actors.archive.records import to_record
+from actors.archive.schema import Kind, records, state
 from actors.console.archive import HOUR, MINUTE, query, read_statistics, transitions_taken
 from statecharts.base.time import to_rfc3339
 from tests.support.archiver import new_archive

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from actors.audit.facts import HIDDEN_CARD
 from actors.console.dead_letters import WITHHELD
+from actors.explain.facts import HIDDEN_CARD
 from tests.support.cli import invoke
 from tests.support.console.client import Client
 from tests.support.publishers import DISCARD, Backend

@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from actors.audit.chain import append
-from actors.audit.schema import Kind
+from actors.archive.chain import append
+from actors.archive.schema import Kind
 from actors.console.projections.journal import JournalFollower
 from actors.console.views import Json
 from statecharts.base.time import to_rfc3339

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from actors.audit.entries import select_transitions
+from actors.explain.entries import select_transitions
 from tests.support.cli import invoke
 from tests.support.console.client import running_console
 from tests.support.workers import WorkerHarness

@@ -7,9 +7,9 @@ from urllib.parse import urlencode
 
 import pytest
 
-from actors.audit.answer import explain_sentences
-from actors.audit.entries import select_transitions
 from actors.console.turns import UNSUPPORTED_RECORD, describe_record
+from actors.explain.answer import explain_sentences
+from actors.explain.entries import select_transitions
 from actors.timeline.late_reports import TOO_LATE
 from statecharts import guards
 from statecharts.chart import TRANSITIONS

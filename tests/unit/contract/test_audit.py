@@ -10,13 +10,13 @@ from typing import Any, get_args
 
 import pytest
 
-from actors.audit import retention
-from actors.audit.export import Format, export
-from actors.audit.formatting import format_turn
-from actors.audit.queries import TurnFilter, find_turns
-from actors.audit.records import to_record
-from actors.audit.schema import Kind
+from actors.archive import retention
+from actors.archive.export import Format, export
+from actors.archive.queries import TurnFilter, find_turns
+from actors.archive.records import to_record
+from actors.archive.schema import Kind
 from actors.contract import audit
+from actors.explain.formatting import format_turn
 from actors.policy import scenarios, simulate
 from actors.timeline import audit_messages
 from actors.timeline.gaps import Gap, GapReason

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from actors.audit.answer import explain_outcome
+from actors.explain.answer import explain_outcome
 from statecharts.base.time import SECOND
 from statecharts.messages.outputs import DecisionMade, EventRefused, SeatAdvice, TurnUncovered
 from statecharts.policies.policy import Policies

@@ -4,7 +4,7 @@ from itertools import permutations
 
 import pytest
 
-from actors.audit.facts import extract_facts
+from actors.explain.facts import extract_facts
 from statecharts.messages.outputs import DecisionMade
 from statecharts.policies.policy import Policies, Policy
 from tests.support.recorded import RecordedShard

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from actors.audit.formatting import format_decision, format_turn
-from actors.audit.queries import TurnFilter, find_decisions, find_turns
-from actors.audit.reply import write_reply
+from actors.archive.queries import TurnFilter, find_decisions, find_turns
+from actors.explain.formatting import format_decision, format_turn
+from actors.explain.reply import write_reply
 from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.policies.rules import Action, Rule, explain_to_player
 from tests.support.audit import archived

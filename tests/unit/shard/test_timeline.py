@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import pytest
 
-from actors.audit.formatting import format_turn
+from actors.explain.formatting import format_turn
 from actors.shard.result import Refusal, Result
 from actors.timeline.recorder import RecorderSnapshot
 from actors.timeline.timeline import (

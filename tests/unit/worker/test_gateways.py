@@ -9,11 +9,11 @@ import pytest
 import structlog
 from structlog.testing import capture_logs
 
-from actors.audit.reply import write_reply
 from actors.broker.memory import MemoryConnection, MemoryConsumer
 from actors.broker.slots import BROADCAST_KEY, HEARTBEAT_KEY
 from actors.broker.topology import AUDIT, GATEWAY_EVENTS, HEARTBEATS
 from actors.broker.transport import Delivery
+from actors.explain.reply import write_reply
 from actors.timeline import late_reports, timeline
 from actors.worker.heartbeats import HeartbeatDecoder
 from actors.worker.options import Options

@@ -1,0 +1,180 @@
+"""Append records to the archive's hash chain, and read their bodies back.
+
+Each record's hash covers its columns, its body and the previous record's hash. Changing or removing
+a record therefore breaks the chain, which `verification` detects.
+
+A player's id must be erasable without changing any hash. So a stored record has a *reference* in
+place of each player id. The reference is a salted hash of the id, and the table `players`, which is
+outside the chain, maps it back to the id. Erasing a player deletes their row in that table,
+and leaves the existing records unchanged.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+import secrets
+import zlib
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from itertools import islice
+from typing import Any
+
+import pydantic_core
+import sqlalchemy as sa
+
+from actors.archive.schema import players, records, state
+
+Record = Mapping[str, Any]
+"""A new record: `id`, `kind`, `time`, a JSON `body`, and any of `player_id` and other columns."""
+
+GENESIS = bytes(32)
+"""The `prev_hash` of the first record."""
+ERASED = "[erased]"
+"""Shown in place of an erased player id."""
+BATCH_SIZE = 500
+# The limit for a decompressed body. Real audit messages are far smaller, but without a limit a
+# forged body could fill the memory.
+_MAX_BODY_BYTES = 32 << 20
+_EMPTY_ROW = dict.fromkeys(records.c.keys())
+_SCALARS = sorted(_EMPTY_ROW.keys() - {"body", "prev_hash", "hash"})
+# Matches each `player_id` key, and captures its value. Text inside a JSON string cannot be mistaken
+# for that key, because its quotes are escaped. The pattern starts with a literal, which `re` can
+# search for quickly. If it started with the lookbehind, `re` would try that at every byte.
+_PLAYER_ID = re.compile(rb'"player_id":(?<=[{,]"player_id":)("(?:[^"\\]|\\.)*")')
+
+
+def record_hash(row: Mapping[Any, Any]) -> bytes:
+    """Return the SHA-256 of the previous hash and a record.
+
+    Null columns are left out, so that adding a column does not change the hashes of old records.
+    """
+    values = {name: row[name] for name in _SCALARS if row[name] is not None}
+    columns = json.dumps(values, separators=(",", ":")).encode()
+    return hashlib.sha256(row["prev_hash"] + columns + row["body"]).digest()
+
+
+def scan(connection: sa.Connection, *conditions: sa.ColumnElement[bool]) -> sa.MappingResult:
+    """Stream the matching records in chain order. Use the result as a context manager."""
+    query = records.select().where(*conditions).order_by(records.c.seq)
+    return connection.execute(query.execution_options(yield_per=BATCH_SIZE)).mappings()
+
+
+def look_up(
+    connection: sa.Connection, keys: Iterable[str], *columns: sa.ColumnElement[Any]
+) -> Iterator[sa.Row[*tuple[Any, ...]]]:
+    """Yield the rows in which `columns[0]` is one of `keys`, querying the keys in batches."""
+    remaining = iter(keys)
+    while batch := list(islice(remaining, BATCH_SIZE)):
+        yield from connection.execute(sa.select(*columns).where(columns[0].in_(batch))).all()
+
+
+def referenced_players(row: Mapping[Any, Any]) -> set[str]:
+    """Return the player references in a stored record. A damaged body has none."""
+    refs = {row["player_ref"]} - {None}
+    with suppress(zlib.error, TypeError, ValueError):
+        refs.update(find_players(decompress(row["body"])))
+    return refs
+
+
+def player_ref(player_id: str, salt: bytes) -> str:
+    """Return the reference that stands for a player in records: a salted hash of their id."""
+    return hashlib.sha256(salt.hex().encode() + b":" + player_id.encode()).hexdigest()[:32]
+
+
+def append(connection: sa.Connection, new: Iterable[Record]) -> int:
+    """Append records, ignoring those whose id is already stored.
+
+    Args:
+        connection: A transaction from `Archive.write`.
+        new: The records. Each `player_id`, also inside a body, is replaced by its reference.
+
+    Returns:
+        The number of records stored.
+    """
+    start, head = connection.execute(sa.select(state.c.head_seq, state.c.head_hash)).one()
+    seq = start
+    encoded = ({**record, "body": pydantic_core.to_json(record["body"])} for record in new)
+    while batch := list(islice(encoded, BATCH_SIZE)):
+        unstored = _drop_duplicates(connection, batch)
+        refs = _register_players(connection, unstored)
+        rows = []
+        for entry in unstored:
+            seq += 1
+            row = {**_EMPTY_ROW, **entry, "seq": seq, "prev_hash": head}
+            player = row.pop("player_id", None)
+            if player is not None:
+                row["player_ref"] = refs[player]
+            row["body"] = zlib.compress(_replace_players(entry["body"], refs))
+            head = record_hash(row)
+            row["hash"] = head
+            rows.append(row)
+        if rows:
+            connection.execute(records.insert(), rows)
+    connection.execute(state.update().values(head_seq=seq, head_hash=head))
+    return int(seq - start)
+
+
+def _drop_duplicates(connection: sa.Connection, batch: Iterable[Record]) -> list[Record]:
+    """Return the first record with each id, unless that id is already stored."""
+    unique: dict[str, Record] = {}
+    for record in batch:
+        unique.setdefault(record["id"], record)
+    for id_ in connection.scalars(sa.select(records.c.id).where(records.c.id.in_(unique))):
+        del unique[id_]
+    return list(unique.values())
+
+
+def decompress(body: bytes) -> bytes:
+    """Return the JSON in a value of the `body` column, or raise `zlib.error`."""
+    stream = zlib.decompressobj()
+    text = stream.decompress(body, _MAX_BODY_BYTES)
+    if not stream.eof:
+        raise zlib.error("the body is truncated or too large")
+    return text
+
+
+def load_bodies(connection: sa.Connection, bodies: Iterable[bytes]) -> list[Any]:
+    """Decode values of the `body` column that have passed `records.check_record`.
+
+    Each player reference is replaced by the player's id, or by `ERASED` if the id has been erased.
+    """
+    texts = [decompress(body) for body in bodies]
+    refs: set[str] = set()
+    for text in texts:
+        refs.update(find_players(text))
+    ids = dict[str, str](look_up(connection, refs, players.c.ref, players.c.player_id))
+    return [pydantic_core.from_json(_replace_players(text, ids)) for text in texts]
+
+
+def _register_players(connection: sa.Connection, batch: Iterable[Record]) -> dict[str, str]:
+    """Return the references of all players in the records, creating the missing ones."""
+    ids: set[str] = set()
+    for record in batch:
+        ids.update(find_players(record["body"]))
+        if record.get("player_id") is not None:
+            ids.add(record["player_id"])
+
+    refs = dict[str, str](look_up(connection, ids, players.c.player_id, players.c.ref))
+    rows = []
+    for id_ in ids - refs.keys():
+        salt = secrets.token_bytes(16)
+        refs[id_] = player_ref(id_, salt)
+        rows.append({"ref": refs[id_], "player_id": id_, "salt": salt})
+    if rows:
+        connection.execute(players.insert(), rows)
+    return refs
+
+
+def find_players(body: bytes) -> list[str]:
+    """Return the values of all `player_id` fields in compact JSON."""
+    return [pydantic_core.from_json(text) for text in _PLAYER_ID.findall(body)]
+
+
+def _replace_players(body: bytes, names: Mapping[str, str]) -> bytes:
+    def replace(match: re.Match[bytes]) -> bytes:
+        old_name = pydantic_core.from_json(match[1])
+        return b'"player_id":' + pydantic_core.to_json(names.get(old_name, ERASED))
+
+    return _PLAYER_ID.sub(replace, body)

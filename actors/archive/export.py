@@ -1,0 +1,110 @@
+"""Export archive records as JSON Lines or CSV."""
+
+from __future__ import annotations
+
+import codecs
+import csv
+import json
+from collections.abc import Iterable, Iterator
+from enum import StrEnum
+from typing import Any, BinaryIO
+
+import sqlalchemy as sa
+
+from actors.archive import chain
+from actors.archive.queries import hide_cards
+from actors.archive.records import MALFORMED, Row, invalid_record, load_records, skip
+from actors.archive.schema import records
+from statecharts.base.formatting import escape_unprintable
+from statecharts.base.time import to_rfc3339
+
+_COLUMNS = [column.name for column in records.c if column.name not in {"turn_key", "prev_hash"}]
+_FIELDS = ["player_id" if name == "player_ref" else name for name in _COLUMNS]
+_TIMES = ("time", "started_at", "decided_at", "disconnected_at", "returned_at", "pruned_before")
+_FORMULA_PREFIXES = tuple("=+-@'\uff1d\uff0b\uff0d\uff20")
+"""The first characters for which `_to_cell` escapes a CSV cell with an apostrophe.
+
+They are the characters that start a spreadsheet formula, and their full-width forms. The apostrophe
+itself is included, so that a reader can reverse the escaping.
+"""
+
+
+class Format(StrEnum):
+    """The export formats, which have the same fields."""
+
+    JSONL = "jsonl"
+    CSV = "csv"
+
+
+def export(
+    db: sa.Connection, file: BinaryIO, format_: Format, *where: sa.ColumnElement[bool]
+) -> int:
+    """Write the matching records in chain order, and return their number.
+
+    Cards are hidden unless their hand has ended. An altered or invalid record is left out, and
+    added to `skipped_records`.
+    """
+    out = codecs.getwriter("utf-8")(file)
+    # Quote all text. Otherwise a spreadsheet that splits cells at semicolons could find a formula
+    # in the middle of a value.
+    writer = csv.writer(out, quoting=csv.QUOTE_NONNUMERIC)
+
+    # A file holds the ids exactly. On a terminal, their control characters would be commands.
+    to_cell = _to_visible_cell if file.isatty() else _to_cell
+
+    count = 0
+    with chain.scan(db, *where) as rows:
+        # Write the header only after the query has started the transaction's snapshot. Any output
+        # then shows that the set of exported records is fixed.
+        if format_ is Format.CSV:
+            writer.writerow(_FIELDS)
+        for batch in rows.partitions():
+            for fields in _read_batch(db, batch):
+                if format_ is Format.CSV:
+                    writer.writerow(to_cell(value) for value in fields.values())
+                else:
+                    out.write(json.dumps(fields) + "\n")
+                count += 1
+    return count
+
+
+def _read_batch(db: sa.Connection, rows: Iterable[Row]) -> Iterator[dict[str, Any]]:
+    for row, body in load_records(db, rows):
+        try:
+            fields = _to_fields(db, row, body)
+        except MALFORMED as error:
+            skip(db, row, invalid_record(row, error))
+        else:
+            yield fields
+
+
+def _to_fields(db: sa.Connection, row: Row, body: dict[str, Any]) -> dict[str, Any]:
+    data = body.get("data", {})
+    hide_cards(db, data)
+
+    fields = {name: row.get(name) for name in _FIELDS}
+    for name in _TIMES:
+        if row[name] is not None:
+            fields[name] = to_rfc3339(row[name])
+    fields["player_id"] = data.get("player_id")
+    fields["body"] = body
+    fields["hash"] = row["hash"].hex()
+    return fields
+
+
+def _to_cell(value: object) -> object:
+    """Convert a value so that a spreadsheet cannot run it as a formula."""
+    if isinstance(value, dict):
+        return json.dumps(value)
+    if isinstance(value, str) and _resembles_formula(value):
+        return f"'{value}"
+    return value
+
+
+def _to_visible_cell(value: object) -> object:
+    cell = _to_cell(value)
+    return escape_unprintable(cell) if isinstance(cell, str) else cell
+
+
+def _resembles_formula(text: str) -> bool:
+    return not text[:1].isprintable() or text.lstrip().startswith(_FORMULA_PREFIXES)

@@ -1,0 +1,503 @@
+"""Indexed lookups in the archive, shared by `explain`, `archive export` and the console.
+
+Each function takes a transaction from `Archive.read`. Times are microseconds since the Unix epoch.
+A record that is altered or invalid is *skipped*: it is left out of the result, and the caller must
+show the warnings from `records.describe_skipped`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, replace
+from functools import wraps
+from itertools import permutations
+from typing import Any, Concatenate, NamedTuple, ParamSpec, TypeVar
+
+import sqlalchemy as sa
+
+from actors.archive.database import skipped_records
+from actors.archive.records import MALFORMED, Row, invalid_record, load_records, skip
+from actors.archive.schema import Kind, players, records, state
+from actors.archive.turns import check_explainable, load_turns
+from actors.contract.audit import Entry, GapData, PolicyRecord, TimelineRecord
+from actors.explain.connection import with_last_contact
+from actors.explain.ending import ACKNOWLEDGED, NOTABLE_DELAY, find_ending
+from actors.explain.entries import find_decision
+from actors.explain.facts import HIDDEN_CARD, HIDDEN_OTHER_CARD, Decision, Event
+from statecharts.base.formatting import escape_unprintable
+from statecharts.base.states import Trigger
+from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+Condition = sa.ColumnElement[bool]
+_ID_FIELDS = ("turn", "hand", "player", "table")
+_MAX_GAPS_SHOWN = 10
+_MAX_EVENTS_SHOWN = 5
+_other = records.alias("other")
+# An engine may reuse ids, so a turn is identified by its start or its deadline as well.
+_SAME_IDS = _other.c.turn_key == records.c.turn_key
+_SAME_TURN = _SAME_IDS & (_other.c.started_at == records.c.started_at)
+
+
+def _rank(table: sa.FromClause) -> sa.Tuple:
+    """Return a key that ranks the records of one turn and kind. The greatest is the best.
+
+    A timeline that includes the turn's closing outranks one that does not, and a comparison ranks
+    by its revision. Among equals the first record wins, so a later record cannot replace a closed
+    turn.
+    """
+    is_final = (table.c.kind == Kind.TURN) & table.c.ended_by.is_not(None)
+    revision = sa.case((table.c.kind == Kind.COMPARISON, table.c.entry_count), else_=0)
+    return sa.tuple_(sa.case((is_final, 1), else_=revision), -table.c.seq)
+
+
+def turn_time(table: sa.FromClause = records) -> sa.ColumnElement[int]:
+    """Return the one time by which a turn belongs to a period, given its most complete timeline.
+
+    It is the time that the turn's explanation gives: when the turn ended at the table, or else when
+    it was decided or started. A decision that the engine applied promptly counts at its deadline.
+    Otherwise a fold at 06:14:59.99 would move to the next minute when its confirmation arrived.
+    """
+    column = table.c
+    is_prompt = (column.ended_by == "decision") & (column.time - column.decided_at < NOTABLE_DELAY)
+    return sa.case((is_prompt, column.decided_at), else_=column.time)
+
+
+_MAX_HOLD = 3_600 * SECOND
+"""How far from its deadline a decision can be dated, which limits the search for a period."""
+_DECISION_TIME = sa.func.coalesce(
+    sa.select(turn_time(_other))
+    .where(
+        _SAME_IDS,
+        _other.c.kind == Kind.TURN,
+        _other.c.decided_at == records.c.time,
+        sa.func.abs(_other.c.time - records.c.time) < _MAX_HOLD,
+    )
+    .order_by(_other.c.ended_by.is_(None), _other.c.seq)
+    .limit(1)
+    .scalar_subquery(),
+    records.c.time,
+)
+"""Dates a decision by its turn, so that both belong to the same period."""
+_SKIPPED = sa.bindparam("skipped", type_=sa.BigInteger, expanding=True, literal_execute=True)
+_SIBLING = _SAME_TURN & (_other.c.kind == records.c.kind)
+IS_BEST_RECORD = ~sa.exists().where(_SIBLING, _rank(_other) > _rank(records))
+"""Selects one record of each kind per turn: the most complete, and then the first written."""
+IS_LIVE = ~sa.exists().where(
+    _SAME_IDS,
+    _other.c.shadow > 0,
+    _other.c.started_at <= records.c.time,
+    # The record belongs to the shadow turn if it is dated before the turn's end, or was archived
+    # before the turn's timeline. The second test is needed because an outage can move a deadline
+    # after the engine has ended the turn, but before the service has received that report.
+    (records.c.time <= _other.c.time) | (records.c.seq < _other.c.seq),
+)
+"""Leaves out the decisions and moved deadlines of shadow turns.
+
+Those records have no shadow flag of their own, so this condition looks for the turn's timeline.
+"""
+
+
+@dataclass(frozen=True)
+class TurnFilter:
+    """Selects records by exact ids and a half-open time range. All given fields must match."""
+
+    turn: str | None = None
+    table: str | None = None
+    hand: str | None = None
+    player: str | None = None
+    since: int | None = None
+    until: int | None = None
+    any_ids: tuple[str, ...] = ()
+    """Ids of unknown type, as typed into a search box. `conditions` ignores them."""
+
+    def conditions(self) -> list[Condition]:
+        """Return the filter as conditions on the `records` table, with each record's own time."""
+        player_ref = None
+        if self.player is not None:
+            player = sa.select(players.c.ref).where(players.c.player_id == self.player)
+            player_ref = player.scalar_subquery()
+        most_selective_first = (
+            (records.c.hand_id, self.hand),
+            (records.c.turn_id, self.turn),
+            (records.c.player_ref, player_ref),
+            (records.c.table_id, self.table),
+        )
+
+        conditions: list[Condition] = []
+        for column, value in most_selective_first:
+            if value is None:
+                continue
+            if conditions:
+                # SQLite might choose the index of any of these columns. Wrap all but the most
+                # selective column in an expression, for which SQLite cannot use an index.
+                conditions.append(sa.func.coalesce(column, "") == value)
+            else:
+                conditions.append(column == value)
+
+        if self.since is not None:
+            conditions.append(records.c.time >= self.since)
+        if self.until is not None:
+            conditions.append(records.c.time < self.until)
+        return conditions
+
+    def turn_conditions(self) -> list[Condition]:
+        """Return the filter as conditions on timelines, with their `turn_time`."""
+        return self.dated_conditions(turn_time(), NOTABLE_DELAY)
+
+    def dated_conditions(self, time: sa.ColumnElement[int], margin: int) -> list[Condition]:
+        """Return the filter as conditions on records that are dated by an expression.
+
+        Args:
+            time: The expression.
+            margin: The most by which it can differ from the record's own time. Only that time has
+                an index, so it is used to narrow the search.
+        """
+        conditions = replace(self, since=None, until=None).conditions()
+        if self.since is not None:
+            conditions += [records.c.time >= self.since - margin, time >= self.since]
+        if self.until is not None:
+            conditions += [records.c.time < self.until + margin, time < self.until]
+        return conditions
+
+
+class Cursor(NamedTuple):
+    """A position in a list of turns."""
+
+    time: int
+    seq: int
+
+
+class Page(NamedTuple):
+    """Turn records, newest first, and the cursor for older ones if there are any."""
+
+    turns: list[TimelineRecord]
+    next: Cursor | None
+
+
+class Coverage(NamedTuple):
+    """The period that the archive covers, and what is missing from it."""
+
+    since: int | None
+    until: int | None
+    gaps: list[GapData]
+    """The bodies of the gap records, newest first."""
+    unreadable: int
+    pruned_before: int | None
+    """The latest cutoff of any prune."""
+
+    def describe_period(self) -> str:
+        """State the period covered and anything that is missing from it."""
+        if self.since is None or self.until is None:
+            sentences = ["The archive covers no period yet."]
+        else:
+            period = f"{to_rfc3339(self.since)} to {to_rfc3339(self.until)}"
+            sentences = [f"The archive covers {period}."]
+        if self.pruned_before is not None:
+            sentences.append(f"Records dated before {to_rfc3339(self.pruned_before)} were pruned.")
+
+        for gap in self.gaps[:_MAX_GAPS_SHOWN]:
+            since = gap["since"] or "its start"
+            sentences.append(f"It has a gap from {since} to {gap['until']} ({gap['reason']}).")
+        if earlier := self.gaps[_MAX_GAPS_SHOWN:]:
+            sentences.append(f"Earlier gaps: {len(earlier)}.")
+        if self.unreadable:
+            sentences.append(f"Unreadable records set aside: {self.unreadable}.")
+        return escape_unprintable(" ".join(sentences))
+
+    def describe(self) -> str:
+        """State why a turn may not have been found."""
+        return (
+            f"{self.describe_period()} Uneventful turns, which a connected player played within"
+            " the turn timer, are not recorded unless SEATWARDEN_AUDIT_ALL_TURNS is set."
+        )
+
+
+def _repeat_after_skips(
+    lookup: Callable[Concatenate[sa.Connection, P], T],
+) -> Callable[Concatenate[sa.Connection, P], T]:
+    """Decorate a lookup so that it runs again whenever it has skipped more records.
+
+    The next run excludes those records in SQL. Otherwise they would count towards the query's
+    limit, and could displace all the valid records.
+    """
+
+    @wraps(lookup)
+    def repeat(db: sa.Connection, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        while True:
+            known = len(skipped_records(db))
+            result = lookup(db, *args, **kwargs)
+            if len(skipped_records(db)) == known:
+                return result
+
+    return repeat
+
+
+@_repeat_after_skips
+def find_turns(
+    db: sa.Connection, turns: TurnFilter, limit: int, before: Cursor | None = None
+) -> Page:
+    """Return the combined record of each selected turn, as `load_turns` describes.
+
+    Here and in `find_decisions`, cards are `HIDDEN_CARD` until the hand has ended.
+
+    Args:
+        db: The transaction.
+        turns: The filter. Its time range applies to `turn_time`.
+        limit: The page size.
+        before: The `next` cursor of the previous page.
+    """
+    query = _select(Kind.TURN).where(_represents_turn())
+    if before is not None:
+        query = query.where(sa.tuple_(records.c.time, records.c.seq) < tuple(before))
+    found = {}
+    for alternative in _assign_ids(turns):
+        for row in _fetch(db, query.where(*alternative.turn_conditions()).limit(limit + 1)):
+            found[Cursor(row["time"], row["seq"])] = row
+    page = sorted(found, reverse=True)[:limit]
+    next_cursor = page[-1] if len(found) > limit else None
+
+    return Page(_load_combined(db, [found[cursor] for cursor in page]), next_cursor)
+
+
+@_repeat_after_skips
+def find_first_turn(db: sa.Connection, turns: TurnFilter) -> TimelineRecord | None:
+    """Return the combined record of the turn that has the earliest matching timeline.
+
+    A link to a turn has the time of one of its timelines as `turns.since`. It stays valid when the
+    turn's closing changes its `turn_time`, and when someone appends a copy with another seat.
+    """
+    oldest_first = _select(Kind.TURN).order_by(None).order_by(records.c.time, records.c.seq)
+    rows = _fetch(db, oldest_first.where(*turns.conditions()).limit(1))
+    return next(iter(_load_combined(db, rows)), None)
+
+
+def _load_combined(db: sa.Connection, rows: list[Row]) -> list[TimelineRecord]:
+    stored = load_records(db, rows)
+    loaded = load_turns(db, {row["turn_key"] for row, _ in stored})
+    combined = []
+    for row, _ in stored:
+        if turn := loaded[row["turn_key"]].get(row["started_at"]):
+            hide_cards(db, turn["data"])
+            combined.append(turn)
+    return combined
+
+
+def _represents_turn() -> Condition:
+    """Select one timeline of each turn: its first, or else the first that completes that one."""
+    is_outranked = sa.case(
+        (_other.c.seq < records.c.seq, ~_completes(records, _other)),
+        else_=_completes(_other, records),
+    )
+    return ~sa.exists().where(
+        _SIBLING, _other.c.seq != records.c.seq, _other.c.seq.not_in(_SKIPPED), is_outranked
+    )
+
+
+def _completes(later: sa.FromClause, earlier: sa.FromClause) -> Condition:
+    """Return whether a later timeline adds the closing to an earlier one, and agrees with it.
+
+    Without the agreement, an appended record could move a fold to a time before its decision, or
+    link the turn to an erased player or to another player.
+    """
+    adds_closing = later.c.ended_by.is_not(None) & earlier.c.ended_by.is_(None)
+    has_same_player = later.c.player_ref.is_not_distinct_from(earlier.c.player_ref)
+    has_same_decision = later.c.decided_at.is_not_distinct_from(earlier.c.decided_at)
+    return adds_closing & has_same_player & (has_same_decision | (later.c.time >= earlier.c.time))
+
+
+@_repeat_after_skips
+def find_decisions(
+    db: sa.Connection, turns: TurnFilter, limit: int, *, unapplied: bool = False
+) -> list[Decision]:
+    """Return published decisions and their outcomes, newest first.
+
+    Args:
+        db: The transaction.
+        turns: The filter. Its time range applies to the `turn_time` of a decision's turn.
+        limit: The most decisions to return.
+        unapplied: Whether to omit shadow turns, and those for which an engine reported an action.
+    """
+    query = _select(Kind.DECISION)
+    if unapplied:
+        decided = _SAME_IDS & (_other.c.decided_at == records.c.time)
+        is_settled = _other.c.ended_by.in_(ACKNOWLEDGED) | (_other.c.shadow > 0)
+        query = query.where(~sa.exists().where(decided, is_settled))
+    conditions = turns.dated_conditions(_DECISION_TIME, _MAX_HOLD)
+    stored = _read(db, query.where(*conditions).limit(limit))
+    loaded = load_turns(db, {row["turn_key"] for row, _ in stored})
+
+    decisions = []
+    for row, event in stored:
+        entries: list[Entry] = []
+        if turn := _find_decided_turn(loaded[row["turn_key"]].values(), event["data"]):
+            hide_cards(db, turn["data"])
+            entries = turn["data"]["entries"]
+        hide_cards(db, event["data"])
+        late = next((entry for entry in entries if entry["kind"] == "late_disconnect"), None)
+        if turn and late:
+            late = with_last_contact(turn["data"], late)
+        is_played_again = turn is not None and "replay" in turn["data"]
+        decisions.append(Decision(event, find_ending(entries), late, is_played_again))
+    return decisions
+
+
+@_repeat_after_skips
+def find_decided_turns(db: sa.Connection, limit: int) -> list[TimelineRecord]:
+    """Return the turns of the latest `limit` decisions, newest first, as `find_turns` does.
+
+    The query selects decision records, and then loads their timelines. Searching the timelines
+    directly would also read all those without a decision, of which there can be millions.
+    """
+    stored = _read(db, _select(Kind.DECISION).limit(limit))
+    loaded = load_turns(db, {row["turn_key"] for row, _ in stored})
+    turns: list[TimelineRecord] = []
+    for row, event in stored:
+        turn = _find_decided_turn(loaded[row["turn_key"]].values(), event["data"])
+        if turn and turn not in turns:
+            hide_cards(db, turn["data"])
+            turns.append(turn)
+    return turns
+
+
+def _find_decided_turn(
+    timelines: Iterable[TimelineRecord], decision: Event
+) -> TimelineRecord | None:
+    """Return the turn whose timeline has a published decision."""
+    for timeline in timelines:
+        entry = find_decision(timeline["data"]["entries"])
+        if entry is None:
+            continue
+        # Compare the action as well as the deadline. Otherwise someone could append a forged
+        # decision to check, and it would be listed as applied because the real fold was applied.
+        if entry["deadline"] == decision["deadline"] and entry["action"] == decision["action"]:
+            return timeline
+    return None
+
+
+def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> list[Event]:
+    """Return up to `limit` deadlines that outages moved, newest first, except in shadow turns."""
+    return _load(db, Kind.MOVED_DEADLINE, IS_LIVE, *turns.conditions(), limit=limit)
+
+
+@_repeat_after_skips
+def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
+    """Describe the latest refused events that match a filter.
+
+    A turn whose start was refused has no timeline until it ends, so until then only the refusal can
+    be found.
+    """
+    query = _select(Kind.REFUSAL).limit(_MAX_EVENTS_SHOWN)
+    found = {}
+    for alternative in _assign_ids(turns):
+        for row, event in _read(db, query.where(*alternative.conditions())):
+            found[Cursor(row["time"], row["seq"])] = event
+    latest = sorted(found)[-_MAX_EVENTS_SHOWN:]
+    return [_describe_refusal(found[cursor]) for cursor in latest]
+
+
+def _describe_refusal(event: Event) -> str:
+    data = event["data"]
+    return escape_unprintable(
+        f"An event for turn {data['turn_id']} was refused at {event['time']} ({data['code']}):"
+        f" {data['detail']}."
+    )
+
+
+def policy_text(db: sa.Connection, digest: str) -> str | None:
+    """Return the YAML text of the policy with this digest, if the archive has it."""
+    found: list[PolicyRecord] = _load(db, Kind.POLICY, records.c.id == digest)
+    if not found:
+        return None
+    return found[0]["data"]["text"]
+
+
+def coverage(db: sa.Connection) -> Coverage:
+    """Return the period that the archive covers."""
+    period = db.execute(sa.select(state.c.covered_since, state.c.covered_until)).first()
+    since, until = period or (None, None)
+    gaps = _load(db, Kind.GAP)
+    unreadable = sa.select(sa.func.count()).where(records.c.kind == Kind.UNREADABLE)
+    cutoff = sa.select(sa.func.max(records.c.pruned_before)).where(records.c.kind == Kind.PRUNE)
+    return Coverage(since, until, gaps, db.execute(unreadable).scalar_one(), db.scalar(cutoff))
+
+
+@_repeat_after_skips
+def _load(db: sa.Connection, kind: Kind, *where: Condition, limit: int | None = None) -> list[Any]:
+    query = _select(kind).where(*where).limit(limit)
+    return [body for _, body in _read(db, query)]
+
+
+def _read(db: sa.Connection, query: sa.Select[*tuple[Any, ...]]) -> list[tuple[Row, Any]]:
+    """Return the selected records that readers can show, each with its body."""
+    stored = []
+    for row, body in load_records(db, _fetch(db, query)):
+        try:
+            check_explainable(row["kind"], body)
+        except MALFORMED as error:
+            skip(db, row, invalid_record(row, error))
+        else:
+            stored.append((row, body))
+    return stored
+
+
+def _fetch(db: sa.Connection, query: sa.Select[*tuple[Any, ...]]) -> list[Row]:
+    # No record has the number 0. It keeps the list from being empty, because SQLAlchemy renders an
+    # empty list as a subquery.
+    skipped = [0, *skipped_records(db)]
+    return list(db.execute(query, {_SKIPPED.key: skipped}).mappings())
+
+
+def _select(kind: Kind) -> sa.Select[*tuple[Any, ...]]:
+    column = records.c
+    query = records.select().where(column.kind == kind, column.seq.not_in(_SKIPPED))
+    return query.order_by(column.time.desc(), column.seq.desc())
+
+
+def _assign_ids(turns: TurnFilter) -> Iterator[TurnFilter]:
+    """Yield a filter for each way to interpret `any_ids` as turn, hand, player and table ids.
+
+    Each of these filters can use an index, which a single query with OR could not.
+    """
+    unset = [name for name in _ID_FIELDS if getattr(turns, name) is None]
+    for names in permutations(unset, len(turns.any_ids)):
+        ids: dict[str, Any] = dict(zip(names, turns.any_ids, strict=True))
+        yield replace(turns, **ids)
+
+
+def _locate_cards(data: Event) -> Iterator[tuple[Any, str]]:
+    """Yield each object and key that holds a card, even in an entry of an unknown kind."""
+    if "card" in data:
+        yield data, "card"
+    for entry in data.get("entries", ()):
+        payload = entry.get("payload", {})
+        if "card" in entry:
+            yield entry, "card"
+        # Give every `card.chosen` event a placeholder, even if it has no recorded card. A card is
+        # recorded only if the player holds it, so a missing placeholder would reveal that they do
+        # not.
+        if "card" in payload or entry.get("type") == Trigger.CARD_CHOSEN:
+            yield payload, "card"
+        if "chosen" in payload:
+            yield payload, "chosen"
+
+
+def hide_cards(db: sa.Connection, data: Event) -> None:
+    """Replace the cards in a timeline or a decision, unless its hand is known to have ended."""
+    places = list(_locate_cards(data))
+    if not places:
+        return
+
+    # Ignore hands that ended before this turn, because an engine may reuse a hand's id.
+    since = from_rfc3339(data.get("started_at") or data["deadline"])
+    hand = TurnFilter(table=data["table_id"], hand=data["hand_id"], since=since)
+    if not _load(db, Kind.HAND_END, *hand.conditions(), limit=1):
+        # If the engine discarded a different card, its `turn.acted` (the payload with `by`) gets a
+        # different placeholder. Otherwise the two cards would look equal, and the explanation would
+        # give the decision's reason for a card that the decision did not name.
+        has_other_card = find_ending(data.get("entries", ())).has_other_card
+        for item, key in places:
+            is_other = has_other_card and "by" in item
+            item[key] = HIDDEN_OTHER_CARD if is_other else HIDDEN_CARD

@@ -1,0 +1,303 @@
+"""Combine the archive's records of a turn into one timeline.
+
+A turn is recorded when the service decides it or leaves it to the engine. This module calls that
+entry the turn's *verdict*. The turn is recorded again when it closes. The first record is
+authoritative, and a later record can only add the entries that followed the verdict. So nobody can
+change a closed turn by appending a record to the archive.
+
+A fold may not have stood, because its turn was played again. The record of that *replay* names the
+fold (see `actors.timeline.replays`), and the fold's timeline gets a summary of the replay.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from typing import Any
+
+import sqlalchemy as sa
+
+from actors.archive.chain import look_up
+from actors.archive.records import MALFORMED, Row, invalid_record, load_records, skip
+from actors.archive.schema import Kind, records
+from actors.contract.audit import (
+    ComparisonData,
+    ComparisonSummary,
+    Entry,
+    LateRecord,
+    Replay,
+    TimelineRecord,
+    TurnData,
+)
+from actors.explain import formatting
+from actors.explain.answer import describe_late_disconnect, describe_late_reconnect
+from actors.explain.ending import How, find_ending
+from actors.explain.entries import entry_time, find_decision, find_uncovered, select_transitions
+from actors.explain.facts import Decision, find_start
+from actors.timeline import late_reports
+from actors.timeline.timeline import entry_count
+from statecharts.base.states import State
+from statecharts.base.time import from_rfc3339, to_rfc3339
+from statecharts.policies.rules import Action, is_name_of
+
+_Stored = tuple[Row, Any]
+"""A row and its body, whose type depends on the row's kind."""
+_LATE_KINDS = {Kind.LATE_DISCONNECT, Kind.LATE_RECONNECT}
+_KINDS = {Kind.TURN, Kind.COMPARISON, *_LATE_KINDS}
+_OTHER_COLUMNS = [column for column in records.c if column is not records.c.turn_key]
+_MAX_LATER_RECORDS = 32
+"""How many of a seat's later records in a hand are searched for replays.
+
+An engine that reuses its hand ids could otherwise make each lookup read years of records.
+"""
+_LATER_TURNS = (
+    sa.select(records.c.turn_key)
+    .where(
+        records.c.hand_id == sa.bindparam("hand_id"),
+        records.c.kind == Kind.TURN,
+        records.c.time > sa.bindparam("started_at"),
+        records.c.started_at > sa.bindparam("started_at"),
+        # The expression keeps SQLite from choosing the table's index instead of the hand's.
+        sa.func.coalesce(records.c.table_id, "") == sa.bindparam("table_id"),
+        records.c.seat == sa.bindparam("seat"),
+    )
+    .order_by(records.c.time)
+    .limit(_MAX_LATER_RECORDS)
+)
+
+
+def load_turns(
+    db: sa.Connection, keys: Collection[str]
+) -> defaultdict[str, dict[int, TimelineRecord]]:
+    """Return the combined timelines of the turns with these values of `turn_key`.
+
+    Returns:
+        The timelines by key and then by the turn's start, because an engine may reuse ids. In that
+        case, `same_ids` in their data lists the other starts. A late report becomes an entry,
+        and the latest comparison record of a shadow turn becomes the field `comparison`. A fold
+        that did not stand gets the field `replay`. A record that is invalid, or would make its
+        turn impossible to explain, is skipped.
+    """
+    turns = _load_combined(db, keys)
+    for by_start in turns.values():
+        for turn in by_start.values():
+            if replay := _find_replay(db, turn["data"]):
+                turn["data"]["replay"] = _summarize_replay(replay)
+    return turns
+
+
+def _find_replay(db: sa.Connection, data: TurnData) -> TurnData | None:
+    """Return the last turn that was played in place of a fold, or of its replay's fold."""
+    ending = find_ending(data["entries"])
+    is_decided = ending.decision is not None and ending.decision["action"] == Action.FOLD
+    if not is_decided and not is_name_of(ending.action or "", Action.FOLD):
+        return None
+    values = {
+        "hand_id": data["hand_id"],
+        "table_id": data["table_id"],
+        "seat": data["seat"],
+        "started_at": from_rfc3339(data["started_at"]),
+    }
+    keys = set(db.scalars(_LATER_TURNS, values))
+    later = [turn["data"] for each in _load_combined(db, keys).values() for turn in each.values()]
+    later.sort(key=lambda turn: turn["started_at"])
+
+    chain = [data]
+    for turn in later:
+        if turn["player_id"] == data["player_id"] and any(_replays(turn, each) for each in chain):
+            chain.append(turn)
+    return chain[-1] if len(chain) > 1 else None
+
+
+def _replays(turn: TurnData, fold: TurnData) -> bool:
+    link = turn.get("replay_of")
+    if not link:
+        return False
+    return link["turn_id"] == fold["turn_id"] and link["started_at"] == fold["started_at"]
+
+
+def _summarize_replay(data: TurnData) -> Replay:
+    ending = find_ending(data["entries"])
+    action = ending.action
+    if ending.decision and ending.how is How.APPLIED:
+        action = ending.decision["action"]
+    return {
+        "turn_id": data["turn_id"],
+        "started_at": find_start(data),
+        "by": ending.by if ending.is_action else None,
+        "action": action,
+        "ended_at": ending.at or None,
+    }
+
+
+def _load_combined(
+    db: sa.Connection, keys: Collection[str]
+) -> defaultdict[str, dict[int, TimelineRecord]]:
+    found = (row._asdict() for row in look_up(db, keys, records.c.turn_key, *_OTHER_COLUMNS))
+    # Filter by kind here, because a condition in SQL would make SQLite choose the wrong index.
+    rows = [row for row in found if row["kind"] in _KINDS]
+    rows.sort(key=lambda row: (row["kind"] != Kind.TURN, row["seq"]))
+    by_key = defaultdict[str, list[_Stored]](list)
+    for row, body in load_records(db, rows):
+        by_key[row["turn_key"]].append((row, body))
+
+    turns = defaultdict[str, dict[int, TimelineRecord]](dict)
+    for key, stored in by_key.items():
+        try:
+            turns[key] = _assemble(stored)
+        except MALFORMED:
+            turns[key] = _assemble_readable(db, stored)
+    return turns
+
+
+def _assemble_readable(db: sa.Connection, stored: Sequence[_Stored]) -> dict[int, TimelineRecord]:
+    """Add one record at a time, and skip each that cannot be read with the earlier ones."""
+    turns: dict[int, TimelineRecord] = {}
+    accepted: list[_Stored] = []
+    for row, body in stored:
+        try:
+            turns = _assemble([*accepted, (row, body)])
+        except MALFORMED as error:
+            skip(db, row, invalid_record(row, error))
+        else:
+            accepted.append((row, body))
+    return turns
+
+
+def check_explainable(kind: str, body: Any) -> None:  # noqa: ANN401 - its type depends on `kind`
+    """Raise one of `MALFORMED` if a record lacks something that readers show."""
+    if kind == Kind.TURN:
+        _check_timeline(body)
+    elif kind == Kind.LATE_DISCONNECT:
+        describe_late_disconnect(late_reports.disconnect_entry(body))
+    elif kind == Kind.LATE_RECONNECT:
+        describe_late_reconnect(late_reports.reconnect_entry(body))
+    elif kind == Kind.DECISION:
+        formatting.format_decision(Decision(body, find_ending([])))
+    elif kind == Kind.MOVED_DEADLINE:
+        formatting.format_moved_deadline(body)
+
+
+def _check_timeline(record: TimelineRecord) -> None:
+    list(formatting.format_turn(record, verbose=True))
+    if link := record["data"].get("replay_of"):
+        from_rfc3339(link["started_at"])  # `_replays` reads it.
+    # Also check the two fields by which the console counts transitions. `format_turn` can
+    # succeed even if these fields have the wrong types.
+    for entry in select_transitions(record["data"]["entries"]):
+        has_id = isinstance(entry["transition_id"], str)
+        has_lateness = isinstance(entry.get("late_ms", 0), int)
+        if not (has_id and has_lateness):
+            raise TypeError("a transition's id or lateness has the wrong type")
+
+
+def _assemble(stored: Sequence[_Stored]) -> dict[int, TimelineRecord]:
+    """Combine the records that share a `turn_key` into timelines, keyed by each turn's start.
+
+    A record that cannot be explained raises one of `MALFORMED`.
+    """
+    timelines = defaultdict[int, list[TimelineRecord]](list)
+    comparisons = defaultdict[int, list[ComparisonData]](list)
+    late: list[LateRecord] = []
+    for row, body in stored:
+        if row["kind"] == Kind.TURN:
+            timelines[row["started_at"]].append(body)
+        elif row["kind"] == Kind.COMPARISON:
+            comparisons[row["started_at"]].append(body["data"])
+        elif row["kind"] in _LATE_KINDS:
+            late.append(body)
+
+    turns = {}
+    for start, bodies in timelines.items():
+        turn = late_reports.merge(combine(bodies), late)
+        data = turn["data"]
+        if other_starts := sorted(timelines.keys() - {start}):
+            data["same_ids"] = [to_rfc3339(time) for time in other_starts]
+        if comparisons[start] and find_ending(data["entries"]).is_shadow:
+            data["comparison"] = _summarize_latest(comparisons[start])
+        _check_timeline(turn)
+        turns[start] = turn
+    return turns
+
+
+def _summarize_latest(comparisons: list[ComparisonData]) -> ComparisonSummary:
+    latest = max(comparisons, key=lambda comparison: comparison["revision"])
+    return {
+        "result": latest["result"],
+        "deadline": latest.get("deadline"),
+        "disconnected_at": latest.get("disconnected_at"),
+        "returned_at": latest.get("returned_at"),
+    }
+
+
+def combine(timelines: Sequence[TimelineRecord]) -> TimelineRecord:
+    """Return a turn's first timeline. If it lacks the closing, add that from a later timeline.
+
+    Args:
+        timelines: The turn's records, in the order in which they were archived.
+    """
+    first = next((item for item in timelines if not _is_sequel(item)), timelines[0])
+    data = first["data"]
+    verdict = _find_verdict(data["entries"])
+    if verdict is None or find_ending(data["entries"]).by:
+        return first
+    closed = next((item for item in timelines if find_ending(item["data"]["entries"]).by), None)
+    if closed is None:
+        return first
+
+    known = {_identify(entry) for entry in data["entries"]}
+    following = _after_verdict(closed["data"]["entries"], entry_time(verdict))
+    added = [entry for entry in following if _identify(entry) not in known]
+    entries = data["entries"] + added
+    if find_ending(entries).by is None:
+        return first  # The other record ends the turn before this one's decision.
+    # The first record may have kept some of the entries that the later one omits.
+    missing = min(closed["data"]["omitted_entries"], entry_count(closed) - len(entries))
+    omitted = max(data["omitted_entries"], missing)
+    data = {**data, "entries": entries, "omitted_entries": omitted}
+    if verdict["kind"] == "uncovered":  # Without a decision, the facts are those at the closing.
+        data["facts"] = closed["data"]["facts"]
+    return {**closed, "data": data}
+
+
+def _is_sequel(timeline: TimelineRecord) -> bool:
+    """Return whether a timeline starts after the decision, because it could not be restored."""
+    entries = timeline["data"]["entries"]
+    sources = {entry["from"] for entry in entries if entry["kind"] == "transition"}
+    return sources == {State.AUTO_ACTION} and find_decision(entries) is None
+
+
+def _find_verdict(entries: list[Entry]) -> Entry | None:
+    """Return the entry with which the service decided a turn or left it to the engine."""
+    return find_decision(entries) or find_uncovered(entries)
+
+
+def _after_verdict(entries: list[Entry], time: str) -> list[Entry]:
+    """Return the entries that follow a timeline's verdict.
+
+    A timeline that could not be restored from the journal has lost its verdict. In that case,
+    return the entries from `time` on, which is the time of the verdict in the turn's first record.
+    """
+    verdict = _find_verdict(entries)
+    if verdict is None:
+        return [entry for entry in entries if from_rfc3339(entry_time(entry)) >= from_rfc3339(time)]
+    index = entries.index(verdict)
+    if verdict["kind"] == "decision":
+        return entries[index + 1 :]
+    # Include the `uncovered` entry itself. If the service lost the turn after deciding it, the
+    # first record has the decision, but not this entry.
+    return entries[index:]
+
+
+def _identify(entry: Entry) -> tuple[object, ...]:
+    """Return a key that identifies the same entry in two records of a turn.
+
+    Whole entries cannot be compared, because an upgrade or an erasure may change their other
+    fields.
+    """
+    identity = (entry["kind"], entry_time(entry))
+    if entry["kind"] == "event":
+        return (*identity, entry.get("id"))
+    if entry["kind"] == "transition":
+        return (*identity, entry["to"])
+    return identity

@@ -1,0 +1,182 @@
+"""Work out how a turn ended at the table. Every explanation of a turn starts from this.
+
+The service only decides. The engine acts, and may apply its own timeout or its fallback instead of
+the decision. This package uses the following terms for that difference:
+
+- *At the table* means in the engine's game, as the players saw it. The service learns what happened
+  at the table from the engine's events, which can arrive late.
+- A turn's *closing* is the event that ends the turn at the table, such as `turn.acted`,
+  `turn.cancelled` or the start of the next turn.
+- In a *shadow turn*, the engine runs its own timer, and the service only records what the policy
+  would have done (see `actors.timeline.shadow`).
+- A turn is *left to the engine* if the service will make no decision for it. Either the policy does
+  not cover the turn, or something has failed (see `answer.UNCOVERED_REASONS`). The code calls all
+  these turns `uncovered`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from enum import StrEnum
+from typing import NamedTuple
+
+from actors.contract.audit import DecisionEntry, Entry, EventEntry
+from actors.explain.entries import find_decision, find_opening, find_uncovered, select_events
+from statecharts.admission import Admission
+from statecharts.base.states import Signal, State, Trigger
+from statecharts.base.time import SECOND, from_rfc3339
+from statecharts.policies.rules import is_name_of
+
+ACKNOWLEDGED = ("decision", "player", "engine", "fallback")
+"""The values of `Ending.by` for which the engine has reported an action."""
+REPLACED = ("player", "engine", "fallback", Trigger.TURN_CANCELLED.value)
+"""The values of `Ending.by` that show that a decision was not applied."""
+NOTABLE_DELAY = SECOND
+"""The shortest delay of a decision, or gap in the service's knowledge, that is worth mentioning.
+
+For example, if the engine applies a decision less than this long after the deadline, the
+explanation gives the deadline as the time of the action.
+"""
+_CLOSINGS = {item.id for item in Admission if item.signal in {Signal.CLOSE, Signal.START}}
+
+
+class How(StrEnum):
+    """The ways in which a turn can end."""
+
+    APPLIED = "applied"
+    """The engine applied the decision."""
+    OTHER_ACTION = "other_action"
+    """The engine answered the decision with an action that is not known to be the decided one."""
+    PLAYER = "player"
+    ENGINE = "engine"
+    FALLBACK = "fallback"
+    NO_ACTION = "no_action"
+    """The turn closed without a report of an action, for example because the hand ended."""
+    UNCOVERED = "uncovered"
+    """The service left the turn to the engine, which has not reported how it ended."""
+    UNCONFIRMED = "unconfirmed"
+    """The record stops before the turn closed."""
+
+
+class Ending(NamedTuple):
+    """How a turn ended. Times are RFC 3339, and empty if the turn is not known to have closed."""
+
+    how: How
+    decision: DecisionEntry | None
+    """The service's decision, whether or not it was applied."""
+    is_shadow: bool
+    by: str | None = None
+    """The `by` field of `turn.acted`. If another trigger closed the turn, that trigger's name."""
+    at: str = ""
+    """When the turn closed at the table. The engine's report of that can arrive much later."""
+    reported_at: str = ""
+    action: str | None = None
+    """The engine's name for its action, if it gave one."""
+    reason: str | None = None
+    """Why the turn closed without an action."""
+    card: str | None = None
+    """The card that the engine discarded, if it named one."""
+    uncovered: str | None = None
+    """Why the service left the turn to the engine, if it did."""
+
+    @property
+    def is_action(self) -> bool:
+        """Whether the engine reported an action."""
+        return self.by in ACKNOWLEDGED
+
+    @property
+    def is_engine_timed(self) -> bool:
+        """Whether the engine's own timer applied at the table, and not the service's deadlines."""
+        return self.is_shadow or bool(self.uncovered) or self.how in {How.ENGINE, How.FALLBACK}
+
+    @property
+    def is_before_decision(self) -> bool:
+        """Whether the service decided only because the report of the closing was late."""
+        return self.decision is not None and self.precedes(self.decision["deadline"])
+
+    @property
+    def awaited_decision(self) -> DecisionEntry | None:
+        """The decision if the table waited for it, and otherwise None.
+
+        If the table did not wait, the decision's deadline and rule do not explain the turn.
+        """
+        if self.is_engine_timed or self.is_before_decision:
+            return None
+        return self.decision
+
+    @property
+    def is_held(self) -> bool:
+        """Whether the engine applied the decision at least `NOTABLE_DELAY` after its deadline.
+
+        A client holds a decision until the deadline that it last showed to the player. An
+        explanation must then give the time of the engine's action, and not the decision's deadline.
+        """
+        if self.decision is None or self.how is not How.APPLIED:
+            return False
+        return from_rfc3339(self.at) - from_rfc3339(self.decision["deadline"]) >= NOTABLE_DELAY
+
+    @property
+    def has_other_card(self) -> bool:
+        """Whether the engine discarded another card than the decision's."""
+        return self.decision is not None and self.card not in {None, self.decision.get("card")}
+
+    def precedes(self, time: str) -> bool:
+        """Return whether the turn had already ended at the table at an RFC 3339 time."""
+        # If the engine closed the turn in response to the decision, the closing cannot have come
+        # early, even if the engine's clock is behind. So do not compare the times in that case.
+        return self.by not in {None, "decision"} and self.at < time
+
+
+def find_ending(entries: Sequence[Entry]) -> Ending:
+    """Return how a turn ended, given the entries of its timeline."""
+    decision = find_decision(entries)
+    opening = find_opening(entries)
+    is_shadow = bool(opening and opening["payload"].get("shadow"))
+    ending = Ending(How.UNCONFIRMED, decision, is_shadow)
+
+    # The seat forgets a turn that it leaves to the engine, so no transition marks that turn's end.
+    # Look for the closing among the events instead.
+    if notice := find_uncovered(entries):
+        if decision is None:  # Otherwise the service lost the turn only after deciding it.
+            ending = ending._replace(how=How.UNCOVERED, uncovered=notice["reason"])
+        for event in select_events(entries[entries.index(notice) :]):
+            if event["transition_id"] in _CLOSINGS:
+                return _close(ending, event)
+        return ending
+
+    cause: Entry | None = None
+    for entry in entries:
+        if entry["kind"] == "transition" and entry["to"] == State.IDLE:
+            if cause and cause["kind"] == "event" and cause.get("type") == entry["trigger"]:
+                return _close(ending, cause)
+            return ending._replace(
+                how=How.NO_ACTION,
+                by=entry["trigger"],
+                at=entry["at"],
+                reported_at=entry["at"],
+                reason=entry["reason"],
+            )
+        cause = entry
+    return ending
+
+
+def _close(ending: Ending, event: EventEntry) -> Ending:
+    """Return `ending`, completed with the details of the event that closed the turn."""
+    ending = ending._replace(at=event["effective_time"], reported_at=event["arrival"])
+    if event["type"] != Trigger.TURN_ACTED:
+        return ending._replace(how=How.NO_ACTION, by=event["type"], reason=event["reason"])
+
+    by = event["payload"]["by"]
+    action = event["payload"].get("action")
+    decision = ending.decision
+    if by != "decision":
+        how = How(by)
+    elif decision is None or ending.is_shadow:
+        how = How.OTHER_ACTION
+    else:
+        is_same = action is None or is_name_of(action, decision["action"])
+        how = How.APPLIED if is_same else How.OTHER_ACTION
+        # The engine responded to the decision, so it cannot have acted before the deadline. An
+        # earlier time means that the engine's clock is behind.
+        ending = ending._replace(at=max(ending.at, decision["deadline"]))
+    return ending._replace(how=how, by=by, action=action, card=event["payload"].get("card"))

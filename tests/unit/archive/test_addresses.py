@@ -1,0 +1,46 @@
+"""What is accepted as the archive's address, and what is found there."""
+
+from pathlib import Path
+
+import pytest
+
+from actors.archive.database import Archive
+from tests.support.cli import invoke
+
+
+@pytest.mark.parametrize(
+    ("address", "cause"),
+    [
+        ("host=db dbname=room user=writer", "connection string"),
+        ("service=archive", "connection string"),
+        (" host = db password = s3cret", "connection string"),
+        ("Host=db;Password=s3cret", "connection string"),
+        ("postgresql://writer:s3cret@db-1:5432,db-2:5432/room", "several hosts"),
+        ("postgresql://db-1/room postgresql://db-2/room", "several URLs"),
+        ("postgresql://writer:s3cret@1@db/room", "%40"),
+    ],
+)
+def test_cause_is_named_without_the_password(
+    address: str, cause: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    result = invoke("archive", "migrate", "--archive", address)
+    assert result.exit_code == 2
+    assert cause in result.stderr
+    assert "s3cret" not in result.output
+    assert "s3cret" not in invoke("config", SEATWARDEN_ARCHIVE_URL=address).output
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize("path", ["./room=1.db", "/data/env=live/archive.db", "my archive.db"])
+def test_unusual_path_is_a_file(path: str) -> None:
+    with Archive(path) as archive:
+        assert archive.path == Path(path).absolute()
+
+
+@pytest.mark.parametrize(
+    "url", ["postgresql://?service=archive", "postgresql://w:a@/room?host=db-1:5432&host=db-2:5432"]
+)
+def test_suggested_urls_are_accepted(url: str) -> None:
+    with Archive(url) as archive:
+        assert archive.path is None

@@ -1,0 +1,180 @@
+"""Each release's recorded archive stays valid, also under stricter checks of policies.
+
+`python -m tests.unit.archive.test_upgrades VERSION` records a release. See CONTRIBUTING.md first.
+"""
+
+import sqlite3
+import sys
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import replace
+from importlib.metadata import version
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+import pytest
+import sqlalchemy as sa
+import yaml
+from packaging.version import Version
+
+from actors import policy as policies
+from actors.archive import retention
+from actors.archive.database import Archive
+from actors.archive.records import _find_digest, to_record
+from actors.archive.schema import Kind, records
+from actors.broker.topology import AUDIT
+from actors.broker.transport import Message
+from actors.timeline import audit_messages
+from actors.timeline.gaps import Gap, GapReason
+from actors.timeline.hands import HandEnd
+from statecharts.base.time import SECOND
+from statecharts.policies.fields import NestedProblem
+from statecharts.policies.policy import Policy
+from tests.support.archiver import BY
+from tests.support.audit import archived
+from tests.support.cli import invoke
+from tests.support.recorded import RecordedShard
+from tests.support.timelines import (
+    DECISION_APPLIED,
+    DISCARD,
+    FOLDED,
+    POLICIES,
+    SESSION,
+    START,
+    TURN,
+    ShardDriver,
+    TimedEvent,
+)
+
+ARCHIVES = Path(__file__).with_name("archives")
+RECORDINGS = sorted(ARCHIVES.glob("*.sql"), key=lambda path: Version(path.stem))
+LIMITS = f"""
+name: {"n" * 64}
+source: {"s" * 1000}
+covers_discards: [{"v" * 256}]
+grace:
+  - {{pot_below_big_blinds: 0.001, seconds: 0.001}}
+  - {{pot_at_most_big_blinds: 1000000, seconds: 3600}}
+  - {{turn_time_factor: 100}}
+grace_uses_per_hand: 10000
+all_in_protection: {{uses: 64}}
+"""
+"""A policy at the bounds that apply to stored policies too, so that lowering one fails a test."""
+
+
+def play_turns() -> Iterator[list[Any]]:
+    """Yield the audit records of turns that together have every type, each at its own table."""
+    start = TimedEvent("turn.started", 0, TURN)
+    lost = TimedEvent("player.disconnected", 19.5, SESSION)
+    timeout = TimedEvent("turn.acted", 21, {**DECISION_APPLIED, "by": "engine"})
+    turns = {
+        "folded": FOLDED,
+        "late": [start, replace(lost, arrives=24)],
+        "shadow": [replace(start, data={**TURN, "shadow": True}), lost, timeout],
+        "refused": [replace(start, data={**TURN, "policy": "unknown"})],
+        "discard": [
+            replace(start, data=DISCARD),
+            TimedEvent("hand.ended", 30, {"hand_id": "h77"}, subject="t1"),
+        ],
+        "outage": [start],
+    }
+    for table, events in turns.items():
+        driver = ShardDriver(RecordedShard(POLICIES))
+        driver.send(*(replace(each, subject=each.subject.replace("t1", table)) for each in events))
+        if table == "outage":
+            driver.outage(5, 15, detected=15)
+        driver.finish()
+        outputs = [output.cloudevent() for output in driver.outputs]
+        yield [*outputs, *(record.as_json() for record in driver.shard.records)]
+
+
+def encode_policy(policy: Policy) -> Message:
+    """Return an audit message with a policy's text."""
+    named = {"type": "seatwarden.seat.advice.v1", "data": {"policy": {"digest": policy.digest}}}
+    [message] = audit_messages.encode([named], {policy.digest: policy})
+    return message
+
+
+def record(path: Path) -> None:
+    """Create an archive with every kind of record."""
+    limits = policies.parse(LIMITS, "limits.yaml")
+    pruned = HandEnd("t0", "h0", START - 2 * SECOND)
+    gap = Gap(GapReason.QUEUE_LOST, "seatwarden.shard.0", START, START + SECOND)
+    messages = audit_messages.encode([pruned.as_json(), gap.as_json()], {})
+    for events in play_turns():
+        messages += audit_messages.encode(events, POLICIES.by_digest)
+    messages += [encode_policy(policy) for policy in (*POLICIES.by_name.values(), limits)]
+    messages += [Message("", AUDIT, body, kind=audit_messages.KIND) for body in (b"kept", b"p0")]
+    with archived(path, *messages) as db:
+        plan = retention.plan_prune(db, START - SECOND, START + 60 * SECOND)
+    with Archive(path, writable=True) as archive:
+        retention.prune(archive, plan, START + 60 * SECOND, BY)
+        retention.erase(archive, "p0", START + 60 * SECOND, BY)
+
+
+def restore(recording: Path, folder: Path) -> str:
+    """Load a recording into SQLite and upgrade it. Return the database's path."""
+    path = str(folder / "archive.db")
+    with closing(sqlite3.connect(path)) as db:
+        db.executescript(recording.read_text("utf-8"))
+    result = invoke("archive", "migrate", SEATWARDEN_ARCHIVE_URL=path)
+    assert result.exit_code == 0, result.output
+    return path
+
+
+@pytest.fixture(params=[False, True], ids=["today's checks", "stricter checks"])
+def _checks(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    if request.param:
+        problem = NestedProblem(("grace",), "a later release refuses this")
+        monkeypatch.setattr(Policy, "find_problems", lambda _: [problem])
+    _find_digest.cache_clear()
+
+
+@pytest.mark.usefixtures("_checks")
+@pytest.mark.parametrize("recording", RECORDINGS, ids=lambda path: path.stem)
+def test_archive_is_valid_after_an_upgrade(recording: Path, tmp_path: Path) -> None:
+    path = restore(recording, tmp_path)
+    for command in (
+        "archive verify --full",
+        "archive report --since 2026-03-01T00:00:00Z",
+        "explain --player p9",
+        "explain --table folded --turn h77-12 --policy-text",
+    ):
+        result = invoke(*command.split(), SEATWARDEN_ARCHIVE_URL=path)
+        assert result.exit_code == 0, result.output
+        assert "Skipped" not in result.output
+
+
+def test_this_release_is_recorded_with_every_kind_of_record(tmp_path: Path) -> None:
+    assert Version(RECORDINGS[-1].stem) >= Version(version("seatwarden"))
+    with Archive(restore(RECORDINGS[-1], tmp_path)) as archive, archive.read() as db:
+        assert set(db.scalars(sa.select(records.c.kind))) == set(Kind)
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"buffer_seconds": 1},
+        {"buffer_seconds": 61},
+        {"fold_at_once": True},
+        {"grace": [{"pot_below_big_blinds": 5, "seconds": 15}, {"seconds": 25, "at_most": 1}]},
+    ],
+    ids=["another value", "an invalid value", "an unknown key", "an unknown nested key"],
+)
+def test_forged_policy_text_is_refused(change: dict[str, Any]) -> None:
+    event, _ = audit_messages.decode(encode_policy(POLICIES.default).body)
+    assert to_record(event)
+    keys = yaml.safe_load(event["data"]["text"])
+    event["data"]["text"] = yaml.safe_dump(keys | change)
+    with pytest.raises(ValueError, match=r"digest|extra_forbidden"):
+        to_record(event)
+
+
+if __name__ == "__main__":
+    with TemporaryDirectory() as directory:
+        database = Path(directory, "archive.db")
+        record(database)
+        with closing(sqlite3.connect(database)) as connection:
+            dump = "".join(f"{statement}\n" for statement in connection.iterdump())
+    (ARCHIVES / f"{Version(sys.argv[1])}.sql").write_text(dump, "utf-8")

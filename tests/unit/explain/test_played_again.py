@@ -1,0 +1,164 @@
+"""A fold that a restarted engine has played again is never stated as the turn's outcome."""
+
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from actors.archive.queries import TurnFilter, find_turns
+from actors.archive.verification import verify
+from actors.console.turns import describe_record
+from tests.support.audit import archived
+from tests.support.cli import invoke
+from tests.support.recorded import RecordedShard
+from tests.support.schemas import strict_validator
+from tests.support.timelines import (
+    DECISION_APPLIED,
+    POLICIES,
+    SESSION,
+    TURN,
+    ShardDriver,
+    TimedEvent,
+)
+
+FIRST = TURN["turn_id"]
+NEXT_STREET = {"contributed": 150, "pots": [900]}
+
+
+def start(at: float, turn_id: object = FIRST, **fields: Any) -> TimedEvent:
+    data = {**TURN, "turn_id": turn_id, **fields}
+    return TimedEvent("turn.started", at, data, source=f"/engines/{turn_id}")
+
+
+def act(at: float, turn_id: object, action: str | None, by: str = "player") -> TimedEvent:
+    data = {**DECISION_APPLIED, "turn_id": turn_id, "action": action, "by": by, "player_id": "p9"}
+    return TimedEvent("turn.acted", at, data, source=f"/engines/{turn_id}")
+
+
+def cancel(at: float, turn_id: object = FIRST) -> TimedEvent:
+    return TimedEvent("turn.cancelled", at, {"turn_id": turn_id}, source="/engines/again")
+
+
+CONFIRMED = act(23.1, FIRST, "fold", "decision")
+HAND_ENDED = TimedEvent("hand.ended", 24, {"hand_id": "h77"}, subject="t1")
+CALLED = act(45, "again", "call")
+
+
+def play(*events: TimedEvent) -> ShardDriver:
+    """Play with the default settings, and hand the shard over before every event."""
+    driver = ShardDriver(RecordedShard(POLICIES, all_turns=False))
+    for event in (TimedEvent("player.connected", -5, SESSION), *events):
+        driver.fail_over().send(event)
+    return driver.finish()
+
+
+def look_up(path: Path, *events: TimedEvent) -> dict[object, Any]:
+    """Return the console's page for each recorded turn, by the turn's id."""
+    with archived(path / "archive.db", play(*events)) as db:
+        verify(db)
+        records = find_turns(db, TurnFilter(table="t1"), 10).turns
+    for record in records:
+        strict_validator("turn.timeline").validate(record)
+    return {record["data"]["turn_id"]: describe_record(record["data"]) for record in records}
+
+
+FOLDS = {
+    "confirmed": [start(0), CONFIRMED],
+    "confirmed without a name": [start(0), act(23.1, FIRST, None, "decision")],
+    "cancelled by open_table": [start(0), cancel(39)],
+    "open_table got no reply": [start(0)],
+    "fallback": [start(0), act(21, FIRST, "fold", "fallback")],
+    "uncovered": [start(0, format="tournament"), act(20, FIRST, "FOLD", "fallback")],
+    "start was lost": [act(20, FIRST, "fold", "fallback")],
+    "player's own": [start(0, time_bank_seconds=9), act(22, FIRST, "fold")],
+    "hand had ended": [start(0), CONFIRMED, HAND_ENDED],
+}
+
+
+@pytest.mark.parametrize("fold", FOLDS)
+def test_both_turns_say_that_the_player_called(tmp_path: Path, fold: str) -> None:
+    pages = look_up(tmp_path, *FOLDS[fold], start(40, "again"), CALLED)
+    assert pages.keys() == {FIRST, "again"}
+    first = pages[FIRST]
+    assert first["explanation"][0] == "Played again: the player acted (call) at 20:15:45.000."
+    assert (first["ending"]["how"], first["ending"]["action"]) == ("played_again", None)
+    for page in pages.values():
+        assert "did not stand" in " ".join(page["explanation"])
+        assert "played again" in page["reply"]
+        assert "acted (call) at 20:15:45." in page["reply"]
+        assert "folded" not in page["reply"].lower()
+        assert "acted for you" not in page["reply"]
+    assert "Folded" not in " ".join(first["explanation"])
+
+
+def test_lookup_of_the_fold_alone_finds_the_later_turn(tmp_path: Path) -> None:
+    look_up(tmp_path, start(0), CONFIRMED, start(40, "again", **NEXT_STREET), CALLED)
+    result = invoke("explain", "--turn", str(FIRST), "--archive", str(tmp_path / "archive.db"))
+    assert result.stdout.startswith("Played again: the player acted (call)")
+    assert "received the decision" in result.stdout
+    period = ("--since", "2026-03-01T00:00:00Z", "--archive", str(tmp_path / "archive.db"))
+    assert "then played again" in invoke("explain", *period).stdout
+
+
+@pytest.mark.parametrize(
+    "second",
+    [[cancel(42, "again")], [], [act(63.1, "again", "fold", "decision")]],
+    ids=["cancelled", "not closed", "folded"],
+)
+def test_second_restart(tmp_path: Path, second: list[TimedEvent]) -> None:
+    events = [start(40, "again"), *second, start(80, "third"), act(85, "third", "raise")]
+    pages = look_up(tmp_path, start(0), CONFIRMED, *events)
+    assert "acted (raise) at 20:16:25." in pages[FIRST]["reply"]
+
+
+@pytest.mark.parametrize(
+    ("closing", "expected"),
+    [
+        ([act(63.1, "again", "fold", "decision")], "the game acted for you (fold) at 20:16:03."),
+        ([cancel(42, "again")], "we have no record of an action"),
+        ([], "we have no record of an action"),
+    ],
+)
+def test_reply_says_how_the_new_turn_ended(
+    tmp_path: Path, closing: list[TimedEvent], expected: str
+) -> None:
+    pages = look_up(tmp_path, start(0), CONFIRMED, start(40, "again"), *closing)
+    assert expected in pages[FIRST]["reply"]
+
+
+def test_only_the_repeated_turn_is_recorded(tmp_path: Path) -> None:
+    later = [start(50, "river"), act(52, "river", "raise")]
+    pages = look_up(tmp_path, start(0), CONFIRMED, start(40, "again"), CALLED, *later)
+    assert pages.keys() == {FIRST, "again"}
+    assert "(call)" in pages[FIRST]["reply"]
+
+
+@pytest.mark.parametrize(
+    ("closing", "changes"),
+    [
+        pytest.param([CONFIRMED], {"hand_id": "h78"}, id="next hand"),
+        pytest.param([CONFIRMED], {"player_id": "p2"}, id="another player"),
+        pytest.param([act(23.1, FIRST, "call")], {}, id="action crossed the decision"),
+        pytest.param([act(23.1, FIRST, "check", "decision")], {}, id="engine checked"),
+        pytest.param([], NEXT_STREET, id="report of a call was lost"),
+        pytest.param([cancel(39)], NEXT_STREET, id="call was saved before the crash"),
+        pytest.param([CONFIRMED, HAND_ENDED], NEXT_STREET, id="hand id reused"),
+    ],
+)
+def test_other_later_turn_is_not_called_a_repeat(
+    tmp_path: Path, closing: list[TimedEvent], changes: dict[str, Any]
+) -> None:
+    pages = look_up(tmp_path, start(0), *closing, start(40, "again", **changes), CALLED)
+    assert "played again" not in str(pages).lower()
+
+
+def test_replay_is_found_in_either_database(archive_url: str) -> None:
+    with archived(archive_url, play(start(0), CONFIRMED, start(40, "again"), CALLED)) as db:
+        [fold] = find_turns(db, TurnFilter(turn=str(FIRST)), 10).turns
+    assert fold["data"]["replay"]["action"] == "call"
+
+
+def test_duplicate_start_is_no_repeat(tmp_path: Path) -> None:
+    pages = look_up(tmp_path, start(0), CONFIRMED, replace(start(0), arrives=30))
+    assert pages[FIRST]["explanation"][0].startswith("Folded")
