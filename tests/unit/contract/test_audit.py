@@ -192,13 +192,3 @@ def test_entry_with_a_wrong_type_does_not_match() -> None:
     record = play(*FOLDED).records[-1]
     record["data"]["entries"][0]["arrival"] = 1
     assert not message_validator("turn.timeline").is_valid(record)
-
-
-def misspell_keys(data: audit.TurnData) -> Iterator[object]:
-    """Never run. `make lint` reports these comments as unused if mypy accepts a misspelt key."""
-    yield data["comparsion"]  # type: ignore[typeddict-item]
-    yield data.get("comparsion")  # type: ignore[typeddict-item]
-    yield "comparsion" in data  # type: ignore[typeddict-item]
-    for entry in data["entries"]:
-        yield entry.get("crad", "")  # type: ignore[typeddict-item]
-        yield "crad" not in entry  # type: ignore[typeddict-item]
