@@ -135,7 +135,7 @@ async def test_own_lag_causes_no_reconnect(
     broker: Broker, channel: AbstractChannel, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Each limit is shorter than the passes that the broker's answer takes."""
-    monkeypatch.setattr("seatwarden_client._connection.TIMEOUT_STEP_SECONDS", 0.001, raising=False)
+    monkeypatch.setattr("seatwarden_client._tasks.TIMEOUT_STEP_SECONDS", 0.001)
     for module in ("_connection", "_consumer", "client"):
         monkeypatch.setattr(f"seatwarden_client.{module}.CONNECT_TIMEOUT_SECONDS", 0.2)
     connect = create_autospec(aiormq.connect, side_effect=aiormq.connect)

@@ -26,8 +26,8 @@ from seatwarden_client import (
     outputs,
 )
 from seatwarden_client._backend import Backend
-from seatwarden_client._connection import Tasks
 from seatwarden_client._outcome import CANCELLED
+from seatwarden_client._tasks import Tasks
 from tests.simulation.loop import SimLoop
 from tests.support.clients import CALLBACK_FAILURES, FALLBACK_CASES, betting_turn, to_model, until
 

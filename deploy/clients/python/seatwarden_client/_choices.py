@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from time import monotonic
 
 from seatwarden_client import events
-from seatwarden_client._connection import log
+from seatwarden_client._log import log
 
 
 @dataclass

@@ -15,21 +15,12 @@ from time import time_ns
 from aio_pika.exceptions import CONNECTION_EXCEPTIONS
 from pydantic import ValidationError
 
-from seatwarden_client._connection import (
-    CONNECT_TIMEOUT_SECONDS,
-    Backoff,
-    Connector,
-    Delivery,
-    Link,
-    Tasks,
-    broker_timeout,
-    describe,
-    log,
-    open_link,
-    raise_if_cancelled,
-    reraise_cancellation,
-)
+from seatwarden_client._connection import CONNECT_TIMEOUT_SECONDS, Delivery, Link, open_link
+from seatwarden_client._connector import Backoff, Connector
+from seatwarden_client._failures import describe
+from seatwarden_client._log import log
 from seatwarden_client._publisher import Role
+from seatwarden_client._tasks import Tasks, broker_timeout, raise_if_cancelled, reraise_cancellation
 from seatwarden_client.outputs import OutputEvent, decode_all
 
 EXCHANGE = "seatwarden.decisions"

@@ -13,7 +13,9 @@ from functools import partial
 from typing import Any
 
 from seatwarden_client._backend import Backend
-from seatwarden_client._connection import Backoff, log, start_task
+from seatwarden_client._connector import Backoff
+from seatwarden_client._log import log
+from seatwarden_client._tasks import start_task
 from seatwarden_client.errors import ClientClosedError
 
 WARNING_SECONDS = 10

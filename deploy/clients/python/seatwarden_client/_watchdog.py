@@ -16,7 +16,8 @@ from functools import partial
 from time import monotonic
 
 from seatwarden_client._backend import Backend
-from seatwarden_client._connection import Tasks, log
+from seatwarden_client._log import log
+from seatwarden_client._tasks import Tasks
 from seatwarden_client._turns import OpenTurn, Phase
 
 WAIT_SECONDS = 2

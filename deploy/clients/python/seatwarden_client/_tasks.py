@@ -1,0 +1,97 @@
+"""Background tasks, their cancellation, and timeouts that allow for a busy event loop."""
+
+import asyncio
+from collections.abc import AsyncIterator, Coroutine
+from contextlib import asynccontextmanager
+from typing import Any, TypeVar
+
+TIMEOUT_STEP_SECONDS = 0.1
+_T = TypeVar("_T")
+
+
+def start_task(coroutine: Coroutine[Any, Any, _T]) -> asyncio.Task[_T]:
+    """Create a task that runs only after its creator has yielded, whatever the loop's task factory.
+
+    `asyncio.eager_task_factory` would run the task at once. `Consumer._handle_table` would then end
+    before its first output was queued, and `on_deadline` would be called before `start_turn` had
+    returned.
+    """
+    loop = asyncio.get_running_loop()
+    if loop.get_task_factory():
+        return asyncio.Task(coroutine, loop=loop)
+    return loop.create_task(coroutine)  # A subclass of the loop may have its own kind of task.
+
+
+@asynccontextmanager
+async def broker_timeout(seconds: float) -> AsyncIterator[None]:
+    """Raise `TimeoutError` after a wait for the broker, not counting this process's own lag.
+
+    The time is counted in short steps, and a step that runs late counts only as its nominal length.
+    Reading the broker's answer takes several passes of the event loop, and each pass is long while
+    the backend is overloaded. With an ordinary timeout, the client would then reconnect. A gateway
+    would report every session again, and the backend would fall further behind.
+    """
+    loop = asyncio.get_running_loop()
+    timer: asyncio.Handle
+
+    def count_down(left: float) -> None:
+        nonlocal timer
+        if left <= 0:
+            timeout.reschedule(loop.time())
+            return
+        step = min(left, TIMEOUT_STEP_SECONDS)
+        timer = loop.call_later(step, count_down, left - step)
+
+    async with asyncio.timeout(None) as timeout:
+        timer = loop.call_soon(count_down, seconds)
+        try:
+            yield
+        finally:
+            timer.cancel()
+
+
+class Tasks:
+    """Background tasks, which asyncio itself does not keep alive."""
+
+    def __init__(self) -> None:
+        self._running: set[asyncio.Task[Any]] = set()
+
+    def start(self, coroutine: Coroutine[Any, Any, _T]) -> asyncio.Task[_T]:
+        """Run a coroutine."""
+        task = start_task(coroutine)
+        self._running.add(task)
+        task.add_done_callback(self._running.discard)
+        return task
+
+    async def cancel(self, after_seconds: float = 0) -> None:
+        """Cancel the tasks that do not end in time, and wait for them."""
+        try:
+            if self._running and after_seconds:
+                await asyncio.wait(self._running, timeout=after_seconds)
+        finally:
+            unfinished = [task for task in self._running if not task.done()]
+            for task in unfinished:
+                task.cancel()
+        if unfinished:
+            await asyncio.wait(unfinished)
+
+
+def raise_if_cancelled() -> None:
+    """Raise `CancelledError` if the current task was cancelled.
+
+    Awaiting a cancelled future raises the same exception, but is an ordinary failure to retry.
+    """
+    task = asyncio.current_task()
+    if task is not None and task.cancelling():
+        raise asyncio.CancelledError
+
+
+def reraise_cancellation(error: BaseException) -> None:
+    """Raise `CancelledError` if a callback ended because the current task was cancelled.
+
+    This checks the callback's error as well as the task. Before Python 3.13, a `TaskGroup` that
+    fails in the callback leaves the task marked as cancelled. If that mark were enough, the task
+    would end, and the callback would never be called again.
+    """
+    if isinstance(error, asyncio.CancelledError):
+        raise_if_cancelled()
