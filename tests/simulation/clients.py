@@ -27,8 +27,10 @@ from actors.broker.transport import (
 from seatwarden_client import (
     _choices,
     _connection,
+    _connector,
     _countdown,
     _lag,
+    _open_turn,
     _publisher,
     _turns,
     client,
@@ -131,10 +133,10 @@ def simulated_clients(loop: SimLoop, transports: Mapping[str, SimTransport]) -> 
         return PikaConnection(connection, f"amq.reply-{next(connections)}")
 
     with pytest.MonkeyPatch.context() as patch:
-        for module in (_choices, _countdown, _lag, _turns, client, engine, gateway):
+        for module in (_choices, _countdown, _lag, _open_turn, _turns, client, engine, gateway):
             patch.setattr(module, "monotonic", monotonic)
-        for module in (_countdown, _turns, _publisher):
+        for module in (_countdown, _open_turn, _publisher):
             patch.setattr(module, "datetime", VirtualDatetime)
         patch.setattr(_connection, "aio_pika", SimpleNamespace(connect=connect))
-        patch.setattr(_connection, "random", random.Random(0))
+        patch.setattr(_connector, "random", random.Random(0))
         yield

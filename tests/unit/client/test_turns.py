@@ -20,6 +20,7 @@ from seatwarden_client import (
     _choices,
     _countdown,
     _lag,
+    _open_turn,
     _turns,
     _watchdog,
     events,
@@ -52,10 +53,10 @@ def loop(monkeypatch: pytest.MonkeyPatch) -> Iterator[SimLoop]:
     """Provide a loop whose virtual time is also the client's monotonic and wall clock."""
     ticks = count()
     with closing(SimLoop(random.Random(0), fifo=True, max_steps=100_000)) as loop:
-        for module in (_choices, _countdown, _lag, _turns, _watchdog):
+        for module in (_choices, _countdown, _lag, _open_turn, _turns, _watchdog):
             # A real clock has always passed a timer's time when it fires.
             monkeypatch.setattr(module, "monotonic", lambda: loop.time() + next(ticks) * 1e-7)
-        for module in (_countdown, _turns):
+        for module in (_countdown, _open_turn):
             monkeypatch.setattr(module, "datetime", Mock(now=lambda _: START + timedelta(0, now())))
         yield loop
         assert loop.problems == []

@@ -17,8 +17,8 @@ from time import monotonic
 
 from seatwarden_client._backend import Backend
 from seatwarden_client._log import log
+from seatwarden_client._open_turn import OpenTurn, Phase
 from seatwarden_client._tasks import Tasks
-from seatwarden_client._turns import OpenTurn, Phase
 
 WAIT_SECONDS = 2
 STEP_SECONDS = 0.1
