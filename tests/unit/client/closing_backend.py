@@ -15,7 +15,7 @@ from contextlib import suppress
 from importlib import import_module
 from unittest.mock import patch
 
-from seatwarden_client import BettingTurn, ClientClosedError, sync
+from seatwarden_client import BettingTurn, ClientClosedError, _threads, sync
 
 EVENT = BettingTurn(
     table_id="t1", seat=1, hand_id="h1", turn_id="u1", player_id="p1", format="cash",
@@ -125,5 +125,5 @@ def never() -> None:
 if __name__ == "__main__":
     patch("asyncio.Runner", SlowRunner).start()
     # A `close` that waits for its time limit then hangs, and fails its test on any machine.
-    patch.object(sync, "_STOP_SECONDS", 3600).start()
+    patch.object(_threads, "_STOP_SECONDS", 3600).start()
     globals()[sys.argv[1]]()

@@ -17,7 +17,7 @@ def report_failure(error: BaseException) -> None:
 class Backend:
     """Runs the backend's callbacks on the client's event loop.
 
-    The blocking clients use the subclass `sync._Threads`, which runs callbacks in other threads.
+    The blocking clients use a subclass from `_threads`, which runs callbacks in other threads.
     """
 
     websockets_module = "websockets.asyncio.connection"
