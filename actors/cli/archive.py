@@ -25,7 +25,7 @@ from actors.archive.database import Archive, ArchiveError
 from actors.archive.export import Format, export
 from actors.archive.queries import TurnFilter, coverage
 from actors.archive.records import VerificationError
-from actors.archive.report import Report, Rows, ShadowReport, build_report, format_wait
+from actors.archive.report import build_report
 from actors.archive.retention import MAX_TEXT_LENGTH, Attribution
 from actors.archive.schema import Kind, records
 from actors.broker.clock import SystemClock
@@ -57,6 +57,7 @@ from actors.cli.reading import (
 from actors.cli.run import ReadyFile, require_service_settings
 from actors.cli.settings import Settings, load_settings
 from actors.cli.watchdog import watch_event_loop
+from actors.explain.report import Report, Rows, ShadowReport, format_wait
 from actors.worker.tasks import run_unless_stopped
 from actors.worker.telemetry.endpoint import listen, parse_address
 from actors.worker.telemetry.logs import create_logger

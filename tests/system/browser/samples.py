@@ -10,8 +10,8 @@ from datetime import UTC, datetime, timedelta
 from itertools import cycle
 from typing import Any
 
-from actors.archive.report import Report, ShadowReport
 from actors.console.views import Json
+from actors.explain.report import Report, ShadowReport
 from statecharts.base.states import State
 from statecharts.policies.rules import RATIONALES, Rule
 from tests.support import timelines
