@@ -30,10 +30,10 @@ from actors.contract.audit import (
     TurnData,
 )
 from actors.explain import formatting
-from actors.explain.answer import describe_late_disconnect, describe_late_reconnect
 from actors.explain.ending import How, find_ending
 from actors.explain.entries import entry_time, find_decision, find_uncovered, select_transitions
 from actors.explain.facts import Decision, find_start
+from actors.explain.phrases import describe_late_disconnect, describe_late_reconnect
 from actors.timeline import late_reports
 from actors.timeline.timeline import entry_count
 from statecharts.base.states import State

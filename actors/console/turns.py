@@ -17,11 +17,12 @@ from actors.console.freshness import find_seat_problem
 from actors.console.projections.monitor import Monitor
 from actors.console.views import Json, describe_rule_source, describe_seat
 from actors.contract.audit import DecisionEntry, TimelineRecord, TurnData
-from actors.explain.answer import explain_sentences, session_ids
+from actors.explain.answer import explain_sentences
 from actors.explain.connection import find_periods
 from actors.explain.ending import How, find_ending
 from actors.explain.entries import find_decision, select_transitions
 from actors.explain.facts import find_start, find_time, get_facts
+from actors.explain.phrases import session_ids
 from actors.explain.reply import write_reply
 from statecharts.base.states import GRACE_STATES, OPEN_STATES, State
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339

@@ -4,4 +4,5 @@
   explanations share. `facts`, `connection` and `stops` work out what happened in the turn.
 - Writing. `answer` explains the turn to the operator, and `reply` explains it to the player.
   `formatting` prints the timeline itself, and `report` describes the totals of many turns.
+  `phrases` has the wording that these share.
 """

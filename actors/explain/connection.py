@@ -15,17 +15,37 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
-from actors.contract.audit import Entry, EventEntry, LateDisconnectEntry, TurnData
+from actors.contract.audit import (
+    Entry,
+    EventEntry,
+    LateDisconnectEntry,
+    TurnData,
+)
 from actors.explain.ending import Ending, How, find_ending
-from actors.explain.entries import entry_time, find_decision, find_opening, select_events
-from actors.explain.facts import elapsed, find_earlier_disconnect, find_start, get_facts
+from actors.explain.entries import (
+    entry_time,
+    find_decision,
+    find_opening,
+    select_events,
+)
+from actors.explain.facts import (
+    elapsed,
+    find_earlier_disconnect,
+    find_start,
+    get_facts,
+)
 from actors.timeline.seating import CLOCK_TOLERANCE
-from actors.timeline.timeline import ALREADY_CHOSEN, PROTECTED_ENTRIES, session_digest
+from actors.timeline.timeline import (
+    ALREADY_CHOSEN,
+    PROTECTED_ENTRIES,
+    session_digest,
+)
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
-from statecharts.base.states import Trigger
+from statecharts.base.states import State, Trigger
 from statecharts.base.time import from_rfc3339, to_rfc3339
 from statecharts.model.presence import LEFT, PING_INTERVAL, SERVER_RESTART, Presence
+from statecharts.policies.rules import Rule
 
 UNOBSERVED = "unobserved"
 """Stands for a `Presence` that the record does not show.
@@ -449,3 +469,34 @@ def _find_omitted(data: TurnData, end: str) -> Iterator[tuple[str, str]]:
         # The entries after the decision come from the turn's second record (see `turns.combine`),
         # which may have dropped entries too.
         yield decision["deadline"], end
+
+
+def find_last_return(entries: list[Entry]) -> EventEntry | None:
+    """Return the event with which the player last came back, if they had been away."""
+    changes = list(_presence_changes(entries))
+    if changes and changes[-1]["connected"]:
+        return changes[-1]
+
+    # A connect can count as a reconnect although no disconnect was reported, so that the presence
+    # never changed. Return such a connect only if it had an effect: the seat entered the state
+    # `returned`, or the player got all-in protection.
+    connect = None
+    for entry in entries:
+        if entry["kind"] == "event" and entry["transition_id"] == Admission.RECONNECTED.id:
+            connect = entry
+        if entry["kind"] == "transition" and entry["to"] == State.RETURNED:
+            return connect
+        if entry["kind"] == "decision" and entry["rule"] == Rule.ALL_IN_PROTECTED:
+            return connect
+    return None
+
+
+def _presence_changes(entries: list[Entry]) -> Iterator[EventEntry]:
+    """Yield the events that change the player's presence."""
+    presence = None
+    for entry in entries:
+        if entry["kind"] == "transition" and presence is None:
+            presence = entry["presence"]
+        elif entry["kind"] == "event" and entry.get("presence", presence) != presence:
+            presence = entry["presence"]
+            yield entry

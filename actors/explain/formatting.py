@@ -22,21 +22,21 @@ from actors.contract.audit import (
     TransitionEntry,
     TurnData,
 )
-from actors.explain.answer import (
+from actors.explain.answer import explain_sentences
+from actors.explain.connection import is_leave, with_last_contact
+from actors.explain.ending import Ending, How, find_ending
+from actors.explain.entries import entry_time, list_deadlines, select_events
+from actors.explain.facts import Decision, Event, elapsed, find_start, find_time, is_foreign
+from actors.explain.phrases import (
     UNCOVERED_REASONS,
     describe_late_disconnect,
     describe_late_reconnect,
     describe_outage,
     describe_stop,
-    explain_sentences,
     format_applied,
     format_interval,
     session_name,
 )
-from actors.explain.connection import is_leave, with_last_contact
-from actors.explain.ending import Ending, How, find_ending
-from actors.explain.entries import entry_time, list_deadlines, select_events
-from actors.explain.facts import Decision, Event, elapsed, find_start, find_time, is_foreign
 from actors.explain.reply import write_reply
 from actors.timeline.timeline import (
     ALREADY_CHOSEN,

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from actors.contract.audit import DecisionEntry, LateDisconnectEntry, Replay, TurnData
-from actors.explain.answer import find_last_return, format_applied
 from actors.explain.connection import (
     LateChange,
     find_interruptions,
     find_last_contact,
+    find_last_return,
     find_late_change,
     find_late_disconnect,
     find_leave,
@@ -40,6 +40,7 @@ from actors.explain.facts import (
     select_adjustments,
     was_paused,
 )
+from actors.explain.phrases import format_applied
 from actors.explain.stops import NOTABLE_DURATION, Stops, measure_stops
 from actors.timeline.late_reports import TOO_LATE
 from actors.timeline.timeline import NOT_COVERED

@@ -12,8 +12,9 @@ from unittest.mock import patch
 
 import pytest
 
-from actors.explain.answer import UNCOVERED_REASONS, explain_outcome, explain_sentences
+from actors.explain.answer import explain_outcome, explain_sentences
 from actors.explain.facts import extract_facts
+from actors.explain.phrases import UNCOVERED_REASONS
 from actors.explain.reply import write_reply
 from statecharts.base.digests import digest64
 from statecharts.base.states import Impairment
