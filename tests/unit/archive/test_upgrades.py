@@ -4,6 +4,7 @@
 """
 
 import sqlite3
+import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import closing
@@ -13,6 +14,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
+import psycopg
 import pytest
 import sqlalchemy as sa
 import yaml
@@ -34,6 +36,7 @@ from statecharts.policies.policy import Policy
 from tests.support.archiver import BY
 from tests.support.audit import archived
 from tests.support.cli import invoke
+from tests.support.postgres import Postgres, find_postgres
 from tests.support.recorded import RecordedShard
 from tests.support.timelines import (
     DECISION_APPLIED,
@@ -48,7 +51,8 @@ from tests.support.timelines import (
 )
 
 ARCHIVES = Path(__file__).with_name("archives")
-RECORDINGS = sorted(ARCHIVES.glob("*.sql"), key=lambda path: Version(path.stem))
+"""Dumps of each release's archive, as `sqlite/VERSION.sql` and `postgresql/VERSION.sql`."""
+RELEASES = sorted({path.stem for path in ARCHIVES.glob("*/*.sql")}, key=Version)
 LIMITS = f"""
 name: {"n" * 64}
 source: {"s" * 1000}
@@ -96,7 +100,7 @@ def encode_policy(policy: Policy) -> Message:
     return message
 
 
-def record(path: Path) -> None:
+def record(url: str) -> None:
     """Create an archive with every kind of record."""
     limits = policies.parse(LIMITS, "limits.yaml")
     pruned = HandEnd("t0", "h0", START - 2 * SECOND)
@@ -106,21 +110,47 @@ def record(path: Path) -> None:
         messages += audit_messages.encode(events, POLICIES.by_digest)
     messages += [encode_policy(policy) for policy in (*POLICIES.by_name.values(), limits)]
     messages += [Message("", AUDIT, body, kind=audit_messages.KIND) for body in (b"kept", b"p0")]
-    with archived(path, *messages) as db:
+    with archived(url, *messages) as db:
         plan = retention.plan_prune(db, START - SECOND, START + 60 * SECOND)
-    with Archive(path, writable=True) as archive:
+    with Archive(url, writable=True) as archive:
         retention.prune(archive, plan, START + 60 * SECOND, BY)
         retention.erase(archive, "p0", START + 60 * SECOND, BY)
 
 
-def restore(recording: Path, folder: Path) -> str:
-    """Load a recording into SQLite and upgrade it. Return the database's path."""
-    path = str(folder / "archive.db")
-    with closing(sqlite3.connect(path)) as db:
-        db.executescript(recording.read_text("utf-8"))
-    result = invoke("archive", "migrate", SEATWARDEN_ARCHIVE_URL=path)
+def dump_sqlite() -> str:
+    """Record an archive in SQLite, and return the statements that create it again."""
+    with TemporaryDirectory() as directory:
+        path = f"{directory}/archive.db"
+        record(path)
+        with closing(sqlite3.connect(path)) as db:
+            return "".join(f"{statement}\n" for statement in db.iterdump())
+
+
+def dump_postgresql() -> str:
+    """Record an archive in PostgreSQL, and return the statements that create it again."""
+    programs = find_postgres()
+    assert programs, "run `tests/setup.sh postgresql`"
+    with Postgres.running(programs) as server:
+        url = server.create_database()
+        record(url)
+        command = [programs / "pg_dump", "--inserts", "--no-owner", url]
+        lines = subprocess.check_output(command, text=True).splitlines(keepends=True)
+    # Leave out the comments, psql's own commands, and settings that another version may not have.
+    return "".join(line for line in lines if not line.startswith(("\n", "--", "\\", "SET ")))
+
+
+def restore(release: str, url: str) -> None:
+    """Load a release's archive into an empty database, and upgrade it."""
+    address = sa.make_url(url)
+    dump = (ARCHIVES / address.drivername / f"{release}.sql").read_text("utf-8")
+    if address.drivername == "sqlite":
+        with closing(sqlite3.connect(address.database)) as db:
+            db.executescript(dump)
+    else:
+        with psycopg.connect(url) as db:
+            db.execute(dump)
+    result = invoke("archive", "migrate", SEATWARDEN_ARCHIVE_URL=url)
     assert result.exit_code == 0, result.output
-    return path
 
 
 @pytest.fixture(params=[False, True], ids=["today's checks", "stricter checks"])
@@ -132,23 +162,24 @@ def _checks(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> 
 
 
 @pytest.mark.usefixtures("_checks")
-@pytest.mark.parametrize("recording", RECORDINGS, ids=lambda path: path.stem)
-def test_archive_is_valid_after_an_upgrade(recording: Path, tmp_path: Path) -> None:
-    path = restore(recording, tmp_path)
+@pytest.mark.parametrize("release", RELEASES)
+def test_archive_is_valid_after_an_upgrade(release: str, archive_url: str) -> None:
+    restore(release, archive_url)
     for command in (
         "archive verify --full",
         "archive report --since 2026-03-01T00:00:00Z",
         "explain --player p9",
         "explain --table folded --turn h77-12 --policy-text",
     ):
-        result = invoke(*command.split(), SEATWARDEN_ARCHIVE_URL=path)
+        result = invoke(*command.split(), SEATWARDEN_ARCHIVE_URL=archive_url)
         assert result.exit_code == 0, result.output
         assert "Skipped" not in result.output
 
 
-def test_this_release_is_recorded_with_every_kind_of_record(tmp_path: Path) -> None:
-    assert Version(RECORDINGS[-1].stem) >= Version(version("seatwarden"))
-    with Archive(restore(RECORDINGS[-1], tmp_path)) as archive, archive.read() as db:
+def test_this_release_is_recorded_with_every_kind_of_record(archive_url: str) -> None:
+    assert Version(RELEASES[-1]) >= Version(version("seatwarden"))
+    restore(RELEASES[-1], archive_url)
+    with Archive(archive_url) as archive, archive.read() as db:
         assert set(db.scalars(sa.select(records.c.kind))) == set(Kind)
 
 
@@ -172,9 +203,6 @@ def test_forged_policy_text_is_refused(change: dict[str, Any]) -> None:
 
 
 if __name__ == "__main__":
-    with TemporaryDirectory() as directory:
-        database = Path(directory, "archive.db")
-        record(database)
-        with closing(sqlite3.connect(database)) as connection:
-            dump = "".join(f"{statement}\n" for statement in connection.iterdump())
-    (ARCHIVES / f"{Version(sys.argv[1])}.sql").write_text(dump, "utf-8")
+    name = f"{Version(sys.argv[1])}.sql"
+    (ARCHIVES / "sqlite" / name).write_text(dump_sqlite(), "utf-8")
+    (ARCHIVES / "postgresql" / name).write_text(dump_postgresql(), "utf-8")
