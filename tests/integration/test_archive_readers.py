@@ -31,6 +31,7 @@ from tests.support.archiver import BY, new_archive
 from tests.support.cli import invoke
 from tests.support.timelines import FOLDED, play
 from tests.support.tools import require_linux, require_program, run_tool
+from tests.system.deployment.files import copy_deploy
 
 ROOT = Path(__file__).parents[2]
 GUIDE = (ROOT / "deploy/docs/upgrades.md").read_text()
@@ -282,9 +283,10 @@ def test_the_log_shrinks_after_a_long_read(archive: Archive) -> None:
 def test_the_guides_backup_finishes_under_writes(archive: Archive, tmp_path: Path) -> None:
     require_linux("flock")
     require_program("sqlite3", "sqlite")
-    (command,) = re.findall(r"```\n([^`]*VACUUM INTO[^`]*)```", GUIDE)
+    (command,) = re.findall(r"\S+backup\.sh archive sqlite FILE", GUIDE)
     ((restore, backup),) = re.findall(r"`(\S+restore\.sh) (\S+) FILE`", GUIDE)
     argv = "sh", "-c", command.replace("FILE", "archive.db")
+    copy_deploy(tmp_path)
     (tmp_path / "backup").mkdir()
     (tmp_path / "backup/archive.new").write_text("left by an interrupted backup")
     set_aside(archive, bytes(20_000_000))  # Copying this takes longer than a write.

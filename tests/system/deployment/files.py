@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +18,12 @@ Document = dict[str, Any]
 SETTINGS = {
     f"{PREFIX}{name.upper()}" for name in Settings.model_fields | ConsoleSettings.model_fields
 }
+
+
+def copy_deploy(checkout: Path) -> None:
+    """Copy the deployment files into a folder, so that their scripts can write beside them."""
+    ignored = shutil.ignore_patterns("secrets", "clients", "docs")
+    shutil.copytree(DEPLOY, checkout / "deploy", ignore=ignored)
 
 
 def read(name: str) -> Document:

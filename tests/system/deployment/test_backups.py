@@ -1,7 +1,7 @@
 """No backup command in `deploy/docs/upgrades.md` replaces a good file with a broken or older one.
 
-The commands run as printed, with the real programs. A wrapper can stop a program halfway through
-its output, or make it fail there.
+The commands run as printed, with `deploy/scripts/backup.sh` and the real programs. A wrapper can
+stop a program halfway through its output, or make it fail there.
 """
 
 import gzip
@@ -12,9 +12,10 @@ import signal
 import sqlite3
 import subprocess
 import sys
+import tarfile
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -24,22 +25,29 @@ from actors.audit.database import Archive
 from actors.broker.node import LOCALHOST
 from tests.support.postgres import Postgres
 from tests.support.tools import require_linux, require_program, run_tool
-from tests.system.deployment.files import DEPLOY
+from tests.system.deployment.files import DEPLOY, copy_deploy
 
 SECTION = (
     (DEPLOY / "docs/upgrades.md").read_text().partition("## Back up")[2].partition("## Restore")[0]
 )
-SETUP, *BLOCKS = re.findall(r"^```\n(.*?)^```", SECTION, re.MULTILINE | re.DOTALL)
-COMMANDS = [command for block in BLOCKS for command in re.split(r"\n(?=[a-z])", block)]
+COMMANDS = re.findall(r"^(?:sudo )?deploy/scripts/backup\.sh .*", SECTION, re.MULTILINE)
 PATTERNS = {
-    "compose": r"database\W+pg_dump",
-    "postgresql": "pg_dump --host",
-    "sqlite": "VACUUM INTO",
-    "compose-settings": "tar .*deploy/compose.yaml",
-    "kubernetes-settings": "tar .*deploy/kubernetes",
-    "systemd-settings": "tar .*/etc/seatwarden",
-    "broker-settings": "tar .*/etc/rabbitmq",
+    "compose": "archive compose",
+    "postgresql": "archive postgresql",
+    "sqlite": "archive sqlite",
+    "compose-settings": "settings deploy/compose.yaml",
+    "kubernetes-settings": "settings deploy/kubernetes",
+    "systemd-settings": "settings /etc/seatwarden",
+    "broker-settings": "rabbitmq /etc/rabbitmq",
 }
+CRON_JOB_OF_1_0 = f"""flock --nonblock --verbose backup/archive.lock bash -ec "
+  trap 'rm -f backup/archive.new' EXIT
+  pg_dump --host {LOCALHOST} --username postgres --format custom seatwarden > backup/archive.new
+  deploy/postgresql/check-dump.sh backup/archive.new
+  sync backup/archive.new
+  mv backup/archive.new backup/archive.dump"
+"""
+"""The command that the manual of release 1.0 told operators to schedule."""
 UNIT = "etc/systemd/system/seatwarden-archiver.service"
 """The machine's only unit. A backup must not fail because the other two are missing."""
 WAIT_SECONDS = 60
@@ -134,11 +142,10 @@ def checkout(
     (command,) = (each for each in COMMANDS if re.search(PATTERNS[request.param], each))
     command = command.replace("HOST", LOCALHOST).replace("FILE", "archive.db")
     command = command.replace("/etc/", f"{tmp_path}/etc/")
-    for name in re.findall(r"(?:deploy|etc)/[\w.]+", SECTION):
-        (tmp_path / name).mkdir(parents=True, exist_ok=True)
-    (tmp_path / UNIT).parent.mkdir()
+    copy_deploy(tmp_path)
+    for name in ("deploy/secrets", "etc/seatwarden", "etc/rabbitmq", "etc/systemd/system"):
+        (tmp_path / name).mkdir(parents=True)
     (tmp_path / UNIT).touch()
-    shutil.copy(DEPLOY / "postgresql/check-dump.sh", tmp_path / "deploy/postgresql")
     with closing(sqlite3.connect(tmp_path / "archive.db")) as db:
         db.execute("CREATE TABLE records (body)")
 
@@ -157,7 +164,6 @@ def checkout(
         "PGPORT": str(server.port),
         "PGPASSWORD": urlsplit(server.url()).password or "",
     }
-    run_tool("sh", "-c", SETUP, cwd=tmp_path)
     with ExitStack() as cleanup:
         checkout = Checkout(tmp_path, command, environment, cleanup)
         assert checkout.run() == 0
@@ -166,6 +172,39 @@ def checkout(
 
 def test_every_command_is_tested() -> None:
     assert len(COMMANDS) == len(PATTERNS)
+
+
+def test_backups_are_hidden_from_other_users_and_from_git(checkout: Checkout) -> None:
+    """They hold every password, and are written into the checkout."""
+    assert len(checkout.files()) == 1
+    assert (checkout.folder / "backup").stat().st_mode & 0o777 == 0o700
+    assert "/backup/" in (DEPLOY.parent / ".gitignore").read_text().splitlines()
+
+
+@pytest.mark.parametrize("checkout", ["compose-settings"], indirect=True)
+def test_cron_can_start_the_script_in_another_folder(checkout: Checkout) -> None:
+    shutil.rmtree(checkout.folder / "backup")
+    assert replace(checkout, command=f"cd bin && {checkout.folder}/{checkout.command}").run() == 0
+    with tarfile.open(checkout.folder / "backup/settings.tar.gz") as saved:
+        assert {"deploy/secrets", "deploy/rabbitmq", "deploy/compose.yaml"} <= set(saved.getnames())
+
+
+@pytest.mark.parametrize("checkout", ["compose-settings"], indirect=True)
+def test_incomplete_command_changes_nothing(checkout: Checkout) -> None:
+    good = checkout.files()
+    for arguments in ("", "--help", "settings", "rabbitmq", "archive", "archive postgresql HOST"):
+        assert replace(checkout, command=f"deploy/scripts/backup.sh {arguments}").run() != 0
+        assert checkout.files() == good
+
+
+@pytest.mark.parametrize("checkout", ["postgresql"], indirect=True)
+def test_old_cron_job_shares_the_scripts_file_and_lock(checkout: Checkout) -> None:
+    old = replace(checkout, command=CRON_JOB_OF_1_0)
+    for first, second in ((old, checkout), (checkout, old)):
+        running = first.start("pause")
+        assert second.run() != 0
+        assert finish(running) == 0
+        assert checkout.files().keys() == {"archive.dump"}
 
 
 def test_overlapping_run_fails_and_changes_nothing(checkout: Checkout) -> None:

@@ -24,25 +24,40 @@ from actors.broker.node import LOCALHOST
 from tests.support.postgres import Postgres
 from tests.support.tools import TIMEOUT_SECONDS, require_linux, require_program, run_tool
 from tests.system.deployment.broker import generate_passwords
-from tests.system.deployment.files import DEPLOY
+from tests.system.deployment.files import DEPLOY, copy_deploy
 
 GUIDE = (DEPLOY / "docs/installation.md").read_text() + (DEPLOY / "docs/upgrades.md").read_text()
 CODE = re.compile(r"^```\n(.*?)^```|`([^`\n]+)`", re.MULTILINE | re.DOTALL)
-COMMANDS = [block or span for block, span in CODE.findall(GUIDE)]
+BLOCKS = [block or span for block, span in CODE.findall(GUIDE)]
+COMMANDS = [each for block in BLOCKS for each in re.split(r"\n(?=deploy/scripts/)", block)]
+POSTGRESQL_BACKUP = "backup.sh archive postgresql"
 POSTGRESQL_RESTORES = {
-    "compose": "stop archiver console",
-    "kubernetes": "--replicas=0",
-    "systemd": r"(?s)systemctl stop seatwarden-archiver.*pg_restore",
+    "compose": "restore.sh compose",
+    "kubernetes": "restore.sh kubernetes",
+    "systemd": "restore.sh systemd postgresql",
 }
-SQLITE_RESTORE = r"(?=.*FILE).*restore.*archive\.backup"
-SQLITE_RESTORE_WITH_SYSTEMD = "sudo deploy/sqlite/restore.sh"
+SQLITE_BACKUP = "backup.sh archive sqlite"
+SQLITE_RESTORE = "deploy/sqlite/restore.sh .* FILE"
+SQLITE_RESTORE_WITH_SYSTEMD = "restore.sh systemd sqlite"
 SETTINGS_RESTORE = "tar -xzPf backup/settings"
+ADMINISTRATOR = "administrator"
 STAND_INS = {
-    "docker": 'case "$*" in *" exec -T database "*) shift 6; exec "$@";; esac',
+    "docker": f'case "$*" in *" exec -T database "*) shift 6; exec "$@" -U {ADMINISTRATOR};; esac',
     "kubectl": "",
     "sudo": "",
+    "systemctl": "",
 }
-ADMINISTRATOR = "administrator"
+SUDO = f"""for argument; do
+    shift
+    case $argument in
+        /opt/seatwarden/*) argument={sys.prefix}/${{argument#/opt/seatwarden/}};;
+        /var/lib/seatwarden/*) argument=data/${{argument#/var/lib/seatwarden/}};;
+    esac
+    set -- "$@" "$argument"
+done
+exec env "$@"
+"""
+"""Runs a command, with the test's own folders in place of the machine's."""
 NOBODY = 65534
 DAMAGE: dict[str, Callable[[Path], object]] = {
     "missing": Path.unlink,
@@ -70,9 +85,7 @@ class Checkout:
         """Run the only command or block that matches a pattern, and return its status."""
         (command,) = {each for each in COMMANDS if re.search(pattern, each)}
         command = re.sub(r"\bFILE\b", "data/archive.db", command.replace("HOST", LOCALHOST))
-        command = command.replace("/var/lib/seatwarden", "data")
-        command = command.replace("/opt/seatwarden", sys.prefix)
-        return self.run(command.replace("--username postgres", f"--username {ADMINISTRATOR}"))
+        return self.run(re.sub(r"(--username|[\d.]+) postgres\b", rf"\1 {ADMINISTRATOR}", command))
 
     def install(self, program: str, script: str) -> None:
         file = self.folder / "bin" / program
@@ -83,13 +96,11 @@ class Checkout:
 @pytest.fixture
 def checkout(tmp_path: Path) -> Checkout:
     require_linux("flock")
-    ignored = shutil.ignore_patterns("secrets", "clients")
-    shutil.copytree(DEPLOY, tmp_path / "deploy", ignore=ignored)
+    copy_deploy(tmp_path)
     (tmp_path / "bin").mkdir()
     checkout = Checkout(tmp_path, {"PATH": f"{tmp_path}/bin:{os.environ['PATH']}"})
     for program, script in STAND_INS.items():
         checkout.install(program, script)
-    assert checkout.paste("install -d -m 700") == 0
     return checkout
 
 
@@ -97,12 +108,12 @@ def checkout(tmp_path: Path) -> Checkout:
 def systemctl_log(checkout: Checkout) -> Path:
     """Make the checkout an archiver's machine, and provide the file that lists its unit commands.
 
-    The machine has no worker, so it lacks the script `sudo seatwarden`.
+    The machine has no console. It has no worker either, so it lacks the script `sudo seatwarden`.
     """
     log = checkout.folder / "systemctl.log"
-    checkout.install("sudo", 'exec env "$@"')
+    checkout.install("sudo", SUDO)
     checkout.install("seatwarden", "exit 127")
-    checkout.install("systemctl", f'echo "$1 $2" >> {log}')
+    checkout.install("systemctl", f'[ "$1" != is-enabled ] && echo "$*" >> {log}')
     return log
 
 
@@ -110,7 +121,7 @@ def migrate_as_in_upgrade(checkout: Checkout) -> int:
     """Run the `archive migrate` line of the upgrade with systemd, and return its status."""
     (block,) = (each for each in COMMANDS if "pip wheel" in each)
     (line,) = (each for each in block.splitlines() if "archive migrate" in each)
-    return checkout.run(line.replace("/opt/seatwarden", sys.prefix))
+    return checkout.run(line)
 
 
 # -- PostgreSQL
@@ -156,7 +167,7 @@ def database(checkout: Checkout, postgres: Postgres) -> Iterator[Database]:
         with Archive(database.url("archive_owner"), writable=True) as archive:
             archive.migrate()
         database.add_player("old")
-        assert checkout.paste("pg_dump --host") == 0
+        assert checkout.paste(POSTGRESQL_BACKUP) == 0
         database.add_player("new")
         yield database
 
@@ -214,6 +225,22 @@ def test_postgresql_is_rolled_back_on_a_machine_without_a_worker(
     assert database.list_players() == ["old"]
 
 
+def test_console_on_the_archivers_machine_is_stopped_for_the_restore(
+    checkout: Checkout, database: Database, systemctl_log: Path
+) -> None:
+    checkout.install("systemctl", f'[ "$1" = is-enabled ] || echo "$*" >> {systemctl_log}')
+    assert checkout.paste(POSTGRESQL_RESTORES["systemd"]) == 0
+    units = "seatwarden-archiver seatwarden-console"
+    assert systemctl_log.read_text() == f"stop {units}\nstart {units}\n"
+    assert database.list_players() == ["old"]
+
+
+def test_incomplete_command_restores_nothing(checkout: Checkout, database: Database) -> None:
+    for arguments in ("", "--help", "compose --help", "kubernetes", "systemd postgresql"):
+        assert checkout.run(f"deploy/scripts/restore.sh {arguments}") != 0
+    assert database.list_players() == ["new", "old"]
+
+
 def test_every_partial_dump_is_refused(checkout: Checkout, database: Database) -> None:
     def is_accepted(options: str) -> bool:
         dump = f"pg_dump -U {ADMINISTRATOR} -Fc {options} seatwarden > archive.dump"
@@ -247,11 +274,11 @@ def test_dump_by_a_newer_client_fails_and_keeps_the_backup(
     newer = checkout.folder / "newer.dump"
     newer.write_bytes(before + b"99" + version[2:] + after)
     checkout.install("pg_dump", f"cat {newer}")
-    assert checkout.paste("pg_dump --host") != 0
+    assert checkout.paste(POSTGRESQL_BACKUP) != 0
     assert database.backup.read_bytes() == good
 
 
-@pytest.mark.parametrize("command", ["pg_dump --host", r"database\W+pg_dump"])
+@pytest.mark.parametrize("command", [POSTGRESQL_BACKUP, "backup.sh archive compose"])
 def test_new_server_is_not_backed_up_over_the_archive(
     command: str, checkout: Checkout, database: Database
 ) -> None:
@@ -279,7 +306,7 @@ def file(checkout: Checkout) -> Path:
     with Archive(file, writable=True) as archive:
         archive.migrate()
     query(file, ADD_PLAYER.format("old"))
-    assert checkout.paste("VACUUM INTO") == 0
+    assert checkout.paste(SQLITE_BACKUP) == 0
     query(file, ADD_PLAYER.format("new"))
     return file
 
@@ -316,7 +343,7 @@ def test_sqlite_backup_is_not_replaced_by_a_bad_archive(
     damage: str, checkout: Checkout, file: Path
 ) -> None:
     SQLITE_DAMAGE[damage](file)
-    assert checkout.paste("VACUUM INTO") != 0
+    assert checkout.paste(SQLITE_BACKUP) != 0
     assert query(checkout.folder / "backup/archive.backup", LIST_PLAYERS) == ["old"]
 
 
@@ -366,7 +393,7 @@ def test_settings_are_replaced_only_by_a_whole_backup(checkout: Checkout) -> Non
     password = checkout.folder / "deploy/secrets/engine"
     password.parent.mkdir()
     password.write_text("old")
-    assert checkout.paste("tar .*deploy/kubernetes") == 0
+    assert checkout.paste("backup.sh settings deploy/kubernetes") == 0
     password.write_text("new")
     backup = checkout.folder / "backup/settings.tar.gz"
     good = backup.read_bytes()

@@ -19,11 +19,11 @@ from actors.broker.transport import Message
 from seatwarden_client import Engine, Gateway
 from tests.support.cli import invoke
 from tests.support.clients import betting_turn, watch
-from tests.support.tools import require_linux
 from tests.system.deployment.broker import DeployedBroker
+from tests.system.deployment.files import DEPLOY
 from tests.system.deployment.test_users import SESSION, publish, running_worker
 
-RUNBOOKS = (Path(__file__).parents[3] / "deploy/docs/runbooks.md").read_text()
+RUNBOOKS = (DEPLOY / "docs/runbooks.md").read_text()
 QUEUE = "seatwarden.shard.0"
 
 
@@ -34,21 +34,22 @@ def commands(section: str) -> list[list[str]]:
     return [line.split(" #")[0].split() for block in blocks for line in block.splitlines()]
 
 
-def code(section: str, language: str = "") -> str:
-    """Return a section's only code block in a language."""
+def code(section: str) -> str:
+    """Return a section's only code block."""
     text = RUNBOOKS.partition(f"### {section}\n")[2].partition("\n### ")[0]
-    blocks = re.findall(r"^```(\w*)\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
-    [block] = [block for name, block in blocks if name == language]
+    [block] = re.findall(r"^```\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
     return str(block)
 
 
 def paste(command: str, folder: Path) -> subprocess.CompletedProcess[str]:
     """Run a shell command in a folder, with this environment's `python3`."""
     environment = {"PATH": f"{Path(sys.executable).parent}:{os.defpath}"}
-    shell = ["/bin/sh", "-c", command]
-    return subprocess.run(
+    shell = ["/bin/sh", "-c", command.replace("deploy/scripts", str(DEPLOY / "scripts"))]
+    result = subprocess.run(
         shell, cwd=folder, env=environment, capture_output=True, text=True, check=False
     )
+    assert "Traceback" not in result.stderr
+    return result
 
 
 async def run_listing(deployed: DeployedBroker, command: list[str]) -> list[list[str]]:
@@ -104,21 +105,24 @@ def test_slot_command(table: str) -> None:
 
 
 def test_list_a_shards_tables(tmp_path: Path) -> None:
-    section = "Finding a shard's tables"
-    (tmp_path / "shard_tables.py").write_text(code(section, "python"))
-    command, _, output = code(section).removeprefix("$ ").partition("\n")
+    command, _, output = code("Finding a shard's tables").removeprefix("$ ").partition("\n")
     assert paste(command, tmp_path).returncode != 0  # The list of tables is missing.
 
-    (tmp_path / "tables.txt").write_text("t1\ntable-7\n")
-    assert paste(command, tmp_path).stdout == output
+    for content in ("t1\ntable-7\n", "\ufefft1\r\n\r\ntable-7"):
+        (tmp_path / "tables.txt").write_bytes(content.encode())
+        assert paste(command, tmp_path).stdout == output
+    assert paste(command.replace("32-63", "55"), tmp_path).stdout == output
+    for slots in ("63-32", "0-256", "one"):
+        assert paste(command.replace("32-63", slots), tmp_path).returncode != 0
+
+    (tmp_path / "tables.txt").write_text("t1\n", "utf-16")
+    assert paste(command, tmp_path).returncode != 0
 
 
 async def reset_gateway(folder: Path, port: int, secrets: Path | None) -> bool:
     """Reset `/gateways/1` as the runbook says, and return whether the script reported success."""
-    require_linux("timeout")
-    section = "Resetting a gateway"
-    (folder / "reset_gateway.py").write_text(code(section, "python"))
-    command = code(section).replace("HOST", f"127.0.0.1:{port}").replace("GATEWAY", "/gateways/1")
+    command = code("Resetting a gateway")
+    command = command.replace("HOST", f"127.0.0.1:{port}").replace("GATEWAY", "/gateways/1")
     if secrets:
         command = command.replace("deploy/secrets", str(secrets))
     result = await asyncio.to_thread(paste, command, folder)

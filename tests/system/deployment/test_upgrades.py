@@ -3,7 +3,6 @@
 import asyncio
 import os
 import re
-import shlex
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -25,11 +24,13 @@ from tests.support.timelines import START
 from tests.support.tools import require_linux, run_tool
 from tests.support.workload import DisconnectStorm
 from tests.system.deployment.broker import generate_passwords
-from tests.system.deployment.files import DEPLOY, unit
+from tests.system.deployment.files import DEPLOY, copy_deploy, unit
 
-GUIDE = (DEPLOY / "docs/upgrades.md").read_text().replace("\\\n", "")
-COMMANDS = re.findall(r"^[a-z].*(?:\n  .*)*", GUIDE, re.MULTILINE)
-"""Each line that could start a command, with the indented lines that continue it."""
+GUIDE = (DEPLOY / "docs/upgrades.md").read_text()
+STAND_INS = {
+    "docker": 'case "$*" in *" exec -T database "*) shift 6; exec "$@";; esac',
+    "kubectl": "",
+}
 HOUSE = "name: house\ngrace: [{seconds: 9}]\n"
 
 
@@ -63,42 +64,33 @@ async def test_reload_takes_effect_or_fails_and_alerts(tmp_path: Path) -> None:
         assert await reload("--timeout=0", SEATWARDEN_HEALTH=f"{LOCALHOST}:1") == 1
 
 
-def test_backups_are_hidden_from_other_users_and_from_git() -> None:
-    """They hold every password, and are written into the checkout."""
-    section = GUIDE.partition("## Back up")[2].partition("## Restore")[0]
-    (folder,) = re.findall(r"^install -d -m 700 (\S+)$", section, re.MULTILINE)
-    files = re.findall(r"(?:>|-czP?f|VACUUM INTO) '?([^\s']+)", section)
-    assert {Path(file).parent.name for file in files} == {folder}
-    assert f"/{folder}/" in (DEPLOY.parent / ".gitignore").read_text().splitlines()
-
-
-def run_from_guide(
-    prefix: str, program: str, server: Postgres, folder: Path, port: int | None = None
-) -> None:
-    """Run the guide's command for a program, without the platform's prefix."""
-    pattern = re.compile(rf"^ *{prefix}{program} .*", re.MULTILINE)
-    # test_restores.py runs the other lines of a restore, which need stand-ins for the platform.
-    commands = pattern.findall(GUIDE) if "pg_restore" in program else COMMANDS
-    (command,) = {each for each in commands if pattern.search(each)}
-    command = re.sub(prefix, "", command)
+def run_from_guide(start: str, server: Postgres, folder: Path, port: int | None = None) -> None:
+    """Run the guide's command for a script, with stand-ins for the platform's programs."""
+    (command,) = re.findall(rf"^deploy/scripts/{start}.*", GUIDE, re.MULTILINE)
+    (folder / "bin").mkdir(exist_ok=True)
+    for program, script in STAND_INS.items():
+        (folder / "bin" / program).write_text(f"#!/bin/sh\n{script}\n")
+        (folder / "bin" / program).chmod(0o700)
     environment = {
-        "PATH": f"{server.programs}:{os.defpath}",
+        "PATH": f"{folder}/bin:{server.programs}:{os.defpath}",
         "PGHOST": LOCALHOST,
         "PGPORT": str(port or server.port),
         "PGPASSWORD": urlsplit(server.url()).password or "",
     }
-    argv = "sh", "-c", command.replace("HOST", shlex.quote(LOCALHOST))
+    argv = "sh", "-c", command.replace("HOST", LOCALHOST)
     subprocess.run(argv, env=environment, cwd=folder, check=True)
 
 
 @pytest.mark.parametrize(
-    "prefix", ["", "docker compose .* exec -T database *"], ids=["host", "compose"]
+    ("source", "platform"), [("postgresql", "kubernetes"), ("compose", "compose")]
 )
 async def test_restored_archive_keeps_its_roles_and_catches_up(
-    prefix: str, broker: Broker, postgres: Postgres, tmp_path: Path
+    source: str, platform: str, broker: Broker, postgres: Postgres, tmp_path: Path
 ) -> None:
+    secrets = tmp_path / "deploy/secrets"
+
     async def run(role: str, *arguments: str) -> str:
-        url_file = {"SEATWARDEN_ARCHIVE_URL_FILE": str(tmp_path / f"archive_{role}")}
+        url_file = {"SEATWARDEN_ARCHIVE_URL_FILE": str(secrets / f"archive_{role}")}
         result = await asyncio.to_thread(invoke, *arguments, **url_file)
         assert result.exit_code == 0, result.stderr
         return result.stdout.strip()
@@ -111,30 +103,29 @@ async def test_restored_archive_keeps_its_roles_and_catches_up(
         await run("writer", "archive", "run", "--once", "--amqp", broker.url)
 
     require_linux("flock")
-    (tmp_path / "deploy").symlink_to(DEPLOY)
+    copy_deploy(tmp_path)
     first, *later = simulated_records(DisconnectStorm(2).events(START))
     with Postgres.running(postgres.programs) as server:
-        generate_passwords(tmp_path, "--database", f"{LOCALHOST}:{server.port}")
-        run_tool(server.programs / "psql", "--file", tmp_path / "archive.sql", server.url())
+        generate_passwords(secrets, "--database", f"{LOCALHOST}:{server.port}")
+        run_tool(server.programs / "psql", "--file", secrets / "archive.sql", server.url())
         await run("owner", "topology", "apply", "--amqp", broker.url)
         await run("owner", "archive", "migrate")
         await archive(first)
         head = await run("reader", "archive", "verify")
-        run_from_guide("", "install -d", server, tmp_path)
-        run_from_guide(prefix, "pg_dump", server, tmp_path)
+        run_from_guide(f"backup.sh archive {source}", server, tmp_path)
         await archive(*later)
         latest = await run("reader", "archive", "verify")
         assert latest != head
         with pytest.raises(subprocess.CalledProcessError):  # It must leave the last dump alone.
-            run_from_guide(prefix, "pg_dump", server, tmp_path, port=1)
+            run_from_guide(f"backup.sh archive {source}", server, tmp_path, port=1)
 
-        run_from_guide(prefix, "pg_restore .* --clean", server, tmp_path)
+        run_from_guide(f"restore.sh {platform}", server, tmp_path)
         await run("owner", "archive", "migrate")
         assert await run("reader", "archive", "verify") == head
         await archive()
         restored = await run("reader", "archive", "verify", "--full", "--head", head)
         assert restored.partition(":")[0] == latest.partition(":")[0]
-        with psycopg.connect((tmp_path / "archive_writer").read_text().strip()) as db:
+        with psycopg.connect((secrets / "archive_writer").read_text().strip()) as db:
             for statement in ("DELETE FROM records", "CREATE TEMPORARY TABLE other ()"):
                 with pytest.raises(psycopg.errors.InsufficientPrivilege), db.transaction():
                     db.execute(statement)

@@ -1,0 +1,80 @@
+#!/usr/bin/env bash
+# Writes one backup to the folder `backup`. The previous backup is replaced only by a complete one.
+# See "Back up" in deploy/docs/upgrades.md.
+set -eu
+usage="usage: backup.sh archive compose
+       backup.sh archive postgresql HOST USER
+       backup.sh archive sqlite FILE
+       backup.sh settings PATH...
+       backup.sh rabbitmq PATH...
+Relative paths start at the repository's top folder."
+
+fail() {
+    echo "$1" >&2
+    exit 1
+}
+
+# The backups contain passwords, so the folder is private. If root creates it, it must still belong
+# to the repository's owner, or that user's own backups would fail.
+create_folder() {
+    install -d -m 700 backup
+    if [ "$(id -u)" -eq 0 ]; then
+        chown --reference . backup
+    fi
+}
+
+# Runs a command that writes the file $new, and then gives that file its final name.
+back_up() {
+    local name=$1 extension=$2
+    shift 2
+    [ -d backup ] || create_folder
+
+    # Two runs would write to the same file, and the slower one could replace a newer backup.
+    exec 9>> "backup/$name.lock"
+    flock --nonblock 9 || fail "Cannot lock backup/$name.lock. Is the previous backup still running?"
+
+    # A killed run leaves its files behind, and SQLite refuses to overwrite them.
+    new=backup/$name.new
+    rm -f "$new"*
+    trap 'rm -f "$new"*' EXIT
+
+    "$@"
+    sync "$new"
+    mv "$new" "backup/$name.$extension"
+}
+
+dump_compose() {
+    local in_container=(docker compose -f deploy/compose.yaml exec -T database)
+    "${in_container[@]}" pg_dump --username postgres --format custom seatwarden < /dev/null > "$new"
+    deploy/postgresql/check-dump.sh "$new" "${in_container[@]}"
+}
+
+dump_postgresql() {
+    pg_dump --host "$1" --username "$2" --format custom seatwarden > "$new"
+    deploy/postgresql/check-dump.sh "$new"
+}
+
+# The SELECT fails unless the file is an archive. SQLite's own .backup would start again whenever the
+# archiver writes, so it might never finish.
+copy_sqlite() {
+    sqlite3 -readonly "$1" "SELECT 1 FROM records LIMIT 0; VACUUM INTO '$new'"
+}
+
+pack() {
+    tar -czPf "$new" -- "$@"
+}
+
+cd "$(dirname "$0")/../.."
+if [[ $# -eq 2 && "$1 $2" == "archive compose" ]]; then
+    back_up archive dump dump_compose
+elif [[ $# -eq 4 && "$1 $2" == "archive postgresql" ]]; then
+    back_up archive dump dump_postgresql "$3" "$4"
+elif [[ $# -eq 3 && "$1 $2" == "archive sqlite" ]]; then
+    back_up archive backup copy_sqlite "$3"
+elif [[ $# -ge 2 && $1 == settings ]]; then
+    back_up settings tar.gz pack deploy/secrets deploy/rabbitmq "${@:2}"
+elif [[ $# -ge 2 && $1 == rabbitmq ]]; then
+    back_up rabbitmq tar.gz pack "${@:2}"
+else
+    fail "$usage"
+fi
