@@ -152,10 +152,9 @@ def test_pods_can_reach_an_external_broker_and_database(name: str) -> None:
 
 def test_no_secrets_are_committed() -> None:
     assert "deploy/secrets/" in (ROOT / ".gitignore").read_text().splitlines()
+    credentials = re.compile(r"amqps?://(?!guest:guest@)[^/@\s:]+:(?!PASSWORD@)[^/@\s]+@")
     for file in FILES:
-        assert not re.search(r"amqps?://(?!guest:guest@)[^/@\s:]+:[^/@\s]+@", file.read_text()), (
-            file
-        )
+        assert not credentials.search(file.read_text()), file
 
 
 # -- Shutdown
