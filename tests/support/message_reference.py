@@ -2,11 +2,13 @@
 
 import sys
 from collections.abc import Collection, Iterator
+from typing import Literal, get_args, get_origin
 
 from pydantic import BaseModel
+from pydantic.fields import FieldInfo
 
 from actors.contract.messages import OUTPUTS, describe_model
-from statecharts.messages.outputs import Allowance, Output, SeatState, TurnOutput
+from statecharts.messages.outputs import Allowance, DecisionMade, Output, SeatState, TurnOutput
 from statecharts.messages.payloads import EVENT_TYPES, TURN_MODELS, EventType, Scope, TurnStarted
 
 HEADER = """\
@@ -62,7 +64,11 @@ def _describe_output(output: type[Output]) -> Iterator[str]:
         description += " It has the [fields of a turn](#outputs), and these:"
     yield f"### `{output.name}`"
     yield description
-    yield _output_table(output, hidden)
+    table = _output_table(output, hidden)
+    if output is DecisionMade:
+        # `DecisionMade.data` adds this field, so the model does not list it.
+        table += "\n| `deadline` | The deadline that expired, which is also the message's `time`. |"
+    yield table
 
 
 def _event_table(model: type[BaseModel], hidden: Collection[str] = ()) -> str:
@@ -82,8 +88,21 @@ def _fields(model: type[BaseModel], hidden: Collection[str]) -> Iterator[tuple[s
     for name, field in model.model_fields.items():
         if name not in hidden:
             assert field.description, f"{model.__name__}.{name} needs a docstring"
-            description = " ".join(field.description.split())
+            description = " ".join(field.description.split()) + _describe_choices(field)
             yield field.serialization_alias or name, field.is_required(), description
+
+
+def _describe_choices(field: FieldInfo) -> str:
+    if get_origin(field.annotation) is not Literal:
+        return ""
+    choices = [f"`{choice}`" for choice in get_args(field.annotation)]
+    if all(choice in str(field.description) for choice in choices):
+        return ""
+    *others, last = choices
+    text = f" It is {', '.join(others)} or {last}."
+    if not field.is_required():
+        text += f" The default is `{field.default}`."
+    return text
 
 
 if __name__ == "__main__":
