@@ -14,12 +14,12 @@ fail() {
     exit 1
 }
 
-# The backups contain passwords, so the folder is private. If root creates it, it must still belong
-# to the repository's owner, or that user's own backups would fail.
-create_folder() {
-    install -d -m 700 backup
+# Gives a file to a folder's owner. If it belonged to root, that user could neither copy a backup
+# nor take the lock for a backup of their own.
+give_to_owner() {
+    local file=$1 folder=$2
     if [ "$(id -u)" -eq 0 ]; then
-        chown --reference . backup
+        chown --reference "$folder" "$file"
     fi
 }
 
@@ -27,10 +27,14 @@ create_folder() {
 back_up() {
     local name=$1 extension=$2
     shift 2
-    [ -d backup ] || create_folder
+    if [ ! -d backup ]; then
+        mkdir backup
+        give_to_owner backup .
+    fi
 
     # Two runs would write to the same file, and the slower one could replace a newer backup.
     exec 9>> "backup/$name.lock"
+    give_to_owner "backup/$name.lock" backup
     flock --nonblock 9 || fail "Cannot lock backup/$name.lock. Is the previous backup still running?"
 
     # A killed run leaves its files behind, and SQLite refuses to overwrite them.
@@ -39,6 +43,7 @@ back_up() {
     trap 'rm -f "$new"*' EXIT
 
     "$@"
+    give_to_owner "$new" backup
     sync "$new"
     mv "$new" "backup/$name.$extension"
 }
@@ -64,7 +69,11 @@ pack() {
     tar -czPf "$new" -- "$@"
 }
 
-cd "$(dirname "$0")/../.."
+# The backups contain passwords, and the folder may have been created open to other users.
+umask 077
+
+cd "$(dirname "$(readlink -f "$0")")/../.."
+[ -d deploy/scripts ] || fail "Run this script from a clone of the repository, or through a link to it."
 if [[ $# -eq 2 && "$1 $2" == "archive compose" ]]; then
     back_up archive dump dump_compose
 elif [[ $# -eq 4 && "$1 $2" == "archive postgresql" ]]; then

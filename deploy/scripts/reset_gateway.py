@@ -7,11 +7,11 @@ See "Resetting a gateway" in deploy/docs/runbooks.md.
 
 import argparse
 import asyncio
+import datetime
 import json
 import logging
 import os
 import sys
-from datetime import UTC, datetime
 from uuid import uuid4
 
 try:
@@ -29,7 +29,7 @@ async def reset(url: str, gateway: str) -> None:
         "id": uuid4().hex,
         "source": "/gateways/manual-reset",
         "type": "seatwarden.gateway.reset.v1",
-        "time": datetime.now(UTC).isoformat(),
+        "time": datetime.datetime.now(datetime.UTC).isoformat(),
         "data": {"gateway": gateway},
     }
     message = aio_pika.Message(
@@ -57,6 +57,8 @@ def main() -> None:
     logging.disable()
     try:
         asyncio.run(reset(url, gateway))
+    except KeyboardInterrupt:
+        sys.exit("The reset was not confirmed: interrupted")
     except TimeoutError:
         sys.exit(f"The reset was not confirmed: no answer within {TIMEOUT_SECONDS} seconds")
     except (*aio_pika.exceptions.CONNECTION_EXCEPTIONS, ValueError) as error:

@@ -14,6 +14,20 @@ fail() {
     exit 1
 }
 
+# Call this before stopping the archiver. A tool's own error would not say that it stays stopped.
+warn_if_unfinished() {
+    trap 'echo "The restore has not finished, and the archiver and the console may be stopped." \
+        "Correct the cause, and run this script again." >&2' EXIT
+}
+
+require_owner_url() {
+    [ -r "$owner_url" ] || fail "Cannot read $owner_url, which the migration needs. Nothing has been changed."
+}
+
+check_login() {
+    on_server psql --dbname postgres --command "" || fail "Cannot log in to PostgreSQL. Nothing has been changed."
+}
+
 # The argument is a command that runs one of PostgreSQL's programs as the administrator.
 replace_database() {
     # PostgreSQL cannot drop a database that is in use.
@@ -34,6 +48,7 @@ restore_compose() {
     local compose=(docker compose -f deploy/compose.yaml)
     "${compose[@]}" up --detach --wait database
     deploy/postgresql/check-dump.sh "$dump" "${compose[@]}" exec -T database
+    warn_if_unfinished
     "${compose[@]}" stop archiver console
     replace_database in_container
     "${compose[@]}" run --rm --no-deps archive-owner archive migrate
@@ -43,6 +58,9 @@ restore_compose() {
 restore_kubernetes() {
     local host=$1 user=$2
     deploy/postgresql/check-dump.sh "$dump"
+    require_owner_url
+    check_login
+    warn_if_unfinished
     kubectl -n seatwarden scale deployment seatwarden-archiver seatwarden-console --replicas=0
     kubectl -n seatwarden wait pod --for=delete --timeout=2m \
         -l 'app.kubernetes.io/name in (seatwarden-archiver,seatwarden-console)'
@@ -64,6 +82,9 @@ restore_systemd_postgresql() {
         units+=(seatwarden-console)
     fi
     deploy/postgresql/check-dump.sh "$dump"
+    require_owner_url
+    check_login
+    warn_if_unfinished
     sudo systemctl stop "${units[@]}"
     replace_database on_server
     migrate_with_systemd
@@ -71,13 +92,16 @@ restore_systemd_postgresql() {
 }
 
 restore_systemd_sqlite() {
+    require_owner_url
+    warn_if_unfinished
     sudo systemctl stop seatwarden-archiver
     sudo deploy/sqlite/restore.sh backup/archive.backup /var/lib/seatwarden/archive.db
     migrate_with_systemd
     sudo systemctl start seatwarden-archiver
 }
 
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$(readlink -f "$0")")/../.."
+[ -d deploy/scripts ] || fail "Run this script from a clone of the repository, or through a link to it."
 if [[ $# -eq 1 && $1 == compose ]]; then
     restore_compose
 elif [[ $# -eq 3 && $1 == kubernetes ]]; then
@@ -89,3 +113,5 @@ elif [[ $# -eq 2 && "$1 $2" == "systemd sqlite" ]]; then
 else
     fail "$usage"
 fi
+trap - EXIT
+echo "The archive is restored. Verify it before you resume your scheduled backups."

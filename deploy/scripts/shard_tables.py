@@ -36,10 +36,15 @@ def main() -> None:
     except UnicodeDecodeError:
         sys.exit(f"Cannot read {arguments.file}: save it as UTF-8")
 
-    for table_id in text.splitlines():
-        slot = zlib.crc32(table_id.encode()) % SLOTS
-        if table_id and slot in arguments.slots:
-            sys.stdout.write(f"{table_id}\n")
+    # Tools such as psql pad their lines, and a space would change the slot.
+    table_ids = [line.strip() for line in text.splitlines() if line.strip()]
+    try:
+        with open(sys.stdout.fileno(), "w", encoding="utf-8", closefd=False) as output:
+            for table_id in table_ids:
+                if zlib.crc32(table_id.encode()) % SLOTS in arguments.slots:
+                    output.write(f"{table_id}\n")
+    except OSError as error:
+        sys.exit(f"Cannot write the list: {error.strerror}")
 
 
 if __name__ == "__main__":

@@ -51,6 +51,7 @@ CRON_JOB_OF_1_0 = f"""flock --nonblock --verbose backup/archive.lock bash -ec "
 UNIT = "etc/systemd/system/seatwarden-archiver.service"
 """The machine's only unit. A backup must not fail because the other two are missing."""
 WAIT_SECONDS = 60
+NOBODY = 65534
 WRAPPER = """#!{python}
 import os, pathlib, subprocess, sys
 
@@ -187,6 +188,33 @@ def test_cron_can_start_the_script_in_another_folder(checkout: Checkout) -> None
     assert replace(checkout, command=f"cd bin && {checkout.folder}/{checkout.command}").run() == 0
     with tarfile.open(checkout.folder / "backup/settings.tar.gz") as saved:
         assert {"deploy/secrets", "deploy/rabbitmq", "deploy/compose.yaml"} <= set(saved.getnames())
+
+
+@pytest.mark.parametrize("checkout", ["broker-settings"], indirect=True)
+def test_link_to_the_script_works_and_a_stray_copy_fails(checkout):
+    folder = checkout.folder / "usr/my local/bin"
+    folder.mkdir(parents=True)
+    script = checkout.folder / "deploy/scripts/backup.sh"
+    (folder / "link").symlink_to(script)
+    shutil.copy(script, folder / "copy")
+    shutil.rmtree(checkout.folder / "backup")
+    assert replace(checkout, command=f"'{folder}/copy' rabbitmq '{folder}'").run() != 0
+    assert replace(checkout, command=f"'{folder}/link' rabbitmq '{folder}'").run() == 0
+    assert checkout.files().keys() == {"rabbitmq.tar.gz"}
+    assert not (checkout.folder / "usr/backup").exists()
+
+
+@pytest.mark.parametrize("checkout", ["compose-settings", "sqlite"], indirect=True)
+def test_files_are_private_and_belong_to_the_folders_owner(checkout):
+    """The folder may be an open one that was copied here. A lock of root's would stop its owner."""
+    folder = checkout.folder / "backup"
+    shutil.rmtree(folder)
+    folder.mkdir(0o755)
+    owner = os.geteuid() or NOBODY
+    shutil.chown(folder, owner)
+    assert checkout.run() == 0
+    files = [path.stat() for path in folder.iterdir()]
+    assert {(file.st_uid, file.st_mode & 0o777) for file in files} == {(owner, 0o600)}
 
 
 @pytest.mark.parametrize("checkout", ["compose-settings"], indirect=True)

@@ -241,6 +241,18 @@ def test_incomplete_command_restores_nothing(checkout: Checkout, database: Datab
     assert database.list_players() == ["new", "old"]
 
 
+def test_mistake_is_found_before_anything_is_stopped(checkout, database, systemctl_log):
+    checkout.install("kubectl", f'echo "$*" >> {systemctl_log}')
+    for platform in ("kubernetes", "systemd postgresql"):
+        assert checkout.run(f"deploy/scripts/restore.sh {platform} {LOCALHOST} mistyped") != 0
+    (database.secrets / "archive_owner").unlink()
+    for platform in ("kubernetes", "systemd"):
+        assert checkout.paste(POSTGRESQL_RESTORES[platform]) != 0
+    assert checkout.paste(SQLITE_RESTORE_WITH_SYSTEMD) != 0
+    assert not systemctl_log.exists()
+    assert database.list_players() == ["new", "old"]
+
+
 def test_every_partial_dump_is_refused(checkout: Checkout, database: Database) -> None:
     def is_accepted(options: str) -> bool:
         dump = f"pg_dump -U {ADMINISTRATOR} -Fc {options} seatwarden > archive.dump"
@@ -384,6 +396,19 @@ def test_sqlite_is_rolled_back_with_systemd(
     assert systemctl_log.read_text() == "stop seatwarden-archiver\nstart seatwarden-archiver\n"
     assert migrate_as_in_upgrade(checkout) == 0
     assert query(file, LIST_PLAYERS) == ["old"]
+
+
+@pytest.mark.parametrize("fault", ["exit 1", "kill -INT $PPID $$", "kill -TERM $PPID"])
+def test_unfinished_restore_warns_that_the_archiver_is_stopped(fault, checkout, capfd):
+    generate_passwords(checkout.folder / "deploy/secrets")
+    link = checkout.folder / "bin/restore"
+    link.symlink_to(checkout.folder / "deploy/scripts/restore.sh")
+    assert checkout.run("restore systemd sqlite") == 0
+    assert "stopped" not in capfd.readouterr().err
+
+    checkout.install("sudo", f'[ "$1" = systemctl ] || {fault}')
+    assert checkout.run("restore systemd sqlite") != 0
+    assert "stopped" in capfd.readouterr().err
 
 
 # -- The settings

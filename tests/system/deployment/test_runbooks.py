@@ -7,6 +7,8 @@ import json
 import os
 import re
 import shlex
+import signal
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -108,12 +110,16 @@ def test_list_a_shards_tables(tmp_path: Path) -> None:
     command, _, output = code("Finding a shard's tables").removeprefix("$ ").partition("\n")
     assert paste(command, tmp_path).returncode != 0  # The list of tables is missing.
 
-    for content in ("t1\ntable-7\n", "\ufefft1\r\n\r\ntable-7"):
+    for content in ("t1\ntable-7\n", "\ufefft1\r\n\r\ntable-7", " t1\t\n table-7\n \n"):
         (tmp_path / "tables.txt").write_bytes(content.encode())
         assert paste(command, tmp_path).stdout == output
     assert paste(command.replace("32-63", "55"), tmp_path).stdout == output
     for slots in ("63-32", "0-256", "one"):
         assert paste(command.replace("32-63", slots), tmp_path).returncode != 0
+
+    assert paste(f"{command} > /dev/full", tmp_path).returncode == 1
+    (tmp_path / "tables.txt").write_text("t1\n" * 100_000)
+    assert paste(f"{command} | head -n 1", tmp_path).stdout == output
 
     (tmp_path / "tables.txt").write_text("t1\n", "utf-16")
     assert paste(command, tmp_path).returncode != 0
@@ -161,6 +167,20 @@ async def test_reset_fails_unless_it_is_queued(deployed: DeployedBroker, tmp_pat
     assert not await reset_gateway(tmp_path, deployed.node.port, None)
     await asyncio.to_thread(deployed.reset)  # No shard's queue exists now.
     assert not await reset_gateway(tmp_path, deployed.node.port, deployed.folder)
+
+
+def test_interrupted_reset_prints_no_traceback():
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        silent.settimeout(60)
+        environment = {"BROKER_URL": f"amqp://127.0.0.1:{silent.getsockname()[1]}/"}
+        argv = [sys.executable, DEPLOY / "scripts/reset_gateway.py", "/gateways/1"]
+        with subprocess.Popen(argv, env=environment, stderr=subprocess.PIPE, text=True) as script:
+            connection, _ = silent.accept()
+            with connection:
+                script.send_signal(signal.SIGINT)
+                _, errors = script.communicate(timeout=60)
+    assert script.returncode == 1
+    assert "Traceback" not in errors
 
 
 async def test_empty_a_queue(deployed: DeployedBroker) -> None:
