@@ -12,8 +12,8 @@ from tempfile import TemporaryDirectory
 
 from prometheus_client import CollectorRegistry
 
-from actors.audit.archiver import Archiver
-from actors.audit.database import Archive
+from actors.archive.archiver import Archiver
+from actors.archive.database import Archive
 from actors.worker.telemetry.metrics import NAMESPACE, DroppedLogLines, Metrics
 from tests.system.deployment.files import alerts
 
@@ -27,9 +27,9 @@ The last column links to the runbook of each alert that uses the metric.
 
 ## Workers
 
-The monitoring guide explains the [verdicts](monitoring.md#verdicts) of events, the
-[states of shards](monitoring.md#shard-states), and the reasons why turns are
-[left to the engine](monitoring.md#turns-left-to-the-engine).
+The monitoring guide explains the [verdicts](monitoring.md#verdicts) of events, and the
+[states of shards](monitoring.md#shard-states). The `reason` why a turn was left to the engine is
+that of the message [`turn.uncovered`](messages.md#turnuncovered).
 
 {workers}
 On Linux, a worker also exports the standard process metrics: `process_cpu_seconds_total`,
