@@ -7,7 +7,7 @@ See "Resetting a gateway" in deploy/docs/runbooks.md.
 
 import argparse
 import asyncio
-import datetime
+import datetime as dt
 import json
 import logging
 import os
@@ -29,7 +29,7 @@ async def reset(url: str, gateway: str) -> None:
         "id": uuid4().hex,
         "source": "/gateways/manual-reset",
         "type": "seatwarden.gateway.reset.v1",
-        "time": datetime.datetime.now(datetime.UTC).isoformat(),
+        "time": dt.datetime.now(dt.UTC).isoformat(),
         "data": {"gateway": gateway},
     }
     message = aio_pika.Message(
