@@ -9,11 +9,12 @@ from pathlib import Path
 from starlette.applications import Starlette
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
-from starlette.responses import FileResponse, RedirectResponse, Response
+from starlette.responses import HTMLResponse, RedirectResponse, Response
 from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 from starlette.types import ASGIApp
 
+from actors.console import pages
 from actors.console.access import Access
 from actors.console.api import STREAM_SECONDS, Api
 from actors.console.errors import ApiError
@@ -59,9 +60,9 @@ def create_app(api_routes: Sequence[Route], authenticator: Authenticator) -> ASG
             Route(SIGN_IN, authenticator.sign_in, methods=["POST"]),
             # Under the console's usual policy, "no-referrer", a browser would submit the form with
             # `Origin: null`, which `security._check_source` rejects.
-            _file_route(SIGN_IN, WEB / "sign-in.html", {"referrer-policy": "same-origin"}),
+            _page_route(SIGN_IN, {"referrer-policy": "same-origin"}),
             Route("/", _home),
-            *(_file_route(page, WEB / f"{page[1:]}.html") for page in PAGES),
+            *(_page_route(page) for page in PAGES),
             Mount("/static", StaticFiles(directory=WEB)),
         ],
         exception_handlers=dict.fromkeys((ApiError, HTTPException, Exception), _handle_error),
@@ -71,9 +72,11 @@ def create_app(api_routes: Sequence[Route], authenticator: Authenticator) -> ASG
     return SecurityMiddleware(app, authenticator)
 
 
-def _file_route(path: str, file: Path, headers: dict[str, str] | None = None) -> Route:
+def _page_route(path: str, headers: dict[str, str] | None = None) -> Route:
+    html = pages.render(path.removeprefix("/"))
+
     async def endpoint(_: Request) -> Response:
-        return FileResponse(file, headers=headers)
+        return HTMLResponse(html, headers=headers)
 
     return Route(path, endpoint)
 
@@ -86,7 +89,7 @@ async def _handle_error(request: Request, error: Exception) -> Response:
     if isinstance(error, HTTPException):
         status = HTTPStatus(error.status_code)
         if status is HTTPStatus.NOT_FOUND and not request["path"].startswith("/api/"):
-            return FileResponse(WEB / "not-found.html", status)
+            return HTMLResponse(pages.render("not-found"), status)
         code = status.phrase.lower().replace(" ", "-")
         error = ApiError(status, code, status.phrase, f"Start at {HOME}.", headers=error.headers)
     elif not isinstance(error, ApiError):
