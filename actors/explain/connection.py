@@ -27,6 +27,7 @@ from actors.explain.entries import (
     find_decision,
     find_opening,
     select_events,
+    select_transitions,
 )
 from actors.explain.facts import (
     elapsed,
@@ -413,6 +414,11 @@ def _find_initial(data: TurnData) -> tuple[str, str]:
     if live := [session["since"] for session in sessions if session["status"] == "live"]:
         return min(live), Presence.CONNECTED
 
+    # One socket may close while the gateway of another is silent. Whether the player then counts
+    # as disconnected depends on facts that `sessions` omits, so go by the seat's first transition.
+    transitions = select_transitions(data["entries"])
+    if transitions and transitions[0]["presence"] == Presence.UNKNOWN:
+        sessions = [session for session in sessions if session["status"] == "suspended"] or sessions
     last = max(sessions, key=lambda session: session["since"])
     presence = Presence.UNKNOWN if last["status"] == "suspended" else Presence.DISCONNECTED
     return last["since"], presence

@@ -4,7 +4,7 @@ The two cannot share a function, because a record has neither a session's gatewa
 its latest connect.
 """
 
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from actors.explain.connection import find_periods
@@ -42,6 +42,11 @@ def to_event(seconds, move, gateway, socket):
     return TimedEvent(name, seconds, data, source=gateway, subject=subject)
 
 
+@example(
+    before=[("connect", GATEWAYS[0], 1), ("last beat", GATEWAYS[0], 1), ("drop", GATEWAYS[1], 1)],
+    during=[],
+    is_connected=True,
+)
 @given(before=MOVES, during=MOVES, is_connected=st.booleans())
 def test_periods_agree_with_the_seat(before, during, is_connected):
     driver = ShardDriver()
@@ -64,9 +69,4 @@ def test_periods_agree_with_the_seat(before, during, is_connected):
     [shown] = [period.presence for period in periods if period.since <= time < period.until]
     if shown == LEFT:
         shown = Presence.DISCONNECTED
-    # `explain` goes by the session that ended last before the turn, even if another is suspended.
-    statuses = {session["status"] for session in data["sessions"]}
-    if "suspended" in statuses and statuses & {"dead", "killed"} and expected is Presence.UNKNOWN:
-        assert shown in (Presence.UNKNOWN, Presence.DISCONNECTED)
-    else:
-        assert shown == expected
+    assert shown == expected
