@@ -34,19 +34,14 @@ def add_earlier_choice(timeline: Timeline, outcome: Outcome) -> Timeline:
 
     # Add the entry whether or not the player holds the card. Otherwise it would show, during the
     # hand, which of the two is the case.
-    entry = EventEntry(
-        name=Trigger.CARD_CHOSEN.value,
-        id="?",
+    payload = {"card": choice.card} if choice.card in turn.cards else {}
+    entry = EventEntry.reconstruct(
+        Trigger.CARD_CHOSEN,
+        ALREADY_CHOSEN,
+        payload,
         source=choice.source,
-        timestamp=None,
+        date=choice.date,
         arrival=outcome.at,
-        effective_time=min(choice.date, outcome.at),
-        verdict="applied",
-        transition=ALREADY_CHOSEN,
-        reason=None,
-        code=None,
-        presence=None,
-        payload={"card": choice.card} if choice.card in turn.cards else {},
     )
     return timeline.add(entry)
 
@@ -103,18 +98,13 @@ def _insert_choice(entries: list[Entry], choice: CardChoice) -> None:
     opened = min((event.arrival for event in events.values()), default=choice.date)
     arrival = max(choice.date, opened)
     later = (index for index, event in events.items() if event.arrival > arrival)
-    entry = EventEntry(
-        name=Trigger.CARD_CHOSEN.value,
-        id="?",
+    entry = EventEntry.reconstruct(
+        Trigger.CARD_CHOSEN,
+        CHOICE_NOT_COUNTED,
+        {"card": choice.card},
         source=choice.source,
-        timestamp=choice.date,
+        date=choice.date,
         arrival=arrival,
-        effective_time=choice.date,
-        verdict="applied",
-        transition=CHOICE_NOT_COUNTED,
-        reason=None,
-        code=None,
-        presence=None,
-        payload={"card": choice.card},
     )
+    entry = replace(entry, timestamp=choice.date)
     entries.insert(next(later, len(entries)), entry)

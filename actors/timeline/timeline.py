@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from actors.contract import audit
 from statecharts.admission import Admission
 from statecharts.base.digests import digest128
-from statecharts.base.states import GRACE_STATES
+from statecharts.base.states import GRACE_STATES, Trigger
 from statecharts.base.time import MILLISECOND, to_rfc3339
 from statecharts.chart import TRANSITIONS
 from statecharts.machine import ABANDONED
@@ -104,6 +104,33 @@ class EventEntry(_Entry, frozen=True):
     """
     user: str | None = None
     """The broker user that published the event, if known."""
+
+    @classmethod
+    def reconstruct(
+        cls,
+        name: Trigger,
+        transition: str,
+        payload: Mapping[str, Any],
+        *,
+        source: str,
+        date: int,
+        arrival: int,
+    ) -> EventEntry:
+        """Return the entry for an applied event of which the shard has kept only a few facts."""
+        return cls(
+            name=name.value,
+            id="?",
+            source=source,
+            timestamp=None,
+            arrival=arrival,
+            effective_time=min(date, arrival),
+            verdict="applied",
+            transition=transition,
+            reason=None,
+            code=None,
+            presence=None,
+            payload=payload,
+        )
 
     def as_json(self) -> audit.EventEntry:
         """Return the entry as JSON types."""

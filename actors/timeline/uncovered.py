@@ -177,19 +177,13 @@ def add_earlier_pause(timeline: Timeline, table: Table) -> Timeline:
     # If the pause's timestamp was in the future, `pause.date` is not when it happened.
     date = max(pause.date, table.paused_at)
 
-    entry = EventEntry(
-        name=Trigger.TABLE_PAUSED.value,
-        id="?",
+    entry = EventEntry.reconstruct(
+        Trigger.TABLE_PAUSED,
+        ALREADY_PAUSED,
+        {},
         source=pause.source,
-        timestamp=None,
+        date=date,
         arrival=start.arrival,
-        effective_time=min(date, start.arrival),
-        verdict="applied",
-        transition=ALREADY_PAUSED,
-        reason=None,
-        code=None,
-        presence=None,
-        payload={},
     )
     return timeline.add(entry)
 
