@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from websockets.asyncio import client
 
 from actors.broker.node import free_ports
-from tests.support.clients import CLIENTS
+from tests.support.clients import PYTHON_EXAMPLES
 
 Connect = Callable[[str], Awaitable[client.ClientConnection]]
 
@@ -23,7 +23,7 @@ async def fastapi_backend(url: str) -> AsyncIterator[tuple[Process, Connect]]:
         return await sockets.enter_async_context(client.connect(address, proxy=None))
 
     (port,) = free_ports(1)
-    command = sys.executable, CLIENTS / "python" / "fastapi_backend.py", url, str(port)
+    command = sys.executable, PYTHON_EXAMPLES / "fastapi_backend.py", url, str(port)
     process = await asyncio.create_subprocess_exec(*command, stderr=PIPE)
     assert process.stderr
     try:

@@ -16,7 +16,7 @@ from tests.support.tools import is_in_use
 
 Pytest = Callable[..., subprocess.CompletedProcess[str]]
 
-_, EXAMPLE, _ = guide_section("docs/integration.md", "5. Write a test")
+EXAMPLE, _ = guide_section("docs/testing.md", "Testing with pytest")
 # On a shared virtual host, the repeated turn would be ignored as a duplicate.
 MORE_TESTS = """
 import pytest

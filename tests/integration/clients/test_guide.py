@@ -22,7 +22,17 @@ from seatwarden_client import (
     Turn,
 )
 from seatwarden_client.testing import Seatwarden
-from tests.support.clients import CLIENTS, betting_turn, guide_section, load_callbacks, run, until
+from tests.support.clients import (
+    PYTHON_EXAMPLES,
+    betting_turn,
+    guide_section,
+    import_example,
+    run,
+    until,
+)
+
+AsyncOutbox = import_example("callbacks.outbox").AsyncOutbox
+Connection = import_example("callbacks.connection").Connection
 
 
 class Site:
@@ -34,13 +44,12 @@ class Site:
         self.game = Mock()
         self.game.is_legal = lambda _, action: action == "call"
         self.apply = Mock()
-        self.names = load_callbacks(
-            "With asyncio", engine=engine, gateway=gateway, games={"t1": self.game}
-        )
+        self.outboxes: dict[object, Any] = {}
+        """By connection."""
         self.sent: list[str] = []
 
     def start_turn(self, event: BettingTurn) -> None:
-        code, _ = guide_section("docs/callbacks.md", "For each turn")
+        code, *_ = guide_section("docs/python-servers.md", "Servers with callbacks")
         names = {"engine": self.engine, "game": self.game, "apply": self.apply, "event": event}
         exec(code, names)  # noqa: S102 - the project's own guide
 
@@ -53,8 +62,11 @@ class Site:
             else:
                 self.sent.append(message)
 
-        outbox = self.names["Outbox"](write, AsyncMock())
-        connection = self.names["Connection"]("t1", player_id, outbox)
+        outbox = AsyncOutbox(write, AsyncMock())
+        connection = Connection(
+            self.engine, self.gateway, "t1", player_id, outbox.send, self.game.is_legal
+        )
+        self.outboxes[connection] = outbox
         return connection
 
     def connect(self, player_id: str = "p1") -> Any:
@@ -64,7 +76,7 @@ class Site:
 
     async def click(self, connection: Any, message: str) -> str:
         """Send a message, and return the reply."""
-        await until(connection.outbox.queue.empty)
+        await until(self.outboxes[connection].queue.empty)
         self.sent.clear()
         connection.on_message(message)
         await until(lambda: self.sent)
@@ -92,16 +104,9 @@ async def site(seatwarden: Seatwarden) -> AsyncIterator[Site]:
 
 
 def test_discard_example(seatwarden: Seatwarden) -> None:
-    script, output = guide_section("docs/game-features.md", "Discards")
-    assert run(sys.executable, "-c", script, seatwarden.amqp_url, cwd=CLIENTS / "python") == output
-
-
-def test_asyncio_quick_start(seatwarden: Seatwarden) -> None:
-    _, script, transcript = guide_section("clients/python/README.md", "Quick start")
-    script = script.replace("amqp://127.0.0.1:5673/", seatwarden.amqp_url)
-    assert seatwarden.amqp_url in script
-    output = run(sys.executable, "-c", script, cwd=CLIENTS / "python")
-    assert transcript == f"$ python first_turn.py\n{output}"
+    _, transcript = guide_section("docs/game-features.md", "Discards")
+    _, _, shown = transcript.partition("\n")
+    assert run(sys.executable, "discard.py", seatwarden.amqp_url, cwd=PYTHON_EXAMPLES) == shown
 
 
 async def test_callbacks_play_turns_until_the_server_stops(
@@ -133,7 +138,7 @@ async def test_callbacks_play_turns_until_the_server_stops(
 
     second.on_close()
     assert not second.session.is_alive
-    await second.outbox.task
+    await site.outboxes[second].task
     await site.gateway.flush()
     site.start_turn(betting_turn(turn_id="u2", turn_seconds=0.1))
     outcome = await site.outcome()
@@ -155,7 +160,7 @@ async def test_socket_that_opens_during_a_shutdown_can_be_closed(site: Site) -> 
         connection.on_open(1)
     connection.on_message("pong")
     connection.on_close()
-    await connection.outbox.task
+    await site.outboxes[connection].task
 
 
 async def test_socket_that_opens_as_the_turn_passes_ends_up_with_the_new_turn(
@@ -172,7 +177,7 @@ async def test_socket_that_opens_as_the_turn_passes_ends_up_with_the_new_turn(
     site.start_turn(betting_turn(turn_seconds=600))
     monkeypatch.setattr(site.engine, "open_turns", read_and_pass_the_turn)
     connection = site.connect()
-    await until(connection.outbox.queue.empty)
+    await until(site.outboxes[connection].queue.empty)
     assert site.sent[-1].startswith('turns [["u2", 2, ')
 
 
@@ -189,7 +194,7 @@ async def test_restarted_discard_follows_the_stored_selection(
         old.start_turn(discard(turn_id="u1", turn_seconds=600)).choose("Kd")
         await old.release_table("t1")
 
-    (code,) = guide_section("docs/failover.md", "Restart an engine or take over a table")
+    (code,) = guide_section("docs/integration.md", "Restart an engine or take over a table")
     async with Engine(seatwarden.amqp_url) as engine:
         await engine.open_table("t1")
         names = {"engine": engine, "CardChosen": CardChosen, "stored_card": stored_card}

@@ -2,7 +2,6 @@
 
 import asyncio
 import queue
-import re
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from unittest.mock import patch
@@ -97,21 +96,6 @@ def test_shadow_mode_and_a_handler_that_calls_the_client(seatwarden: Seatwarden)
         assert states.get(timeout=30) == "auto_action"
         assert turn.act("fold", by="engine")
         assert engine.query("t1").seats[0].state == "idle"
-
-
-def test_readme_example_gives_a_player_without_a_session_the_grace_period(
-    seatwarden: Seatwarden,
-) -> None:
-    readme = (CLIENTS.parents[1] / "README.md").read_text()
-    (example,) = re.findall(r"```python\n(.*?)```", readme, re.DOTALL)
-    script = example.replace("amqp://127.0.0.1:5673/", seatwarden.amqp_url)
-    script += "print(outcome.decision.rule)"
-    for _ in range(2):  # The service would refuse a second turn with the same ids.
-        output = run(sys.executable, "-c", script, cwd=CLIENTS / "python")
-        *countdowns, outcome, rule = output.splitlines()
-        assert countdowns
-        assert all(line.endswith(" seconds left") for line in countdowns)
-        assert (outcome, rule) == ("fold, by decision", "grace-expired")
 
 
 def test_mistakes_are_named(seatwarden: Seatwarden) -> None:

@@ -1,41 +1,25 @@
-"""The tutorial's file is the sum of its steps, and prints what the tutorial shows."""
+"""The tutorial's first turn. tests/system/clients/test_room.py tests the tutorial's room."""
 
-import re
 import sys
-
-import pytest
 
 from actors.broker.node import wait_until
 from seatwarden_client.testing import Seatwarden
 from tests.support.cli import invoke
-from tests.support.clients import CLIENTS, guide_section, run
-
-PAGE = (CLIENTS.parent / "docs/tutorial.md").read_text()
-(SCRIPT,) = guide_section("docs/tutorial.md", "The whole file")
+from tests.support.clients import PYTHON_EXAMPLES, run
 
 
-def find_messages(output: str) -> list[str]:
-    """Return the logged messages, without their times and the countdowns, which can vary."""
-    messages = re.findall(r"^\d\d:\d\d:\d\d  (.*)", output, re.MULTILINE)
-    return [message for message in messages if not message.startswith("countdown")]
-
-
-def test_steps_add_up_to_the_whole_file() -> None:
-    *steps, _ = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
-    assert "\n\n".join(steps) == SCRIPT
-
-
-@pytest.mark.extended
-@pytest.mark.seatwarden(time_scale=1)
-def test_file_prints_the_shown_output_and_its_fold_is_explained(seatwarden: Seatwarden) -> None:
-    script = SCRIPT.replace("amqp://127.0.0.1:5673/", seatwarden.amqp_url)
-    output = run(sys.executable, "-c", script, cwd=CLIENTS / "python")
-    assert "outcome: fold, by decision" in find_messages(output)
-    assert find_messages(output) == find_messages(PAGE)
-    assert "seconds left" in output
+def test_first_turn_gives_a_player_without_a_session_the_grace_period(
+    seatwarden: Seatwarden,
+) -> None:
+    for _ in range(2):  # The service would refuse a second turn with the same ids.
+        output = run(sys.executable, "first_turn.py", seatwarden.amqp_url, cwd=PYTHON_EXAMPLES)
+        *countdowns, outcome = output.splitlines()
+        assert countdowns
+        assert all(line.endswith(" seconds left") for line in countdowns)
+        assert outcome == "fold, by decision"
 
     def is_explained() -> bool:
-        result = invoke("explain", "--archive", seatwarden.archive_url, "--player", "bob")
+        result = invoke("explain", "--archive", seatwarden.archive_url, "--player", "eve")
         return "grace-expired" in result.stdout
 
     wait_until(is_explained, "the archive to explain the fold")

@@ -1,4 +1,4 @@
-"""The function `save` of callbacks.md with Django's ORM. Importing this configures Django."""
+"""The function `save` of the examples with Django's ORM. Importing this configures Django."""
 
 # ruff: noqa: DJ008 - these models are never displayed
 
@@ -16,13 +16,13 @@ from django.urls import path
 from psycopg.conninfo import conninfo_to_dict
 
 from seatwarden_client import BettingTurn, Outcome
-from tests.system.clients.database_settings import connection_settings
+from tests.support.clients import import_example
 
 address = conninfo_to_dict(os.environ["DATABASE_URL"])
 database = {
     "ENGINE": "django.db.backends.postgresql",
     "NAME": address.pop("dbname"),
-    "OPTIONS": address | connection_settings(),
+    "OPTIONS": address | import_example("callbacks.saving").CONNECTION_OPTIONS,
     "CONN_MAX_AGE": 600,
 }
 settings.configure(ALLOWED_HOSTS=["*"], DATABASES={"default": database}, ROOT_URLCONF=__name__)

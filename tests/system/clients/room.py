@@ -1,103 +1,157 @@
-"""The module `room` for the Gunicorn configuration in callbacks.md, with that page's own code.
+"""Runs the tutorial's room as it is, in separate processes."""
 
-It has one table, at which the player `p1` has one turn after another. The request for any path
-becomes that player's socket, which carries lines of text.
-"""
-
+import asyncio
+import json
 import os
-import socket
-from collections.abc import Callable
-from contextlib import suppress
-from datetime import datetime
-from functools import partial
+import sqlite3
+import sys
+from asyncio.subprocess import PIPE, Process
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
 from pathlib import Path
 from typing import Any
-from uuid import uuid4
 
-import psycopg
-from psycopg_pool import ConnectionPool
+from websockets.asyncio.client import ClientConnection, connect
+from websockets.exceptions import ConnectionClosed
 
-from seatwarden_client import BettingTurn, ClientClosedError, sync
-from tests.support.clients import betting_turn, load_callbacks
-from tests.system.clients.database_settings import pool_settings
+from seatwarden_client import Engine
+from tests.support.clients import PYTHON_EXAMPLES, until
+from tests.support.ports import reserve_port
 
-LOSE_REPLY = Path("lose-reply")
-"""If this file exists, the next commit succeeds, but seems to have failed."""
+Message = dict[str, Any]
 
 
-class LossyConnection(psycopg.Connection[Any]):
-    def commit(self) -> None:
-        super().commit()
-        if LOSE_REPLY.exists():
-            LOSE_REPLY.unlink()
-            raise psycopg.OperationalError("the commit's reply was lost")
+class Player:
+    """One socket, which answers pings and keeps the other messages."""
+
+    def __init__(self, socket: ClientConnection) -> None:
+        self.socket = socket
+        self.messages: list[Message] = []
+        self.reading = asyncio.create_task(self._read())
+
+    async def _read(self) -> None:
+        with suppress(ConnectionClosed):
+            async for text in self.socket:
+                if text == "ping":
+                    await self.socket.send("pong")
+                else:
+                    self.messages.append(json.loads(text))
+
+    async def read(self, kind: str) -> Message:
+        """Return the next message of a kind, and forget the messages before it."""
+        async with asyncio.timeout(120):
+            while True:
+                while self.messages:
+                    message = self.messages.pop(0)
+                    if message["type"] == kind:
+                        return message
+                await asyncio.sleep(0.01)
+
+    async def next_turn(self, previous: Message) -> Message:
+        while True:
+            turn = await self.read("turn")
+            if turn["turn_id"] != previous["turn_id"]:
+                return turn
+
+    async def act(self, turn: Message, action: str) -> None:
+        await self.socket.send(f"{turn['turn_id']} {action}")
 
 
-class Game:
-    def start_turn(self) -> None:
-        event = betting_turn(turn_id=uuid4().hex, turn_seconds=1, time_bank_seconds=600)
-        show = partial(self.show_turn, event)
-        engine.start_turn(event, on_deadline=show, on_outcome=page["apply"])
+class Room:
+    """The room's processes, its database and its log."""
 
-    def show_turn(self, event: BettingTurn, at: datetime | None) -> None:
-        broadcast(f"deadline {event.turn_id} {at}")
+    engine: Process
+    gateway: Process
 
-    def is_legal(self, *_: object) -> bool:
-        return True
+    def __init__(self, url: str, folder: Path, stack: AsyncExitStack) -> None:
+        self.port = reserve_port(stack)
+        self.turn_seconds = 600
+        self.log = folder / "log"
+        self.database = sqlite3.connect(folder / "room.db", timeout=60, isolation_level=None)
+        stack.enter_context(closing(self.database))
+        self.engine_port = reserve_port(stack)
+        self._errors = stack.enter_context(self.log.open("w"))
+        self.url = url
+        self._folder = folder
+        self._stack = stack
 
-    def play(self, event: BettingTurn, _: object, used_ms: int) -> None:
-        self.start_turn()
-        broadcast(f"played {event.turn_id} {used_ms}")
+    async def run(self, script: str, *arguments: object) -> Process:
+        """Start one of the room's programs, and wait for its first line."""
+        command = [sys.executable, "-u", PYTHON_EXAMPLES / "room" / script, *arguments]
+        process = await asyncio.create_subprocess_exec(
+            *map(str, command),
+            cwd=self._folder,
+            env={**os.environ, "TURN_SECONDS": str(self.turn_seconds)},
+            stdin=PIPE,
+            stdout=PIPE,
+            stderr=self._errors,
+        )
+        self._stack.push_async_callback(kill, process)
+        assert process.stdout
+        assert await asyncio.wait_for(process.stdout.readline(), 120)
+        return process
+
+    async def start_engine(self) -> None:
+        self.engine = await self.run("engine.py", self.url, self.engine_port)
+
+    async def start_gateway(self) -> None:
+        self.gateway = await self.run("gateway.py", self.url, self.port, self.engine_port)
+
+    async def start(self) -> None:
+        await asyncio.gather(self.start_engine(), self.start_gateway())
+
+    async def connect(self, player_id: str) -> Player:
+        address = f"ws://127.0.0.1:{self.port}/{player_id}"
+        socket = await connect(
+            address, proxy=None, compression=None, ping_interval=None, open_timeout=None
+        )
+        player = Player(socket)
+        self._stack.push_async_callback(asyncio.wait, [player.reading])
+        self._stack.callback(socket.transport.abort)
+        return player
+
+    async def wait_for_sessions(self, table_id: str) -> None:
+        """Wait until the service knows that both players are connected."""
+        async with asyncio.timeout(120), Engine(self.url) as observer:
+            while True:
+                table = await observer.query(table_id)
+                if [seat.connected for seat in table.seats] == [True, True]:
+                    return
+                await asyncio.sleep(0.1)
+
+    async def wait_for_failed_write(self) -> None:
+        await until(lambda: "retrying a transaction" in self.log.read_text())
+
+    def set_bank_ms(self, player_id: str, bank_ms: int) -> None:
+        self.database.execute("REPLACE INTO banks VALUES (?, ?)", [player_id, bank_ms])
+
+    def bank_ms(self, player_id: str) -> int:
+        query = "SELECT bank_ms FROM banks WHERE player_id = ?"
+        (bank_ms,) = self.database.execute(query, [player_id]).fetchone()
+        return int(bank_ms)
+
+    def actions(self) -> list[tuple[str, str, str]]:
+        query = "SELECT player_id, action, ended_by FROM actions ORDER BY rowid"
+        return self.database.execute(query).fetchall()
+
+    def count_hands(self) -> int:
+        (count,) = self.database.execute("SELECT COUNT(DISTINCT hand_id) FROM actions").fetchone()
+        return int(count)
 
 
-engine = sync.Engine(os.environ["AMQP_URL"], find_paused=lambda _: [])
-gateway = sync.Gateway(os.environ["AMQP_URL"])
-game = Game()
-outboxes: list[Any] = []
-pool = ConnectionPool(
-    os.environ["DATABASE_URL"],
-    connection_class=LossyConnection,
-    open=True,
-    **pool_settings(),
-)
-page = load_callbacks(
-    "For each turn", engine=engine, gateway=gateway, games={"t1": game}, pool=pool
-)
+async def kill(process: Process) -> None:
+    if process.returncode is None:
+        process.kill()
+    await process.communicate()
 
 
-def broadcast(message: str) -> None:
-    for outbox in outboxes:
-        outbox.send(message)
-
-
-def start() -> None:
-    engine.start()
-    gateway.start()
-    engine.run_table("t1", lambda *_: game.start_turn())
-
-
-def stop_timers() -> None:
-    """Do nothing, because this room has none."""
-
-
-def close_sockets() -> None:
-    """Ask the apps to close their sockets, as a WebSocket server does. A dead one never will."""
-    broadcast("close")
-
-
-def application(environ: dict[str, Any], start_response: Callable[..., object]) -> list[bytes]:
-    def write(message: str) -> None:
-        tcp.sendall(f"{message}\n".encode())
-
-    tcp: socket.socket = environ["gunicorn.socket"]
-    outbox = page["Outbox"](write, partial(tcp.shutdown, socket.SHUT_RDWR))
-    connection = page["Connection"]("t1", "p1", outbox)
-    outboxes.append(outbox)
-    with suppress(OSError, ClientClosedError), tcp.makefile() as lines:
-        connection.on_open(1)
-        for line in lines:
-            connection.on_message(line.strip())
-    connection.on_close()
-    outboxes.remove(outbox)
-    start_response("204 No Content", [])
-    return []
+@asynccontextmanager
+async def open_room(url: str, folder: Path) -> AsyncIterator[Room]:
+    """Yield a room whose processes have not started yet."""
+    async with AsyncExitStack() as stack:
+        room = Room(url, folder, stack)
+        yield room
+    log = room.log.read_text()
+    sys.stderr.write(log)
+    assert "Traceback" not in log
+    assert "unsaved" not in log

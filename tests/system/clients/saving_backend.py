@@ -1,4 +1,4 @@
-"""Many tables that save their actions with `apply` from callbacks.md, as that page advises.
+"""Many tables that save their actions with the example's `apply`, as python-servers.md advises.
 
 The arguments are the storage (`pool` or `django`) and the concurrency (`threads`, `gevent` or
 `asyncio`). Each line of input is a click at every table. The program prints `played` once all those
@@ -20,9 +20,10 @@ from channels.db import database_sync_to_async
 from psycopg_pool import AsyncConnectionPool, ConnectionPool
 
 from seatwarden_client import Engine, sync
-from tests.support.clients import betting_turn, guide_section
+from tests.support.clients import PYTHON_EXAMPLES, betting_turn, import_example
 from tests.system.clients import django_site
-from tests.system.clients.database_settings import pool_settings
+
+saving = import_example("callbacks.saving")
 
 TABLES = [f"t{number}" for number in range(int(os.environ["TABLES"]))]
 URL = os.environ["DATABASE_URL"]
@@ -31,22 +32,24 @@ UNREACHABLE = "amqp://127.0.0.1:1"
 ASYNC_EDITS = {
     "def ": "async def ",
     "turn.time_bank_used_ms": "await turn.time_bank_used_ms",
-    "  save(": "  await save(",
+    "self.save(": "await self.save(",
     "time.sleep": "await asyncio.sleep",
-    "games[": "await games[",
-    "with pool": "async with pool",
+    "self.play(": "await self.play(",
+    "with self.pool": "async with self.pool",
     "database.execute": "await database.execute",
 }
-"""What the page's section "With asyncio" says to change."""
+"""What the page's section "Callbacks with asyncio" says to change."""
 
 
-def load_page(edits: dict[str, str], **names: Any) -> dict[str, Any]:
-    _, code = guide_section("docs/callbacks.md", "For each turn")
-    for old, new in edits.items():
+def convert_to_asyncio() -> Any:
+    """Return the example's class `Outcomes`, with the page's changes."""
+    code = (PYTHON_EXAMPLES / "callbacks" / "saving.py").read_text()
+    for old, new in ASYNC_EDITS.items():
         assert old in code, old
         code = code.replace(old, new)
-    exec(code, names)  # noqa: S102 - the project's own guide
-    return names
+    names: dict[str, Any] = {"__name__": __name__, "asyncio": asyncio}
+    exec(code, names)  # noqa: S102 - the project's own example
+    return names["Outcomes"]
 
 
 def start_turn(engine: Engine | sync.Engine, table_id: str, apply: Any) -> None:
@@ -72,23 +75,23 @@ def save_with_timeout(save: Callable[..., None], *args: object) -> None:
 def run_blocking(storage: str, concurrency: str) -> None:
     class Game:
         def play(self, event: Any, *_: object) -> None:
-            start_turn(engine, event.table_id, page["apply"])
+            start_turn(engine, event.table_id, outcomes.apply)
             played.put(None)
 
     played = Queue[None]()
-    page = load_page({}, games=dict.fromkeys(TABLES, Game()))
+    outcomes = saving.Outcomes(None, Game().play)
     if storage == "pool":
-        page["pool"] = ConnectionPool(URL, open=True, **pool_settings())
+        outcomes.pool = ConnectionPool(URL, open=True, **saving.POOL_OPTIONS)
     else:
-        page["save"] = django_site.save_and_close
+        outcomes.save = django_site.save_and_close
     read_line = sys.stdin.readline
     if concurrency == "gevent":
-        page["save"] = partial(save_with_timeout, page["save"])
+        outcomes.save = partial(save_with_timeout, outcomes.save)
         read_line = partial(gevent.get_hub().threadpool.apply, read_line)
 
     with sync.Engine(UNREACHABLE, drain_seconds=0) as engine:
         for table_id in TABLES:
-            start_turn(engine, table_id, page["apply"])
+            start_turn(engine, table_id, outcomes.apply)
         while read_line():
             click(engine)
             for _ in TABLES:
@@ -101,24 +104,24 @@ async def run_asyncio(storage: str) -> None:
         async def play(self, event: Any, *_: object) -> None:
             # This fails in the context of a request that has ended.
             await database_sync_to_async(lambda: None)()
-            start_turn(engine, event.table_id, page["apply"])
+            start_turn(engine, event.table_id, outcomes.apply)
             played.put_nowait(None)
 
     async def start_tables() -> None:
         for table_id in TABLES:
-            start_turn(engine, table_id, page["apply"])
+            start_turn(engine, table_id, outcomes.apply)
 
     played = asyncio.Queue[None]()
-    page = load_page(ASYNC_EDITS, asyncio=asyncio, games=dict.fromkeys(TABLES, Game()))
+    outcomes = convert_to_asyncio()(None, Game().play)
     async with Engine(UNREACHABLE, drain_seconds=0) as engine:
         if storage == "pool":
-            page["pool"] = AsyncConnectionPool(URL, open=False, **pool_settings())
-            await page["pool"].open()
-            save = page["save"]
-            page["save"] = lambda *args: asyncio.wait_for(save(*args), ATTEMPT_SECONDS)
+            outcomes.pool = AsyncConnectionPool(URL, open=False, **saving.POOL_OPTIONS)
+            await outcomes.pool.open()
+            save = outcomes.save
+            outcomes.save = lambda *args: asyncio.wait_for(save(*args), ATTEMPT_SECONDS)
             await start_tables()
         else:
-            page["save"] = database_sync_to_async(
+            outcomes.save = database_sync_to_async(
                 django_site.save, thread_sensitive=False, executor=ThreadPoolExecutor(8)
             )
             await django_site.call_from_view(start_tables)

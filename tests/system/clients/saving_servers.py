@@ -6,7 +6,7 @@ A save lasts until the file `commit` exists in the folder, and then writes its a
 
 from pathlib import Path
 
-from tests.support.clients import CLIENTS
+from tests.support.clients import PYTHON_EXAMPLES
 
 PYTHON_SAVE = """
 import pathlib
@@ -48,7 +48,7 @@ def write_saving_server(server: str, wait_seconds: int, package: Path, folder: P
     """Write a copy of `fastapi` or `socket.io` whose stop waits for this long, instead of 30 s."""
     if server == "fastapi":
         script = folder / "saving.py"
-        code = (CLIENTS / "python" / "fastapi_backend.py").read_text()
+        code = (PYTHON_EXAMPLES / "fastapi_backend.py").read_text()
         limit = (
             f"import seatwarden_client\nseatwarden_client.engine.OUTCOME_SECONDS = {wait_seconds}\n"
         )

@@ -1,7 +1,7 @@
-"""Runs a Python example as printed. The arguments are its name, the broker's URL and a port.
+"""Runs a Python example. The arguments are its name, the broker's URL and a port.
 
 Each line of input makes the engine's client pass large updates to the example's `on_deadline`.
-The guides' excerpts get what they leave to the reader: a socket server, a game and a turn.
+The examples with callbacks get what they leave to the reader: a socket server, a game and a turn.
 """
 
 import asyncio
@@ -17,7 +17,10 @@ from threading import Thread
 from typing import Any
 
 from seatwarden_client import BettingTurn, Engine, Gateway, Turn, sync
-from tests.support.clients import CLIENTS, betting_turn, load_callbacks, websocket_example
+from tests.support.clients import PYTHON_EXAMPLES, betting_turn, import_example
+
+outboxes = import_example("callbacks.outbox")
+connections = import_example("callbacks.connection")
 
 PADDING = "x" * 8000
 EVENT = betting_turn(seat=0, player_id="t1-0", turn_seconds=600, connected=None)
@@ -59,11 +62,12 @@ class Game:
         return True
 
 
-def open_connection(names: dict[str, Any], seat: int, write: object, close: object) -> Any:
+def open_connection(engine: object, gateway: object, game: Game, seat: int, outbox: Any) -> Any:
     """Follow the guide's steps for a new socket, and return its `Connection`."""
-    outbox = names["Outbox"](write, close)
-    connection = names["Connection"]("t1", f"t1-{seat}", outbox)
-    names["games"]["t1"].outboxes.append(outbox)
+    connection = connections.Connection(
+        engine, gateway, "t1", f"t1-{seat}", outbox.send, game.is_legal
+    )
+    game.outboxes.append(outbox)
     connection.on_open(seat)
     return connection
 
@@ -76,7 +80,8 @@ def serve_threaded_callbacks(url: str, port: int) -> None:
         with tcp, tcp.makefile() as lines:
             seat = int(lines.readline().split()[1])
             close = partial(tcp.shutdown, socket.SHUT_RDWR)
-            connection = open_connection(names, seat, write, close)
+            outbox = outboxes.Outbox(write, close)
+            connection = open_connection(engine, gateway, game, seat, outbox)
             with suppress(OSError):
                 for line in lines:
                     connection.on_message(line.strip())
@@ -85,7 +90,6 @@ def serve_threaded_callbacks(url: str, port: int) -> None:
     game = Game()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with sync.Gateway(url) as gateway, sync.Engine(url) as engine:
-        names = load_callbacks(engine=engine, gateway=gateway, games={"t1": game})
         engine.open_table("t1")
         engine.start_turn(EVENT, on_deadline=game.show_turn)
         with socket.create_server(("127.0.0.1", port)) as listener:
@@ -103,7 +107,8 @@ async def serve_asyncio_callbacks(url: str, port: int) -> None:
             writer.close()
 
         seat = int((await reader.readline()).split()[1])
-        connection = open_connection(names, seat, write, close)
+        outbox = outboxes.AsyncOutbox(write, close)
+        connection = open_connection(engine, gateway, game, seat, outbox)
         with closing(writer), suppress(ConnectionError, asyncio.CancelledError):
             async for line in reader:
                 connection.on_message(line.decode().strip())
@@ -113,32 +118,19 @@ async def serve_asyncio_callbacks(url: str, port: int) -> None:
     stopping = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stopping.set)
     async with Gateway(url) as gateway, Engine(url) as engine:
-        names = load_callbacks("With asyncio", engine=engine, gateway=gateway, games={"t1": game})
         await engine.open_table("t1")
         engine.start_turn(EVENT, on_deadline=game.show_turn)
         with closing(await asyncio.start_server(handle, "127.0.0.1", port)):
             await stopping.wait()
 
 
-def serve_readme(url: str, port: int) -> None:
-    limits, example = websocket_example()
-    # The example has one player, and ends with their turn.
-    example = example.replace('"p9"', 'f"t1-{websocket.request.path[-1]}"')
-    example = example.replace('"t1", 4', '"t1", int(websocket.request.path[-1])')
-    example = example.replace("        finished.set()\n", "")
-    names: dict[str, Any] = {}
-    exec(limits + example, names)  # noqa: S102 - the project's own guide
-    asyncio.run(names["main"](url, "127.0.0.1", port, EVENT))
-
-
 def run_script(name: str, *_: object) -> None:
-    runpy.run_path(str(CLIENTS / "python" / name), run_name="__main__")
+    runpy.run_path(str(PYTHON_EXAMPLES / name), run_name="__main__")
 
 
 EXAMPLES: dict[str, Callable[[str, int], None]] = {
     "backend": partial(run_script, "backend.py"),
     "fastapi": partial(run_script, "fastapi_backend.py"),
-    "websockets": serve_readme,
     "threaded-callbacks": serve_threaded_callbacks,
     "asyncio-callbacks": lambda url, port: asyncio.run(serve_asyncio_callbacks(url, port)),
 }

@@ -18,7 +18,7 @@ from actors.broker.node import Installation
 from seatwarden_client import Engine, TablePaused
 from seatwarden_client.testing import Seatwarden
 from tests.support.cli import invoke
-from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, run
+from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, PYTHON_EXAMPLES, run
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
 from tests.system.deployment.broker import VHOST, deploy
@@ -46,7 +46,7 @@ async def running(server: str, url: str) -> AsyncIterator[dict[str, int]]:
     process = await asyncio.create_subprocess_exec(
         sys.executable,
         *(url if argument == "URL" else argument for argument in arguments),
-        cwd=CLIENTS / "python",
+        cwd=PYTHON_EXAMPLES,
         env={**os.environ, "TURN_SECONDS": str(TURN_SECONDS)},
         stdout=PIPE,
         stderr=PIPE,
@@ -166,7 +166,7 @@ async def test_endless_line_ends_the_connection(seatwarden: Seatwarden) -> None:
 
 
 async def test_termination_leaves_no_turn_open(seatwarden: Seatwarden) -> None:
-    command = sys.executable, CLIENTS / "python" / "backend.py", seatwarden.amqp_url, "0"
+    command = sys.executable, PYTHON_EXAMPLES / "backend.py", seatwarden.amqp_url, "0"
     process = await asyncio.create_subprocess_exec(*command, stdout=PIPE)
     assert process.stdout
     async with seated(int((await process.stdout.readline()).split()[-1]), "t1"):

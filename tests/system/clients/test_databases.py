@@ -1,4 +1,4 @@
-"""Every table plays again after a fault of PostgreSQL, with the code and advice of callbacks.md."""
+"""Every table plays again after a fault of PostgreSQL, with the example and the guide's advice."""
 
 import asyncio
 import os

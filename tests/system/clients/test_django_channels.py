@@ -1,4 +1,4 @@
-"""The Python client's recipe for Django Channels, as printed, on Daphne."""
+"""The Python client's example for Django Channels, on Daphne."""
 
 import asyncio
 import os
@@ -17,7 +17,7 @@ from websockets.exceptions import WebSocketException
 
 from actors.broker.topology import EVENT_EXCHANGES
 from seatwarden_client.testing import Seatwarden
-from tests.support.clients import CLIENTS, guide_section, until
+from tests.support.clients import CLIENTS, PYTHON_EXAMPLES, guide_section, until
 from tests.system.clients.test_servers import Site
 
 SETTINGS = """
@@ -57,8 +57,12 @@ async def application(scope, receive, send):
     await PlayerConsumer.as_asgi()(scope | {"user": user}, receive, send)
 """
 GAME = """
+import asyncio
 from pathlib import Path
 
+from daphne.server import twisted_loop
+
+from poker.consumers import engine
 from tests.support.clients import betting_turn
 
 
@@ -101,7 +105,7 @@ def change() -> str:
 @pytest.fixture
 def command() -> str:
     """Provide the page's command. A test can override it."""
-    *_, command = guide_section("clients/python/README.md", "With Django Channels")
+    (command,) = guide_section("docs/python-servers.md", "With Django Channels")
     return f"{command} --port PORT"
 
 
@@ -115,13 +119,14 @@ def _handle_sigint() -> Iterator[None]:
 
 @pytest.fixture
 def _project(change: str, tmp_path: Path) -> None:
-    """Write a Django project with the page's code."""
-    consumers, lifetime, _ = guide_section("clients/python/README.md", "With Django Channels")
+    """Write a Django project with the example's files."""
+    consumers = (PYTHON_EXAMPLES / "channels" / "consumers.py").read_text()
     files = {
         "poker/consumers.py": consumers + change,
+        "poker/lifetime.py": (PYTHON_EXAMPLES / "channels" / "lifetime.py").read_text(),
         "poker/models.py": MODELS,
         "mysite/settings.py": SETTINGS,
-        "mysite/asgi.py": APPLICATION + lifetime + GAME,
+        "mysite/asgi.py": APPLICATION + "import poker.lifetime" + GAME,
     }
     for name, code in files.items():
         path = tmp_path / name

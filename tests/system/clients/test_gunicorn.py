@@ -1,4 +1,4 @@
-"""The code of callbacks.md on Gunicorn and PostgreSQL, with the shipped broker users."""
+"""The examples with callbacks on Gunicorn and PostgreSQL, with the shipped broker users."""
 
 import asyncio
 import json
@@ -15,7 +15,7 @@ import psycopg
 import pytest
 
 from actors.broker.node import Installation
-from tests.support.clients import guide_section, until
+from tests.support.clients import PYTHON_EXAMPLES, until
 from tests.support.postgres import Postgres
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import ROOT, Service
@@ -32,7 +32,7 @@ CREATE TABLE players (id text PRIMARY KEY, bank_ms integer);
 INSERT INTO players VALUES ('p1', {BANK_MS});
 """  # noqa: S608 - a constant
 EXIT_SECONDS = 45
-"""Less than the page's `graceful_timeout`, for which Gunicorn would wait for a dead socket."""
+"""Less than the example's `graceful_timeout`, for which Gunicorn would wait for a dead socket."""
 WRITE_SECONDS = 9
 
 
@@ -102,7 +102,7 @@ class Room:
     async def start(self) -> None:
         descriptor = self._listener.fileno()
         self.process = await asyncio.create_subprocess_exec(
-            *(sys.executable, "-m", "gunicorn", f"--bind=fd://{descriptor}", "room"),
+            *(sys.executable, "-m", "gunicorn", f"--bind=fd://{descriptor}", "poker"),
             cwd=self.folder,
             env={**os.environ, **self._variables, "PYTHONPATH": str(ROOT)},
             pass_fds=[descriptor],
@@ -149,9 +149,8 @@ def deployed(installation: Installation) -> Iterator[DeployedBroker]:
 
 @pytest.fixture
 async def room(deployed: DeployedBroker, postgres: Postgres, tmp_path: Path) -> AsyncIterator[Room]:
-    (configuration,) = guide_section("docs/callbacks.md", "Stop or move a table")
-    (tmp_path / "gunicorn.conf.py").write_text(configuration)
-    (tmp_path / "room.py").symlink_to(Path(__file__).with_name("room.py"))
+    (tmp_path / "gunicorn.conf.py").symlink_to(PYTHON_EXAMPLES / "callbacks" / "gunicorn_config.py")
+    (tmp_path / "poker.py").symlink_to(Path(__file__).with_name("gunicorn_site.py"))
     deployed.reset()
     port = deployed.node.port
     async with (

@@ -1,0 +1,104 @@
+// Keeps a player's app connected through a plain WebSocket. Define `url` and `show(message)` before this code.
+// Call `act(turnId, action, tableId)` when the player chooses an action, and `disconnect()` when they log out.
+//
+// After 5 seconds without a message, the socket counts as dead. Browsers delay new WebSockets after repeated failures,
+// so when a socket has closed, the code first tests the network with small HTTP requests, called probes.
+// The player's last action at each table, called a click, is sent again after each reconnect.
+let socket;
+let timer; // The next call of connect. Each message postpones it.
+const lastClicks = new Map(); // By table.
+
+function connect() {
+  closeSocket();
+  socket = new WebSocket(url);
+  reconnectAfter(20_000); // A slow network or a busy server needs time, and a new attempt would start over.
+  replaceIfStuck(socket);
+  socket.onopen = async () => {
+    reconnectAfter(5000);
+    if (!(await probe())) console.error('The socket is open, but GET /probe/ fails. Reconnects will be slow.');
+  };
+  let hasResent = false;
+  socket.onmessage = ({ data }) => {
+    reconnectAfter(5000);
+    if (data === 'ping') return socket.send('pong');
+    if (!hasResent) lastClicks.forEach(sendClick);
+    hasResent = true;
+    show(data);
+  };
+  socket.onclose = ({ code }) => {
+    if (code >= 4000) {
+      disconnect(); // Otherwise a kicked player would return, and two tabs would keep replacing each other.
+      show(`closed ${code}`);
+    } else {
+      reconnectAfter(6000); // Without an answered probe, retry only rarely: each failure makes Firefox wait longer.
+      reconnectOnceReachable(socket);
+    }
+  };
+}
+
+function disconnect() {
+  lastClicks.clear();
+  closeSocket();
+}
+
+function closeSocket() {
+  clearTimeout(timer);
+  if (socket) socket.onclose = null;
+  socket?.close();
+  socket = null;
+}
+
+async function reconnectOnceReachable(closed) {
+  while (true) {
+    await sleep(1000 + 1500 * Math.random()); // Random, so that players do not all return at once after a restart.
+    if (socket !== closed) return;
+    probe().then((isAnswered) => isAnswered && socket === closed && connect());
+  }
+}
+
+// An attempt that began on a dead network can hang even after the network is back. So send one probe with the
+// attempt, and another every second. If a later probe is answered before the first, the network was dead when the
+// attempt began, so start a new attempt. On a network that is only slow, the first probe is answered first.
+async function replaceIfStuck(attempt) {
+  let isReachable = false;
+  const mayBeStuck = () => !isReachable && attempt.readyState === WebSocket.CONNECTING;
+  probe().then((isAnswered) => (isReachable = isAnswered));
+  while (true) {
+    await sleep(1000);
+    if (!mayBeStuck()) return;
+    probe().then((isAnswered) => isAnswered && mayBeStuck() && connect());
+  }
+}
+
+function probe() {
+  const address = new URL(`/probe/${Math.random()}`, url.replace(/^ws/, 'http')); // Random, so that no cache answers.
+  const limit = new AbortController(); // Safari 15 has no AbortSignal.timeout.
+  setTimeout(() => limit.abort(), 4000);
+  const options = { mode: 'no-cors', cache: 'no-store', signal: limit.signal };
+  return fetch(address, options).then(({ status }) => status < 500, () => false);
+}
+
+function reconnectAfter(milliseconds) {
+  clearTimeout(timer);
+  timer = setTimeout(connect, milliseconds);
+}
+
+function sleep(milliseconds) {
+  return new Promise((resolve) => setTimeout(resolve, milliseconds));
+}
+
+function act(turnId, action, tableId) {
+  if (!socket) return; // Logged out.
+  const click = `${turnId} ${action}`; // If tables can share a turn id, send and check tableId too.
+  lastClicks.delete(tableId); // So that it becomes the newest.
+  lastClicks.set(tableId, click);
+  const [oldest] = lastClicks.keys();
+  if (lastClicks.size > 50) lastClicks.delete(oldest); // Hours of fast-fold tables would be resent as a flood.
+  sendClick(click);
+}
+
+function sendClick(click) {
+  if (socket.readyState === WebSocket.OPEN) socket.send(click);
+}
+
+connect();

@@ -1,0 +1,62 @@
+// A socket.io server that is both an engine and a gateway. Usage: node server.mjs AMQP_URL PORT.
+// At each table, it gives turns to seats 0 and 1 alternately.
+import { createServer } from 'node:http';
+import { Engine, Gateway } from 'seatwarden-client';
+import { Server } from 'socket.io';
+import { limitFloods } from './limits.mjs';
+
+const [url, port] = process.argv.slice(2);
+const engine = await new Engine(url).start();
+const gateway = await new Gateway(url).start();
+const http = createServer().listen(Number(port), '127.0.0.1', () => console.log('Listening'));
+http.keepAliveTimeout = 130_000; // Longer than your proxy's, or an action that is sent by HTTP polling can be lost.
+// The default ping options notice a dead connection too late.
+const io = new Server(http, { maxHttpBufferSize: 4096, pingInterval: 2000, pingTimeout: 3000 });
+limitFloods(http, io);
+const turns = new Map(); // The open turn of each table.
+
+function showCountdown(audience, { event: { seat, turn_id }, deadline }) {
+  const seconds = deadline ? (deadline - Date.now()) / 1000 : null;
+  audience.emit('countdown', { seat, turn_id, seconds });
+}
+
+async function play(table_id) {
+  for (let seat = 0; ; seat = 1 - seat) {
+    const hand_id = crypto.randomUUID();
+    const turn = engine.startTurn({
+      table_id, seat, hand_id, turn_id: crypto.randomUUID(), player_id: `${table_id}-${seat}`, turn_seconds: 6,
+      format: 'cash', to_call: 50, big_blind: 100,
+      contributed: 50, pots: [150], // In the whole hand, not only on this street.
+    }, { onDeadline: () => showCountdown(io.to(table_id), turn) });
+    turns.set(table_id, turn);
+    const { action, by } = await turn.outcome;
+    io.to(table_id).emit('action', { seat, action, by });
+    engine.publish('hand.ended', { table_id, hand_id });
+  }
+}
+
+io.on('connection', (socket) => {
+  if (!http.listening || !socket.connected) return; // Stopping, or over a limit.
+  const { table, seat } = socket.handshake.auth; // A real server authenticates the player.
+  if (typeof table !== 'string' || !/^\w{1,64}$/.test(table) || ![0, 1].includes(seat)) return;
+  gateway.watch(`${table}-${seat}`, socket).join(table, seat);
+  socket.join(table);
+  if (!turns.has(table)) {
+    turns.set(table, null);
+    engine.runTable(table, play);
+  }
+  if (turns.get(table)) showCountdown(socket, turns.get(table)); // A player who returns may have missed it.
+  socket.on('act', (turnId, action) => {
+    const turn = turns.get(table);
+    const isOwn = turn && turn.event.seat === seat && turn.event.turn_id === turnId;
+    if (isOwn && ['call', 'fold'].includes(action)) turn.act(action);
+  });
+});
+
+async function stop() {
+  await engine.close().catch(console.error); // This waits for each table's `play`.
+  http.close();
+  await gateway.close().catch(console.error);
+  process.exit();
+}
+process.on('SIGTERM', stop).on('SIGINT', stop); // Not `once`, because npm can repeat a signal.

@@ -1,0 +1,31 @@
+"""Starts the clients before Daphne listens, and closes them before the sockets.
+
+Copy this file into your app, which is called `poker` here. Import it at the end of `asgi.py`.
+"""
+
+import asyncio
+import signal
+import threading
+
+from daphne.server import twisted_loop
+from poker.consumers import engine, gateway
+from twisted.internet import reactor
+
+
+async def stop_on_signal() -> None:
+    """Replace Daphne's signal handlers, which would cancel the consumers at once."""
+    stopping = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        twisted_loop.add_signal_handler(number, stopping.set)
+    await stopping.wait()
+    try:
+        await engine.close()
+        await gateway.close()
+    finally:
+        reactor.stop()
+
+
+twisted_loop.run_until_complete(engine.start())
+twisted_loop.run_until_complete(gateway.start())
+if threading.current_thread() is threading.main_thread():  # `runserver` uses another thread.
+    reactor.callWhenRunning(twisted_loop.create_task, stop_on_signal())

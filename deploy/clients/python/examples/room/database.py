@@ -1,0 +1,100 @@
+"""The room's own storage, in SQLite: the hand at each table, the time banks and the actions."""
+
+import asyncio
+import json
+import logging
+import sqlite3
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from dataclasses import asdict
+from typing import TypeVar
+
+from game import Hand, deal
+
+from seatwarden_client import BettingTurn, Outcome
+
+T = TypeVar("T")
+
+PATH = "room.db"
+FIRST_BANK_MS = 10_000
+SCHEMA = """
+CREATE TABLE IF NOT EXISTS hands (table_id TEXT PRIMARY KEY, hand TEXT);
+CREATE TABLE IF NOT EXISTS banks (player_id TEXT PRIMARY KEY, bank_ms INTEGER);
+CREATE TABLE IF NOT EXISTS actions (
+    table_id TEXT, turn_id TEXT, hand_id TEXT, player_id TEXT, action TEXT, ended_by TEXT,
+    PRIMARY KEY (table_id, turn_id)
+);
+"""
+
+log = logging.getLogger("room")
+# The client connects to RabbitMQ in the default executor, which slow queries must not fill.
+threads = ThreadPoolExecutor()
+
+
+async def create_schema() -> None:
+    """Create the database, unless it exists."""
+    await transact(lambda connection: connection.executescript(SCHEMA))
+
+
+async def load_hand(table_id: str) -> Hand:
+    """Return the hand that is in progress at a table. At a new table, deal the first hand."""
+
+    def load(connection: sqlite3.Connection) -> Hand:
+        first_hand = json.dumps(asdict(deal(button=0)))
+        connection.execute("INSERT OR IGNORE INTO hands VALUES (?, ?)", [table_id, first_hand])
+        rows = connection.execute("SELECT hand FROM hands WHERE table_id = ?", [table_id])
+        (text,) = rows.fetchone()
+        return Hand(**json.loads(text))
+
+    return await transact(load)
+
+
+async def load_bank_ms(player_id: str) -> int:
+    """Return the balance of a player's time bank, in milliseconds."""
+
+    def load(connection: sqlite3.Connection) -> int:
+        connection.execute("INSERT OR IGNORE INTO banks VALUES (?, ?)", [player_id, FIRST_BANK_MS])
+        rows = connection.execute("SELECT bank_ms FROM banks WHERE player_id = ?", [player_id])
+        (bank_ms,) = rows.fetchone()
+        return int(bank_ms)
+
+    return await transact(load)
+
+
+async def save_turn(event: BettingTurn, outcome: Outcome, used_ms: int, hand: Hand) -> None:
+    """Save a turn's action, the time bank that it used, and the hand that follows it."""
+
+    def save(connection: sqlite3.Connection) -> None:
+        ids = [event.table_id, event.turn_id, event.hand_id, event.player_id]
+        inserted = connection.execute(
+            "INSERT INTO actions VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING",
+            [*ids, outcome.action, outcome.by],
+        )
+        if inserted.rowcount == 0:  # An earlier attempt has succeeded.
+            return
+        connection.execute(
+            "UPDATE banks SET bank_ms = MAX(0, bank_ms - ?) WHERE player_id = ?",
+            [used_ms, event.player_id],
+        )
+        connection.execute(
+            "UPDATE hands SET hand = ? WHERE table_id = ?",
+            [json.dumps(asdict(hand)), event.table_id],
+        )
+
+    await transact(save)
+
+
+async def transact(work: Callable[[sqlite3.Connection], T]) -> T:
+    """Run a transaction in another thread, and repeat it until it succeeds."""
+
+    def attempt() -> T:
+        with closing(sqlite3.connect(PATH, timeout=5)) as connection, connection:
+            return work(connection)
+
+    while True:
+        try:
+            return await asyncio.get_running_loop().run_in_executor(threads, attempt)
+        except sqlite3.Error as error:
+            log.warning("retrying a transaction: %s", error)
+            await asyncio.sleep(1)

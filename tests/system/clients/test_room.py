@@ -1,0 +1,215 @@
+"""The tutorial's room wrongs no player in a deploy or a crash."""
+
+import asyncio
+import signal
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+from websockets.asyncio.server import ServerConnection, serve
+from websockets.exceptions import ConnectionClosed
+
+from seatwarden_client import Outcome
+from seatwarden_client.testing import Seatwarden
+from tests.support.clients import PYTHON_EXAMPLES, betting_turn, import_example
+from tests.system.clients.room import Room, open_room
+
+pytestmark = pytest.mark.seatwarden(time_scale=1)
+
+
+@pytest.fixture
+async def room(seatwarden: Seatwarden, tmp_path: Path) -> AsyncIterator[Room]:
+    async with open_room(seatwarden.amqp_url, tmp_path) as room:
+        yield room
+
+
+async def test_deploy_during_a_slow_save_loses_nothing(room: Room) -> None:
+    await room.start()
+    ann = await room.connect("ann")
+    bob = await room.connect("bob")
+    first = await ann.read("turn")
+
+    room.database.execute("BEGIN IMMEDIATE")
+    await ann.act(first, "call")
+    await room.wait_for_failed_write()
+    room.engine.terminate()
+    await asyncio.sleep(2)
+    assert room.engine.returncode is None
+    assert [message for message in bob.messages if message["type"] == "action"] == []
+    room.database.execute("ROLLBACK")
+    assert await asyncio.wait_for(room.engine.wait(), 60) == 0
+    assert (await bob.read("action"))["action"] == "call"
+
+    await room.start_engine()
+    second = await bob.next_turn(first)
+    await bob.act(second, "check")
+    await bob.read("action")
+    assert room.actions() == [("ann", "call", "player"), ("bob", "check", "player")]
+    assert room.count_hands() == 1
+
+
+async def test_failed_write_is_repeated_and_only_a_legal_action_counts(room: Room) -> None:
+    await room.start()
+    ann = await room.connect("ann")
+    bob = await room.connect("bob")
+    turn = await ann.read("turn")
+    room.database.execute(
+        "CREATE TRIGGER fail BEFORE UPDATE ON hands BEGIN SELECT RAISE(FAIL, 'disk full'); END"
+    )
+    await bob.act(turn, "fold")
+    await ann.act({"turn_id": "earlier"}, "fold")
+    for action in ("check", "call", "fold"):
+        await ann.act(turn, action)
+
+    await room.wait_for_failed_write()
+    assert room.actions() == []
+    room.database.execute("DROP TRIGGER fail")
+    await ann.next_turn(turn)
+    assert room.actions() == [("ann", "call", "player")]
+
+
+async def test_repeated_save_charges_the_time_bank_once(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(PYTHON_EXAMPLES / "room")
+    database = import_example("room.database")
+    with database.threads:
+        await database.create_schema()
+        hand = await database.load_hand("t1")
+        bank_ms = await database.load_bank_ms("p1")
+        next_hand = hand.after("call")
+        for _ in range(2):
+            await database.save_turn(betting_turn(), Outcome("player", "call"), 700, next_hand)
+        assert await database.load_bank_ms("p1") == bank_ms - 700
+        assert await database.load_hand("t1") == next_hand
+
+
+async def test_hand_continues_when_the_players_return_after_a_crash(room: Room) -> None:
+    await room.start()
+    carol = await room.connect("carol")
+    await room.connect("dave")
+    first = await carol.read("turn")
+    await carol.act(first, "call")
+    interrupted = await carol.next_turn(first)
+    for process in (room.engine, room.gateway):
+        process.kill()
+        await process.wait()
+
+    await room.start()
+    carol = await room.connect("carol")
+    await carol.read("arrival")
+    await asyncio.sleep(2)
+    assert carol.messages == [], "the table must wait for Dave"
+    dave = await room.connect("dave")
+    repeated = await dave.read("turn")
+    assert repeated["player_id"] == "dave"
+
+    await dave.act(interrupted, "fold")
+    await dave.act(repeated, "check")
+    await dave.read("action")
+    assert room.actions() == [("carol", "call", "player"), ("dave", "check", "player")]
+    assert room.count_hands() == 1
+
+
+async def test_player_with_a_dead_socket_returns_in_the_grace_period(room: Room) -> None:
+    room.turn_seconds = 6
+    await room.start()
+    room.set_bank_ms("ann", 1000)
+    ann = await room.connect("ann")
+    bob = await room.connect("bob")
+    turn = await bob.read("turn")
+    ann.socket.transport.pause_reading()
+    await asyncio.sleep(6 + 1 + 3 + 1)  # A connected player would have been folded by now.
+
+    ann = await room.connect("ann")
+    assert (await ann.read("turn"))["turn_id"] == turn["turn_id"]
+    await ann.act(turn, "call")
+    await bob.read("action")
+    assert room.actions() == [("ann", "call", "player")]
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL], ids=["deploy", "crash"])
+async def test_tournament_turn_outlasts_a_gateways_restart(room: Room, number: int) -> None:
+    room.turn_seconds = 6
+    room.database.execute("CREATE TABLE banks (player_id TEXT PRIMARY KEY, bank_ms INTEGER)")
+    room.set_bank_ms("carol", 1000)
+    await room.start_gateway()
+    carol = await room.connect("carol")
+    dave = await room.connect("dave")
+    await room.wait_for_sessions("cup")
+    await room.start_engine()
+    turn = await carol.read("turn")
+    normal_time = asyncio.create_task(asyncio.sleep(6 + 1 + 3 + 1))
+    dave.socket.transport.pause_reading()  # A dead socket must not hold up the restart.
+    room.gateway.send_signal(number)
+    await room.gateway.wait()
+    await room.start_gateway()
+    await normal_time
+
+    carol = await room.connect("carol")
+    assert (await carol.read("turn"))["turn_id"] == turn["turn_id"]
+    await carol.act(turn, "call")
+    await carol.read("action")
+    assert room.actions() == [("carol", "call", "player")]
+    assert room.bank_ms("carol") == 1000
+
+
+async def test_time_bank_is_charged(room: Room) -> None:
+    room.turn_seconds = 1
+    await room.start()
+    players = {}
+    for player_id in ("ann", "bob"):
+        room.set_bank_ms(player_id, 600_000)
+    for player_id in ("ann", "bob"):
+        players[player_id] = await room.connect(player_id)
+    # A busy machine can make a turn free, so play until one has been charged.
+    while room.bank_ms("ann") == room.bank_ms("bob") == 600_000:
+        assert len(room.actions()) < 10
+        turn = await players["ann"].read("turn")
+        await asyncio.sleep(3)
+        await players[turn["player_id"]].act(turn, "fold")
+        await players["ann"].read("action")
+
+
+async def test_gateway_drops_only_the_player_who_stops_reading(room: Room) -> None:
+    links = asyncio.Queue[ServerConnection]()
+
+    async def accept(link: ServerConnection) -> None:
+        links.put_nowait(link)
+        await link.wait_closed()
+
+    await room.start_gateway()
+    async with asyncio.timeout(120), serve(accept, "127.0.0.1", room.engine_port):
+        ann = await room.connect("ann")
+        anns_link = await links.get()
+        bob = await room.connect("bob")
+        bobs_link = await links.get()
+        bob.socket.transport.pause_reading()
+        with suppress(ConnectionClosed):
+            while True:
+                await bobs_link.send("x" * 100_000)
+                await asyncio.sleep(0.01)
+        await ann.socket.send("u1 call")
+        assert await anns_link.recv() == "u1 call"
+
+        room.gateway.send_signal(signal.SIGINT)
+        assert await room.gateway.wait() == 0
+
+
+async def test_app_reconnects_and_sends_what_was_typed_meanwhile(room: Room) -> None:
+    await room.start()
+    await room.connect("bob")
+    app = await room.run("player.py", room.port, "ann")
+    assert app.stdin
+    assert app.stdout
+    await asyncio.wait_for(app.stdout.readuntil(b"ann may call or fold"), 120)
+    room.gateway.kill()
+    await room.gateway.wait()
+    app.stdin.write(b"call\n")
+    await room.start_gateway()
+    await asyncio.wait_for(app.stdout.readuntil(b"ann: call, by player"), 120)
+
+    stranger = await room.run("player.py", room.port, "nobody")
+    assert await asyncio.wait_for(stranger.wait(), 60) == 1
