@@ -110,12 +110,12 @@ class Room:
         self._stack.callback(socket.transport.abort)
         return player
 
-    async def wait_for_sessions(self, table_id: str) -> None:
-        """Wait until the service knows that both players are connected."""
+    async def wait_for_session(self, table_id: str) -> None:
+        """Wait until the service knows that the player of the open turn is connected."""
         async with asyncio.timeout(120), Engine(self.url) as observer:
             while True:
                 table = await observer.query(table_id)
-                if [seat.connected for seat in table.seats] == [True, True]:
+                if any(seat.connected for seat in table.seats):
                     return
                 await asyncio.sleep(0.1)
 

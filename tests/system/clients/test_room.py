@@ -133,15 +133,13 @@ async def test_player_with_a_dead_socket_returns_in_the_grace_period(room: Room)
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL], ids=["deploy", "crash"])
 async def test_tournament_turn_outlasts_a_gateways_restart(room: Room, number: int) -> None:
     room.turn_seconds = 6
-    room.database.execute("CREATE TABLE banks (player_id TEXT PRIMARY KEY, bank_ms INTEGER)")
+    await room.start()
     room.set_bank_ms("carol", 1000)
-    await room.start_gateway()
     carol = await room.connect("carol")
     dave = await room.connect("dave")
-    await room.wait_for_sessions("cup")
-    await room.start_engine()
     turn = await carol.read("turn")
     normal_time = asyncio.create_task(asyncio.sleep(6 + 1 + 3 + 1))
+    await room.wait_for_session("cup")
     dave.socket.transport.pause_reading()  # A dead socket must not hold up the restart.
     room.gateway.send_signal(number)
     await room.gateway.wait()
