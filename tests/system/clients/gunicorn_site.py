@@ -4,6 +4,7 @@ It has one table, at which the player `p1` has one turn after another. The reque
 becomes that player's socket, which carries lines of text.
 """
 
+import atexit
 import os
 import socket
 from collections.abc import Callable
@@ -63,6 +64,7 @@ pool = ConnectionPool(
     open=True,
     **saving.POOL_OPTIONS,
 )
+atexit.register(pool.close)
 outcomes = saving.Outcomes(pool, game.play)
 
 

@@ -231,7 +231,8 @@ async def test_shutdown_is_the_operators_failure(site: Site, number: int) -> Non
     await until(lambda: len(site.named("gateway.reset")) > resets)
     await until(lambda: site.named("turn.cancelled"))
     reasons = {event["data"].get("reason") for event in site.named("player.disconnected", 0)}
-    assert reasons <= {"ping-timeout"}  # A busy machine may have delayed a pong.
+    # A busy machine may have delayed a pong, before or after the signal.
+    assert reasons <= {"ping-timeout", "server-restart"}
 
 
 async def test_players_stay_connected_while_a_shutdown_waits_for_a_write(

@@ -1,7 +1,8 @@
 """Saves each turn's outcome in PostgreSQL, in a server with callbacks.
 
-Create the pool with `ConnectionPool(url, open=True, **POOL_OPTIONS)`. The table `actions` has the
-primary key `(table_id, turn_id)`.
+Create the pool with `ConnectionPool(url, open=True, **POOL_OPTIONS)`, and close it after the
+engine, as with `atexit.register(pool.close)`. The table `actions` has the primary key
+`(table_id, turn_id)`.
 """
 
 import logging
