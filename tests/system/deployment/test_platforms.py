@@ -122,7 +122,7 @@ async def wait_until_healthy(program: Program, process: Process) -> None:
 async def play_turn(url: str) -> str:
     """Sit at a table of the guide's backend until the service decides a turn, and return its id."""
     (port,) = free_ports(1)
-    argv = (sys.executable, str(DEPLOY / "clients/python/backend.py"), url, str(port))
+    argv = (sys.executable, str(DEPLOY / "clients/python/examples/backend.py"), url, str(port))
     async with Process(argv, {"TURN_SECONDS": "1", "PATH": os.defpath}) as backend:
         await backend.wait_until(lambda: is_open(port) and "listening" in backend.log.read_text())
         reader, writer = await asyncio.open_connection(LOCALHOST, port)
