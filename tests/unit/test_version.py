@@ -46,3 +46,8 @@ def test_lock_file_follows_the_node_package() -> None:
     """`npm version` updates both."""
     manifest = MANIFESTS[-1]
     assert version_of(manifest.with_name("package-lock.json")) == version_of(manifest)
+
+
+def test_reference_backend_locks_the_current_node_package():
+    packages = json.loads((ROOT / "tests/reference/package-lock.json").read_text())["packages"]
+    assert packages["node_modules/seatwarden-client"]["version"] == version_of(MANIFESTS[-1])

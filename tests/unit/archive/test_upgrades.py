@@ -82,6 +82,14 @@ def play_turns() -> Iterator[list[Any]]:
             TimedEvent("hand.ended", 30, {"hand_id": "h77"}, subject="t1"),
         ],
         "outage": [start],
+        "tournament": [
+            replace(start, data={**TURN, "format": "tournament", "if_uncovered": "timer-only"})
+        ],
+        "replayed": [
+            start,
+            TimedEvent("turn.acted", 24, DECISION_APPLIED),
+            TimedEvent("turn.started", 30, {**TURN, "turn_id": "again"}, source="/engines/next"),
+        ],
     }
     for table, events in turns.items():
         driver = ShardDriver(RecordedShard(POLICIES))

@@ -51,6 +51,8 @@ EXPECTED = {
     ("in-grace", "fold", "grace-expired"),
     ("house-rules", "fold", "grace-expired"),
     ("discarding", "discard", "chosen-card"),
+    ("in-tournament", "fold", "turn-timeout"),
+    ("played-again", "fold", "turn-timeout"),
 }
 Line = dict[str, Any]
 
@@ -93,6 +95,13 @@ async def record() -> Recording:
         await harness.start_turn("returned", "t7/1", turn_seconds=1)
         await harness.start_turn("in-time-bank", "t8/1", turn_seconds=1, time_bank_seconds=10)
         await harness.start_turn("in-buffer", "t9/1", turn_seconds=5)
+        await harness.start_turn(
+            "in-tournament", "t10/1", format="tournament", if_uncovered="timer-only"
+        )
+        await harness.start_turn("not-saved", "t11/1")
+        fold = {"hand_id": "h1", "turn_id": "not-saved", "action": "fold", "by": "fallback"}
+        await publish("turn.acted", fold, subject="t11/1")
+        await harness.start_turn("played-again", "t11/1")
         # The duplicate of an event that is dated in the future is recognized only by its hash.
         await publish("player.disconnected", player, subject="t6/3", seconds=60)
         await publish("protection.reset", {}, subject="t6", seconds=60)
