@@ -13,10 +13,7 @@ from actors.archive.archiver import Archiver
 from actors.archive.database import Archive, ArchiveError
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection, TransportError
-from actors.cli.common import (
-    EXIT_FAILURE,
-    exit_with_error,
-)
+from actors.cli.common import EXIT_FAILURE, exit_with_error
 from actors.cli.connection import create_transport
 from actors.cli.settings import Settings
 from statecharts.base.digests import digest128

@@ -11,10 +11,7 @@ import typer
 from actors.archive.database import Archive
 from actors.archive.queries import TurnFilter
 from actors.archive.records import describe_skipped
-from actors.cli.common import (
-    option_group,
-    parse_range,
-)
+from actors.cli.common import option_group, parse_range
 from actors.cli.settings import load_settings
 from actors.cli.spool import spool_output
 

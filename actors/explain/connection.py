@@ -15,12 +15,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
-from actors.contract.audit import (
-    Entry,
-    EventEntry,
-    LateDisconnectEntry,
-    TurnData,
-)
+from actors.contract.audit import Entry, EventEntry, LateDisconnectEntry, TurnData
 from actors.explain.ending import Ending, How, find_ending
 from actors.explain.entries import (
     entry_time,
@@ -29,18 +24,9 @@ from actors.explain.entries import (
     select_events,
     select_transitions,
 )
-from actors.explain.facts import (
-    elapsed,
-    find_earlier_disconnect,
-    find_start,
-    get_facts,
-)
+from actors.explain.facts import elapsed, find_earlier_disconnect, find_start, get_facts
 from actors.timeline.seating import CLOCK_TOLERANCE
-from actors.timeline.timeline import (
-    ALREADY_CHOSEN,
-    PROTECTED_ENTRIES,
-    session_digest,
-)
+from actors.timeline.timeline import ALREADY_CHOSEN, PROTECTED_ENTRIES, session_digest
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger

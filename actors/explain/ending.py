@@ -10,8 +10,8 @@ the decision. This package uses the following terms for that difference:
 - In a *shadow turn*, the engine runs its own timer, and the service only records what the policy
   would have done (see `actors.timeline.shadow`).
 - A turn is *left to the engine* if the service will make no decision for it. Either the policy does
-  not cover the turn, or something has failed (see `answer.UNCOVERED_REASONS`). The code calls all
-  these turns `uncovered`.
+  not cover the turn, or something has failed (see `phrases.UNCOVERED_REASONS`). The code calls
+  all these turns `uncovered`.
 """
 
 from __future__ import annotations

@@ -2,13 +2,7 @@
 
 from collections.abc import Sequence
 
-from actors.contract.audit import (
-    DecisionEntry,
-    Entry,
-    EventEntry,
-    TransitionEntry,
-    UncoveredEntry,
-)
+from actors.contract.audit import DecisionEntry, Entry, EventEntry, TransitionEntry, UncoveredEntry
 from statecharts.base.states import Trigger
 
 

@@ -13,23 +13,14 @@ from actors.contract.audit import (
     Session,
     TurnData,
 )
-from actors.explain.connection import (
-    is_leave,
-)
+from actors.explain.connection import is_leave
 from actors.explain.ending import Ending
-from actors.explain.entries import (
-    select_events,
-)
-from actors.explain.facts import (
-    elapsed,
-)
+from actors.explain.entries import select_events
+from actors.explain.facts import elapsed
 from actors.timeline.late_reports import TOO_LATE
 from actors.timeline.timeline import LOST, REFUSED, session_digest
 from statecharts.base.digests import digest64
-from statecharts.base.formatting import (
-    format_duration,
-    format_time_of_day,
-)
+from statecharts.base.formatting import format_duration, format_time_of_day
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, SECOND
 

@@ -8,9 +8,7 @@ from typing import Any
 from actors.contract import audit
 from actors.shard.published import user_of
 from actors.shard.result import Refusal
-from actors.timeline.facts import (
-    find_protection_denial,
-)
+from actors.timeline.facts import find_protection_denial
 from actors.timeline.timeline import (
     Entry,
     EventEntry,
@@ -26,11 +24,7 @@ from statecharts.base.time import MILLISECOND, to_rfc3339
 from statecharts.machine import Outcome
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, SeatAdvice, TurnOutput, TurnUncovered
-from statecharts.messages.payloads import (
-    CardChosen,
-    TurnActed,
-    TurnStarted,
-)
+from statecharts.messages.payloads import CardChosen, TurnActed, TurnStarted
 from statecharts.model.step import Change, Outage, TimerFired
 from statecharts.policies.rules import ASSUMPTION, RATIONALES, Basis
 

@@ -10,11 +10,7 @@ from msgspec import Struct, convert
 from actors.timeline import replays, shadow
 from actors.timeline import timeline as timelines
 from actors.timeline.late_reports import Timeout
-from actors.timeline.timeline import (
-    SessionSummary,
-    SessionUsers,
-    Timeline,
-)
+from actors.timeline.timeline import SessionSummary, SessionUsers, Timeline
 from statecharts.base.digests import digest64
 from statecharts.model.seat import Seat
 from statecharts.policies.policy import Policy

@@ -9,18 +9,12 @@ from msgspec.structs import replace
 from actors.contract import audit
 from actors.timeline.late_reports import MAX_TIMEOUTS, RETENTION, Timeout, find_timeout
 from actors.timeline.recording import SeatRecording, summarize_sessions
-from actors.timeline.timeline import (
-    EventEntry,
-    JsonEntry,
-    Timeline,
-)
+from actors.timeline.timeline import EventEntry, JsonEntry, Timeline
 from statecharts.base.digests import digest64
 from statecharts.base.time import to_rfc3339
 from statecharts.machine import Outcome
 from statecharts.messages.events import Event
-from statecharts.messages.payloads import (
-    TurnActed,
-)
+from statecharts.messages.payloads import TurnActed
 from statecharts.model.presence import Presence, last_ended_session
 
 

@@ -9,18 +9,8 @@ from dataclasses import replace
 
 from actors.broker import streams
 from actors.broker.slots import SLOTS
-from actors.broker.topology import (
-    LAYOUT,
-    Layout,
-    Retention,
-    shared_topology,
-)
-from actors.broker.transport import (
-    Connection,
-    Queue,
-    Topology,
-    TopologyConflictError,
-)
+from actors.broker.topology import LAYOUT, Layout, Retention, shared_topology
+from actors.broker.transport import Connection, Queue, Topology, TopologyConflictError
 
 
 class LayoutError(Exception):

@@ -8,12 +8,7 @@ from pydantic_core import to_json
 from actors.broker.topology import DECISIONS
 from actors.broker.transport import Message
 from statecharts.messages import batches
-from statecharts.messages.outputs import (
-    DecisionMade,
-    Output,
-    SeatChanged,
-    gateway_key,
-)
+from statecharts.messages.outputs import DecisionMade, Output, SeatChanged, gateway_key
 
 
 def output_message(output: Output, gateways: Iterable[str] = ()) -> Message:

@@ -13,9 +13,7 @@ from statecharts.base.digests import digest128
 from statecharts.base.time import to_rfc3339
 from statecharts.messages import batches, events
 from statecharts.messages.errors import EventRefusedError, RefusalCode
-from statecharts.messages.outputs import (
-    EventRefused,
-)
+from statecharts.messages.outputs import EventRefused
 from statecharts.messages.payloads import Role
 
 PUBLISHER = "publisher"

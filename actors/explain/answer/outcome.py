@@ -4,19 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from actors.contract.audit import (
-    DecisionEntry,
-    TurnData,
-)
+from actors.contract.audit import DecisionEntry, TurnData
 from actors.explain.answer.timing import had_grace_period
-from actors.explain.connection import (
-    find_last_contact,
-    is_leave_at,
-)
+from actors.explain.connection import find_last_contact, is_leave_at
 from actors.explain.ending import NOTABLE_DELAY, Ending, How, find_ending
-from actors.explain.entries import (
-    select_events,
-)
+from actors.explain.entries import select_events
 from actors.explain.facts import (
     elapsed,
     find_late_choice,
@@ -33,10 +25,7 @@ from actors.explain.phrases import (
 )
 from actors.timeline.shadow import ComparisonResult
 from actors.timeline.timeline import NOT_COVERED
-from statecharts.base.formatting import (
-    format_duration,
-    format_time_of_day,
-)
+from statecharts.base.formatting import format_duration, format_time_of_day
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND
 from statecharts.policies.rules import Action, Rule, is_name_of

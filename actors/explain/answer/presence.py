@@ -27,12 +27,7 @@ from actors.explain.connection import (
     with_last_contact,
 )
 from actors.explain.ending import NOTABLE_DELAY, Ending, How
-from actors.explain.entries import (
-    is_start_lost,
-    list_deadlines,
-    publisher_time,
-    select_events,
-)
+from actors.explain.entries import is_start_lost, list_deadlines, publisher_time, select_events
 from actors.explain.facts import (
     elapsed,
     find_earlier_disconnect,
@@ -46,10 +41,7 @@ from actors.explain.phrases import (
     format_late_arrival,
     session_name,
 )
-from statecharts.base.formatting import (
-    format_duration,
-    format_time_of_day,
-)
+from statecharts.base.formatting import format_duration, format_time_of_day
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND
 from statecharts.model.presence import LEFT, PING_INTERVAL, Presence

@@ -4,20 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from actors.contract.audit import (
-    DecisionEntry,
-    GracePeriod,
-    TransitionEntry,
-    TurnData,
-)
-from actors.explain.connection import (
-    had_left,
-)
+from actors.contract.audit import DecisionEntry, GracePeriod, TransitionEntry, TurnData
+from actors.explain.connection import had_left
 from actors.explain.ending import Ending
-from actors.explain.entries import (
-    find_opening,
-    select_transitions,
-)
+from actors.explain.entries import find_opening, select_transitions
 from actors.explain.facts import (
     count_extra_ms,
     elapsed,
@@ -29,11 +19,7 @@ from actors.explain.facts import (
 )
 from actors.explain.phrases import describe_outage, describe_stop, format_interval
 from actors.explain.stops import select_late_resumes
-from statecharts.base.formatting import (
-    format_duration,
-    format_time_of_day,
-    pluralize,
-)
+from statecharts.base.formatting import format_duration, format_time_of_day, pluralize
 from statecharts.base.money import format_sum
 from statecharts.base.states import GRACE_STATES, Impairment, State
 from statecharts.base.time import MILLISECOND

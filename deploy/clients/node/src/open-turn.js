@@ -61,7 +61,7 @@ const MAX_FALLBACK_WAIT_MS = 60_000;
 const MARGIN_MS = 15_000;
 
 export const AWAITING_DECISION = Symbol('awaiting decision');
-export const AWAITING_FALLBACK = Symbol('awaiting fallback');
+const AWAITING_FALLBACK = Symbol('awaiting fallback');
 export const HOLDING_DECISION = Symbol('holding decision');
 export const ENDED = Symbol('ended');
 

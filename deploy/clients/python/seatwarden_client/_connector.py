@@ -13,9 +13,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from urllib.parse import parse_qs, urlsplit
 
-from aio_pika.exceptions import (
-    InvalidFrameError,
-)
+from aio_pika.exceptions import InvalidFrameError
 
 from seatwarden_client._connection import Link, open_link
 from seatwarden_client._failures import denial_reason, describe

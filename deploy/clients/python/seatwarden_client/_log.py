@@ -2,9 +2,7 @@
 
 import logging
 
-from aio_pika.exceptions import (
-    CONNECTION_EXCEPTIONS,
-)
+from aio_pika.exceptions import CONNECTION_EXCEPTIONS
 
 log = logging.getLogger("seatwarden_client")
 
