@@ -155,7 +155,7 @@ def receive(turns: _turns.OpenTurns, name: str, data: dict[str, Any]) -> None:
         turns.observe_output(output(name, **data))
 
 
-def start_turn(turns: _turns.OpenTurns, case: dict[str, Any]) -> _turns.OpenTurn:
+def start_turn(turns: _turns.OpenTurns, case: dict[str, Any]) -> _open_turn.OpenTurn:
     if case.get("learned", True):
         turns.learn_allowances(output("table.state"))
     fields = {**IDS, "format": "cash", "turn_seconds": 20, **case.get("turn", {})}
@@ -327,7 +327,7 @@ class Callbacks:
         self.acknowledged = asyncio.Event()
         self.calls = 0
         self.tasks = Tasks()
-        self.turns = [_turns.OpenTurn(betting_turn(), 0, None) for _ in range(count)]
+        self.turns = [_open_turn.OpenTurn(betting_turn(), 0, None) for _ in range(count)]
         watchdog = _watchdog.DeadlineWatchdog(lambda: backend, self.tasks)
         on_deadline = partial(self.wait_for_ack, "secret cards")
         for turn in self.turns:
