@@ -1,8 +1,11 @@
 """Saves each turn's outcome in PostgreSQL, in a server with callbacks.
 
-Create the pool with `ConnectionPool(url, open=True, **POOL_OPTIONS)`, and close it after the
-engine, as with `atexit.register(pool.close)`. The table `actions` has the primary key
-`(table_id, turn_id)`.
+The table `actions` has the primary key `(table_id, turn_id)`.
+
+Create the pool with `ConnectionPool(url, open=True, **POOL_OPTIONS)`. Close it only after
+`engine.close()` has returned, or an action that is still waiting to be saved is lost. Use
+`atexit.register(pool.close)` only if you close the engine yourself, because Python would close the
+pool before an engine that is still open.
 """
 
 import logging
