@@ -21,7 +21,7 @@ HEADER = """\
 
 <!-- Generated from the client's docstrings by `make schemas`. -->
 
-Start with the [integration guide](../../docs/integration.md). Import these classes from
+Start with the [tutorial](../../docs/tutorial.md). Import these classes from
 `seatwarden_client`, unless a section names another module. You never need to import the base
 classes. For Node.js, see
 [`index.d.ts`](../node/src/index.d.ts) and [`events.d.ts`](../node/src/events.d.ts).
