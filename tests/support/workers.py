@@ -172,10 +172,12 @@ class WorkerHarness:
         """Record that the worker has already exited, so that `stop` does not await it."""
         self.running = None
 
-    def create_worker(self, name: str) -> Worker:
+    def create_worker(self, name: str, ready: asyncio.Event | None = None) -> Worker:
         """Create a worker without starting it."""
         transport = MemoryTransport(self.broker)
-        return Worker(transport, self.policies, self.worker_clock, self.options, self.log, name)
+        return Worker(
+            transport, self.policies, self.worker_clock, self.options, self.log, name, ready
+        )
 
     def _worker(self) -> Worker:
         return self.create_worker("worker")

@@ -207,7 +207,7 @@ async def test_unwritable_ready_file_does_not_stop_decisions(tmp_path: Path) -> 
     async with running_worker() as harness:
         await harness.kill()
         with capture_logs() as log:
-            harness.worker.ready = ReadyFile(file, harness.log)
+            harness.worker = harness.create_worker("worker", ReadyFile(file, harness.log))
             harness.start()
             await settle()
             await harness.start_turn(turn_seconds=1)
