@@ -6,7 +6,7 @@ import shlex
 import signal
 import sys
 from asyncio.subprocess import PIPE
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 
@@ -110,14 +110,6 @@ def command() -> str:
 
 
 @pytest.fixture
-def _handle_sigint() -> Iterator[None]:
-    """Keep Daphne from inheriting an ignored SIGINT, as in a shell's background job."""
-    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
-    yield
-    signal.signal(signal.SIGINT, previous)
-
-
-@pytest.fixture
 def _project(change: str, tmp_path: Path) -> None:
     """Write a Django project with the example's files."""
     consumers = (PYTHON_EXAMPLES / "channels" / "consumers.py").read_text()
@@ -136,7 +128,7 @@ def _project(change: str, tmp_path: Path) -> None:
 
 @pytest.fixture
 async def site(
-    command: str, seatwarden: Seatwarden, tmp_path: Path, _project: None, _handle_sigint: None
+    command: str, seatwarden: Seatwarden, tmp_path: Path, _project: None
 ) -> AsyncIterator[Site]:
     environment = {
         **os.environ,
