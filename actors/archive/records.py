@@ -1,8 +1,8 @@
 """Convert the audit stream's CloudEvents to archive records, and check stored ones.
 
 A record has a body, which is the event, and columns that are derived from the body. Lookups and the
-report rely on the columns. A valid hash does not prove that the columns are right, because whoever
-writes a record also computes its hash. So readers and `verify` derive the columns again from the
+report rely on the columns. A valid hash does not prove that the columns are right, because the
+writer of a record also computes its hash. So readers and `verify` derive the columns again from the
 body, and compare them with the stored ones.
 """
 
