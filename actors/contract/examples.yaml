@@ -100,6 +100,9 @@ outputs:
         - {seat: 4, state: buffer, seq: 2, hand_id: h77, turn_id: h77-12, player_id: p9,
           engine: /engines/ring-3, connected: false, until: "2026-03-01T20:15:23.250000Z",
           act_by: "2026-03-01T20:15:48.250000Z"}
+  table.taken:
+    - {at: 2026-03-01T20:15:21Z, table_id: t1, seat: null, recipient: /engines/ring-3,
+      opened_by: /engines/ring-4, opened_us: 1772395200000000}
 
 dead_letter:
   code: invalid

@@ -15,6 +15,7 @@ from statecharts.messages.outputs import (
     SeatAdvice,
     SeatChanged,
     TableState,
+    TableTaken,
     TurnUncovered,
 )
 from statecharts.messages.payloads import EVENT_TYPES
@@ -30,6 +31,7 @@ OUTPUTS: Mapping[str, type[Output]] = {
         TurnUncovered,
         EventRefused,
         TableState,
+        TableTaken,
     )
 }
 BATCH = "batch"

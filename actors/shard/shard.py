@@ -11,6 +11,8 @@ from collections.abc import Iterable
 from itertools import chain
 from typing import Literal
 
+from msgspec.structs import replace
+
 from actors.shard.allowances import describe_allowances
 from actors.shard.gateways import (
     GatewayMonitor,
@@ -37,10 +39,11 @@ from statecharts.base.time import MILLISECOND, SECOND, Instant, date_event
 from statecharts.machine import Outcome
 from statecharts.messages.errors import EventIdentity, EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
-from statecharts.messages.outputs import EventRefused, TableState
+from statecharts.messages.outputs import EventRefused, TableState, TableTaken
 from statecharts.messages.payloads import Role, TurnStarted
 from statecharts.model.clock import Interval, TurnClock
 from statecharts.model.context import MAX_CLOCK_LAG, ShardContext
+from statecharts.model.openings import read_opening
 from statecharts.model.seat import Seat
 from statecharts.model.step import Cause, Outage, TimerFired
 from statecharts.model.table import apply_table_event
@@ -130,12 +133,19 @@ class Shard:
             arrival: When it was taken from the queue.
 
         Returns:
-            What happened. A refusal is returned, not raised.
+            What happened. A refusal is returned, not raised. The last output of a query is its
+            reply.
         """
-        if event.name is Trigger.TABLE_QUERY:
-            return Result(outputs=[self.query(event, arrival)])
-
         result = Result()
+        is_taken = not self._claim_table(event, arrival, result)
+        if event.name is Trigger.TABLE_QUERY:
+            result.outputs.append(self.query(event, arrival))
+            return result
+        if is_taken:
+            result.disposition = Disposition.IGNORED
+            result.reason = "another engine has opened the table since"
+            return result
+
         self.watermark = max(self.watermark, arrival)
         if abs(arrival - self._store.last_sweep) >= SWEEP_INTERVAL:
             self._sweep(arrival, result)
@@ -166,6 +176,7 @@ class Shard:
             actor.describe(self._context(event.table_id), with_decision=with_decisions)
             for actor in self._store.affected_actors(event)
         )
+        opening = self._store.table_state(event.table_id).opening
         return TableState(
             at=at,
             table_id=event.table_id,
@@ -174,6 +185,7 @@ class Shard:
             seats=seats,
             default_policy=self.policies.default.name,
             allowances=describe_allowances(self.policies),
+            opened_by=opening.engine if opening else None,
         )
 
     def fire(self, before: int, processed_at: int | None = None, limit: float = math.inf) -> Result:
@@ -269,6 +281,35 @@ class Shard:
                 result.changed.append(table_id)
 
     # -- Event handling
+
+    def _claim_table(self, event: Event, arrival: int, result: Result) -> bool:
+        """Give a table to the engine that opened it last, and notify any other engine.
+
+        Return False if the event's sender has lost the table.
+        """
+        opening = read_opening(event, arrival)
+        if opening is None:
+            return True
+        known = self._store.table_state(event.table_id).opening
+        if known is None or opening.replaces(known):
+            table = self._store.register_table(event.table_id, arrival)
+            table.state = replace(table.state, opening=opening)
+            result.changed.append(event.table_id)
+            kept, lost = opening, known
+        else:
+            kept, lost = known, opening
+
+        if lost and lost.engine != kept.engine:
+            notice = TableTaken(
+                at=arrival,
+                table_id=event.table_id,
+                seat=None,
+                recipient=lost.engine,
+                opened_by=kept.engine,
+                opened_us=lost.opened_us,
+            )
+            result.outputs.append(notice)
+        return kept.engine == event.source
 
     def _apply(self, event: Event, arrival: int, result: Result) -> Admission | None:
         """Apply an event, and return how it was admitted.

@@ -172,6 +172,15 @@ class SeatStore:
                 seat = self.tables[table_id].seats[number].seat
                 yield from (session for session in seat.sessions if session.source == source)
 
+    def register_table(self, table_id: str, arrival: int) -> StoredTable:
+        """Record the arrival of a table's event, and return the table, which may be new."""
+        table = self.tables.get(table_id)
+        if table is None:
+            table = StoredTable(_NEW_TABLE, {}, arrival)
+            self.tables[table_id] = table
+        table.last_arrival = arrival
+        return table
+
     def register_arrival(self, event: Event, arrival: int) -> list[SeatActor]:
         """Record an event's arrival, and return the actors that it affects, which may be new.
 
@@ -181,11 +190,7 @@ class SeatStore:
         if not event.table_id:
             return self.affected_actors(event)
 
-        table = self.tables.get(event.table_id)
-        if table is None:
-            table = StoredTable(_NEW_TABLE, {}, arrival)
-            self.tables[event.table_id] = table
-        table.last_arrival = arrival
+        table = self.register_table(event.table_id, arrival)
         if event.seat is None:
             return self.affected_actors(event)
 

@@ -8,15 +8,15 @@ from pydantic_core import to_json
 from actors.broker.topology import DECISIONS
 from actors.broker.transport import Message
 from statecharts.messages import batches
-from statecharts.messages.outputs import DecisionMade, Output, SeatChanged, gateway_key
+from statecharts.messages.outputs import DecisionMade, Output, SeatChanged, TableTaken, gateway_key
 
 
 def output_message(output: Output, gateways: Iterable[str] = ()) -> Message:
     """Return the message that publishes an output, with a copy for each of these gateways."""
     # `seat.changed` is sent without AMQP's `mandatory` flag, because subscribing to it is optional.
     # With the flag, the broker would return each message that has no subscriber, which doubles the
-    # cost of a publish.
-    mandatory = not isinstance(output, SeatChanged)
+    # cost of a publish. `table.taken` usually goes to an engine that has exited, which is no fault.
+    mandatory = not isinstance(output, SeatChanged | TableTaken)
     bcc = tuple(map(gateway_key, gateways))
     event = output.cloudevent()
     if isinstance(output, DecisionMade) and output.is_batched:

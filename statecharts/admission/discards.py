@@ -13,6 +13,10 @@ A choice's *source* is the engine or gateway that published it. Among the choice
 the latest is the one with the latest date. Between sources, it is the last to arrive. A choice of
 no card withdraws the previous choice (assumption 7 in `policies/adda52.md`). A choice of a card
 that the player does not hold never applies.
+
+An engine can stop after it has accepted a discard, and before it has saved it. Its successor then
+asks the player again, and may first publish an outdated choice from its storage. So the seat
+remembers the discard, which outranks every choice from before the repeated turn.
 """
 
 from msgspec.structs import replace
@@ -31,7 +35,7 @@ from statecharts.model.seat import (
     Seat,
 )
 from statecharts.model.step import Step
-from statecharts.model.turn import CardChoice, Turn
+from statecharts.model.turn import CardChoice, Discard, Turn
 
 
 def admit_choice(step: Step) -> Admission:
@@ -53,6 +57,8 @@ def _apply_choice(step: Step, choice: CardChoice) -> None:
     later = [item for item in own if item.date > choice.date]
     if not later:
         turn.choice = choice
+        if choice.date > turn.date:
+            step.seat.discard = None
 
     is_replaced = any(_is_early(turn, item.date) or item == turn.early_choice for item in later)
     if precedes_timer(turn, step.source, step.event.timestamp, step.at) and not is_replaced:
@@ -134,8 +140,12 @@ def apply_initial_choice(step: Step, start: payloads.DiscardTurn) -> None:
     # Ignore `chosen` if an earlier `turn.started` already named that card. An engine that restarts
     # a discard may repeat a choice that the player has since changed.
     is_repeated = any(item.is_initial and item.card == start.chosen for item in candidates)
-    if start.chosen is not None and not is_repeated:
-        initial = _as_choice(step, start, start.chosen)
+    card = None if is_repeated else start.chosen
+    discard = step.seat.discard
+    if discard and discard.question == _digest_question(step.turn):
+        card = discard.card
+    if card is not None:
+        initial = _as_choice(step, start, card)
         candidates.append(initial)
         _store_choice(step, initial)
 
@@ -148,6 +158,16 @@ def apply_initial_choice(step: Step, start: payloads.DiscardTurn) -> None:
     turn.early_choice = _find_latest(early)
     # That choice stands, unless the player made a later one while a pause delayed the timer.
     apply_paused_choices(step)
+
+
+def remember_discard(step: Step, card: str | None) -> None:
+    """Store the card with which a player has ended their turn, if that was a discard."""
+    if card is not None and card in step.turn.cards:
+        step.seat.discard = Discard(_digest_question(step.turn), card)
+
+
+def _digest_question(turn: Turn) -> int:
+    return digest64(repr((turn.hand_id, turn.player_id, sorted(turn.cards))))
 
 
 def find_stored_choice(seat: Seat, turn: Turn) -> CardChoice | None:

@@ -15,7 +15,7 @@ from zlib import crc32
 
 from msgspec.structs import replace
 
-from statecharts.admission.discards import release_choices, validate_card
+from statecharts.admission.discards import release_choices, remember_discard, validate_card
 from statecharts.admission.results import Admission, refusal
 from statecharts.base import money
 from statecharts.base.digests import checksum32, digest64, non_default_fields
@@ -96,13 +96,14 @@ def start_hashes(event: Event) -> tuple[int, int]:
     The checksum covers the payload. The fingerprint is shorter, and also covers the timestamp.
     Neither hash includes the event id: a retry may have a new id, and an engine whose counters were
     reset repeats old ids. The field `connected` is also left out, because it may change before a
-    retry. So is `if_uncovered`, which an older client does not send and an older worker does not
-    read. A retry across an upgrade of either would otherwise be refused.
+    retry. So are `if_uncovered` and `opened_us`, which an older client does not send and an older
+    worker does not read. A retry across an upgrade of either would otherwise be refused.
     """
     start = event.payload(payloads.TurnStarted)
     fields = non_default_fields(start)
     fields.pop("connected", None)
     fields.pop("if_uncovered", None)
+    fields.pop("opened_us", None)
     # Add `kind` separately. It equals its model's default, so `non_default_fields` omits it.
     checksum = checksum32(start.kind, fields)
     with_time = crc32(b"%d" % event.timestamp, checksum)
@@ -181,6 +182,8 @@ def admit_action(step: Step) -> Admission:
     if acted.by != "player":
         return admission
 
+    if is_current:
+        remember_discard(step, acted.card)
     if affects_advice:
         step.store(step.account.without_advice())
     if is_current and step.has_disconnected_turns:

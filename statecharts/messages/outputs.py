@@ -383,8 +383,30 @@ class TableState(Output):
     """For each policy, how long after the turn timer and the time bank an engine must wait for a
     decision, before it ends the turn with a fallback."""
 
+    opened_by: Omissible[str] = None
+    """The `source` of the engine that opened the table last, if any engine has sent `opened_us`."""
+
     def id(self) -> str:
         return digest128(self.name, self.model_dump_json(exclude={"trace"}))
+
+
+class TableTaken(Output):
+    """Another engine has opened the table, so the recipient must stop running it."""
+
+    name = "table.taken"
+    unpublished = Output.unpublished | {"seat"}
+
+    table_id: str
+    """The table's id."""
+
+    opened_by: str
+    """The `source` of the engine that now runs the table."""
+
+    opened_us: Count
+    """The recipient's own `opened_us`. Ignore the message if you have opened the table since."""
+
+    def id(self) -> str:
+        return digest128(self.name, self.table_id, self.recipient, self.opened_us, self.at)
 
 
 class EventRefused(Output):

@@ -24,7 +24,7 @@ from statecharts.messages.outputs import DecisionMade
 from statecharts.model.presence import Presence, Sessions, find_presence
 from statecharts.model.stored import Stored
 from statecharts.model.table import PlayerEvent
-from statecharts.model.turn import CardChoice, Turn
+from statecharts.model.turn import CardChoice, Discard, Turn
 from statecharts.policies.policy import Policy
 
 MAX_TURNS = 32
@@ -79,6 +79,8 @@ class Seat(Struct, array_like=True, gc=False):
     actions: tuple[PlayerEvent, ...] = ()
     """The latest `turn.acted` events. A player's own action resets their count of timeouts, on
     which advice is based. These entries keep a duplicate from resetting that count."""
+    discard: Discard | None = None
+    """The latest discard that a player made here, unless they have changed their choice since."""
 
     @property
     def deadline(self) -> Instant | None:

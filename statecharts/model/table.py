@@ -24,6 +24,7 @@ from statecharts.messages.payloads import HandEnded, ProtectionReset, TurnPayloa
 from statecharts.model import accounts
 from statecharts.model.accounts import Accounts
 from statecharts.model.clock import Interval, union
+from statecharts.model.openings import Opening
 from statecharts.model.stored import Stored
 
 MAX_HANDS = 32
@@ -109,6 +110,8 @@ class Table(Stored, frozen=True):
     See `remember`."""
     closed_at: int | None = None
     """The date of the table's closing, or None if it is open or a turn has started since."""
+    opening: Opening | None = None
+    """The latest opening of the table, if an engine has reported one."""
 
     def reopen(self) -> "Table":
         """Return the table marked as open, because a turn has started after its closing."""

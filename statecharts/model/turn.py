@@ -46,6 +46,14 @@ class CardChoice(Stored, frozen=True):
     """Whether it came with `turn.started`."""
 
 
+class Discard(Stored, frozen=True):
+    """A card that a player has discarded. The engine may have stopped before it saved that."""
+
+    question: int
+    """A digest of the hand, the player and their cards."""
+    card: str
+
+
 class Grace(Stored, frozen=True):
     """The *extra time* after the buffer: a grace period, or the minimum time after a reconnect.
 
