@@ -126,15 +126,43 @@
   ends: [95.5, fallback, fold]
 - name: a pause by someone else during the turn
   steps:
-    - [5, receive, seat.changed, {trigger: table.paused}]
     - [5, state, "", {paused: true}]
+    - [5, receive, seat.changed, {trigger: table.paused}]
+    - [185, receive, seat.changed, {trigger: table.resumed, to: acting, until: 200, act_by: 203}]
+    - [185, state, "", {paused: false}]
     - [200, receive, decision.made, {}]
-  shows: [[0, 20], [20.5, null]]
+  shows: [[0, 20], [5, null], [185, 200]]
   ends: [200, decision, fold]
-- name: an older pause, which recover missed and so nobody would end
-  steps: [[0, state, "", {paused: true}], [0.1, receive, seat.changed, {trigger: turn.started}]]
-  shows: [[0, 20], [21.5, null]]
-  ends: [48.5, fallback, fold]
+- name: a turn that starts during someone else's pause, after which the service fails
+  steps:
+    - [0, state, "", {paused: true}]
+    - [0.1, receive, seat.changed, {trigger: turn.started}]
+    - [300, receive, seat.changed, {trigger: table.resumed, to: acting, until: 320, act_by: 323}]
+    - [300, state, "", {paused: false}]
+  shows: [[0, 20], [0.1, null], [300, 320], [321.5, null]]
+  ends: [348.4, fallback, fold]
+- name: someone else's pause and resume, of which only queries tell
+  steps:
+    - [0, state, "", {paused: true}]
+    - [100, state, "", {paused: false, until: 120, act_by: 123}]
+    - [123, receive, decision.made, {}]
+  ends: [123, decision, fold]
+- name: an uncovered turn during someone else's pause
+  steps:
+    - [0, state, "", {paused: true}]
+    - [0.1, receive, turn.uncovered, {}]
+    - [100, state, "", {paused: false}]
+  shows: [[0, 20], [0.1, null], [120.2, 140]]
+  ends: [140, fallback, fold]
+- name: the late announcement of the engine's own pause is not someone else's pause
+  steps:
+    - [0, state, "", {paused: false}]
+    - [5, publish, table.paused, {}]
+    - [6, publish, table.resumed, {}]
+    - [7, receive, seat.changed, {trigger: table.paused}]
+    - [21, receive, decision.made, {}]
+  shows: [[0, 20], [5, null], [6, 21]]
+  ends: [21, decision, fold]
 - name: a turn that the service gives up keeps the time that the policy could add
   steps: [[5, receive, turn.uncovered, {reason: failed}]]
   shows: [[0, 20], [20, 48]]

@@ -13,9 +13,15 @@ from unittest.mock import AsyncMock, patch
 
 import pytest
 
-from seatwarden_client import ClientError, TableClosed, sync
+from seatwarden_client import ClientError, sync
 from tests.support.clients import betting_turn
-from tests.unit.client.outcome_backend import WAIT_SECONDS, Stop, close_and_reopen, release
+from tests.unit.client.outcome_backend import (
+    WAIT_SECONDS,
+    Stop,
+    close_and_reopen,
+    close_table,
+    release,
+)
 
 
 def find_paused(_: object) -> Iterator[str]:
@@ -27,10 +33,6 @@ def find_paused(_: object) -> Iterator[str]:
 
 def open_engine() -> sync.Engine:
     return sync.Engine("amqp://127.0.0.1:1", find_paused=find_paused, drain_seconds=0)
-
-
-def close_table(engine: sync.Engine) -> None:
-    engine.publish(TableClosed(table_id="t1"))
 
 
 def stop_during_a_slow_save(stop: Stop) -> None:
@@ -95,6 +97,24 @@ def close_table_under_a_lock() -> None:
             close_table(engine)
 
 
+def wait_on_handles() -> None:
+    def fail(*_: object) -> None:
+        time.sleep(0.05)
+        raise OSError
+
+    with open_engine() as engine:
+        for _ in range(20):
+            engine.run_table("t1", lambda *_: None, is_new=True).wait()
+        failing = engine.run_table("t1", fail, is_new=True)
+        with pytest.raises(OSError, match=r"^$"):
+            failing.wait()
+        idle = engine.run_table("t1", lambda _, stopping: stopping.wait(), is_new=True)
+        assert not idle.has_ended
+    idle.wait()
+    with pytest.raises(OSError, match=r"^$"):
+        failing.wait()
+
+
 def exit_during_a_save() -> None:
     def play(_: str, stopping: Event) -> None:
         is_running.set()
@@ -117,4 +137,5 @@ if __name__ == "__main__":
         stop_from_the_loop(each)
     release_from_a_thread_that_the_loop_started()
     close_table_under_a_lock()
+    wait_on_handles()
     exit_during_a_save()

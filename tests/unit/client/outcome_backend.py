@@ -22,6 +22,7 @@ from seatwarden_client import (
     HandEnded,
     Outcome,
     TableClosed,
+    UnsavedActionsError,
     sync,
 )
 from tests.support.clients import betting_turn
@@ -36,8 +37,12 @@ def release(engine: sync.Engine) -> None:
         engine.release_table("t1")
 
 
-def close_and_reopen(engine: sync.Engine) -> None:
+def close_table(engine: sync.Engine) -> None:
     engine.publish(TableClosed(table_id="t1"))
+
+
+def close_and_reopen(engine: sync.Engine) -> None:
+    close_table(engine)
     engine.open_table("t1", is_new=True)
 
 
@@ -130,7 +135,9 @@ def fail_and_get_stuck() -> None:
         start(engine, lambda *_: asyncio.sleep(0), seat=3).act("fold")
         start(engine, get_stuck, seat=2).act("call")
         assert is_stuck.wait(WAIT_SECONDS)
-        engine.close()
+        for _ in range(2):
+            with pytest.raises(UnsavedActionsError, match="turn u2"):
+                engine.close()
     logged = str(log_error.call_args_list)
     assert "turn u1 at table t1 (action raise" in logged
     assert "turn u3 at table t1 (action fold" in logged
@@ -190,6 +197,7 @@ if __name__ == "__main__":
     for each in (sync.Engine.close, release, close_and_reopen):
         stop_during_a_slow_save(each)
         stop_from_the_call(each)
+    stop_during_a_slow_save(close_table)
     fail_and_get_stuck()
     close_during_a_release()
     set_context_variables()

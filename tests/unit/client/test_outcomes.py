@@ -20,6 +20,7 @@ from seatwarden_client import (
     TableClosed,
     TablePaused,
     Turn,
+    UnsavedActionsError,
 )
 from tests.support.clients import betting_turn, until
 from tests.unit.client.test_sync import PATCHES, run_backend
@@ -135,7 +136,7 @@ async def test_outcome_waits_for_a_countdown_that_is_being_sent(
         await sent.wait()
 
     async def play(wait_seconds: float) -> Mock:
-        monkeypatch.setattr("seatwarden_client._outcome_calls.COUNTDOWN_SECONDS", wait_seconds)
+        monkeypatch.setattr("seatwarden_client._work.COUNTDOWN_SECONDS", wait_seconds)
         apply = Mock()
         turn = engine.start_turn(betting_turn(), on_deadline=show, on_outcome=apply)
         await run_other_tasks()
@@ -281,7 +282,8 @@ async def test_stopped_table_leaves_nothing_in_memory(engine: Engine, name: str)
     await run_other_tasks()
     gc.collect()
     assert reference() is None
-    assert not any(vars(engine._outcome_calls).values())  # noqa: SLF001
+    kept = {table.id for table in engine._tables}  # noqa: SLF001
+    assert kept == ({"t1", "t2"} if name == "open_table" else {"t2"})
 
 
 # -- Mistakes
@@ -360,7 +362,7 @@ async def test_slow_call_is_logged_once(
     name: str,
 ) -> None:
     """Neither a stop, a call that waits behind it, nor a call that has returned adds a warning."""
-    monkeypatch.setattr("seatwarden_client._outcome_calls.WARNING_SECONDS", 0.01)
+    monkeypatch.setattr("seatwarden_client._work.WARNING_SECONDS", 0.01)
     start(engine, Mock(), seat=3).act("fold")
     start(engine, database.save, seat=1).act("raise")
     start(engine, Mock(), seat=2).act("call")
@@ -374,27 +376,44 @@ async def test_slow_call_is_logged_once(
     assert "turn u1 at table t1 (action raise" in message
 
 
-async def test_close_gives_up_a_stuck_call_and_fails_its_release(
-    engine: Engine,
-    database: Database,
-    caplog: pytest.LogCaptureFixture,
-    monkeypatch: pytest.MonkeyPatch,
+async def test_close_that_gives_a_call_up_fails_and_so_does_every_wait(
+    database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("seatwarden_client.engine.OUTCOME_SECONDS", 0.01)
+    engine = await Engine(UNREACHABLE, drain_seconds=0).start()
     start(engine, database.save, seat=1).act("raise")
     start(engine, database.save, seat=2).act("call")
+    start(engine, database.save, seat=3)
+    closed = engine.publish(TableClosed(table_id="t1"))
     releasing = asyncio.create_task(engine.release_table("t1"))
     await run_other_tasks()
-    await engine.close()
+    with pytest.raises(UnsavedActionsError, match=r"u1 at table t1 .*raise.*p1") as caught:
+        await engine.close()
+    unsaved = [(event.turn_id, outcome.action) for event, outcome in caught.value.outcomes]
+    assert unsaved == [("u1", "raise"), ("u2", "call")]
     with pytest.raises(ClientClosedError, match="t1"):
         await releasing
+    for wait in (closed, engine.wait_for_table("t1"), engine.close()):
+        with pytest.raises(UnsavedActionsError):
+            await wait
 
     database.available.set()
     await run_other_tasks()
     assert (database.begun, database.saved) == (["u1"], [])
-    first, second = logged(caplog, logging.ERROR)
-    assert "turn u1 at table t1 (action raise" in first
-    assert "turn u2 at table t1 (action call" in second
+
+
+async def test_call_that_closes_its_table_does_not_wait_for_the_calls_behind_it(
+    engine: Engine,
+) -> None:
+    async def apply(turn: Turn, _: Outcome) -> None:
+        engine.publish(TableClosed(table_id="t1"))
+        await engine.wait_for_table("t1")
+        ended.append(turn.event.seat)
+
+    ended: list[int] = []
+    start(engine, apply, seat=2)
+    start(engine, apply, seat=1).act("call")
+    await until(lambda: ended == [1, 2])
 
 
 # -- The blocking client

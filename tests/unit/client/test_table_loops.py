@@ -4,13 +4,22 @@ import asyncio
 import gc
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import suppress
 from contextvars import ContextVar
 from unittest.mock import AsyncMock, Mock
 from uuid import uuid4
 
 import pytest
 
-from seatwarden_client import ClientClosedError, Engine, HandEnded, TableClosed, Turn
+from seatwarden_client import (
+    ClientClosedError,
+    ClientError,
+    Engine,
+    HandEnded,
+    TableClosed,
+    Turn,
+    UnsavedActionsError,
+)
 from tests.support.clients import betting_turn, until
 from tests.unit.client.test_outcomes import UNREACHABLE, Stop, close_and_reopen, run_other_tasks
 from tests.unit.client.test_sync import PATCHES, run_backend
@@ -124,19 +133,11 @@ async def test_loop_does_not_wait_for_itself(
     assert errors(caplog) == []
 
 
-@pytest.mark.parametrize("is_in_subtask", [False, True])
-async def test_loops_may_release_each_others_tables(
-    engine: Engine, monkeypatch: pytest.MonkeyPatch, is_in_subtask: bool
-) -> None:
-    monkeypatch.setattr(
-        "seatwarden_client._table_loops.SUBTASK_SECONDS", 0 if is_in_subtask else 600
-    )
-
+async def test_loops_may_release_each_others_tables(engine: Engine) -> None:
     async def play(table_id: str, _: asyncio.Event) -> None:
         await barrier.wait()
         for each in ("t1", "t2"):
-            release = engine.release_table(each)
-            await (asyncio.create_task(release) if is_in_subtask else release)
+            await engine.release_table(each)
         ended.append(table_id)
 
     barrier = asyncio.Barrier(2)
@@ -230,18 +231,111 @@ async def test_stop_during_a_task_group_of_turns_is_normal(
     assert errors(caplog) == []
 
 
-async def test_close_logs_a_stuck_loop_and_goes_on(
-    engine: Engine, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+async def test_close_that_gives_a_loop_up_fails_and_names_its_action(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr("seatwarden_client._table_loops.WARNING_SECONDS", 0)
+    monkeypatch.setattr("seatwarden_client._work.WARNING_SECONDS", 0)
     monkeypatch.setattr("seatwarden_client.engine.OUTCOME_SECONDS", 0.05)
+    engine = await Engine(UNREACHABLE, drain_seconds=0).start()
     game = Game(engine)
-    engine.run_table("t1", game.play, is_new=True)
-    await game.click()
-    await engine.close()
+    run = engine.run_table("t1", game.play, is_new=True)
+    game.is_available.set()
+    for _ in range(5):
+        await game.click()
+    await until(lambda: len(game.saved) == 5)
+    game.is_available.clear()
+    (turn,) = engine.open_turns("t1")
+    turn.act("raise")
+
+    with pytest.raises(UnsavedActionsError, match=turn.event.turn_id) as caught:
+        await engine.close()
+    assert [outcome.action for _, outcome in caught.value.outcomes] == ["call", "raise"]
+    with pytest.raises(UnsavedActionsError):
+        await run.wait()
     await run_other_tasks()
-    levels = [record.levelname for record in caplog.records if record.module == "_table_loops"]
+    levels = [record.levelname for record in caplog.records if " t1 " in record.getMessage()]
     assert levels == ["WARNING", "ERROR"]
+
+
+async def test_stop_beside_an_accepted_action_logs_it(
+    engine: Engine, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def discard(*_: object) -> None:
+        await asyncio.gather(start_turn(engine, seat=1), start_turn(engine, seat=2))
+
+    engine.run_table("t1", discard, is_new=True)
+    await until(lambda: engine.open_turns("t1"))
+    accepted, thinking = engine.open_turns("t1")
+    accepted.act("discard")
+    await engine.close()
+    assert accepted.event.turn_id in caplog.text
+    assert thinking.event.turn_id not in caplog.text
+
+
+async def test_loop_that_deals_again_after_a_stop_lets_other_tables_save(
+    engine: Engine, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def deal_again(*_: object) -> None:
+        for _ in range(10_000):
+            with suppress(ClientClosedError):
+                await start_turn(engine)
+            if game.saved:
+                return
+        raise TimeoutError
+
+    game = Game(engine)
+    engine.run_table("t2", game.play, is_new=True)
+    run = engine.run_table("t1", deal_again, is_new=True)
+    await game.click("t2")
+    releasing = asyncio.create_task(engine.release_table("t1"))
+    await asyncio.sleep(0.05)
+    game.is_available.set()
+    await run.wait()
+    await releasing
+    assert caplog.text.count("did not start turn") == 1
+
+
+async def test_handle_waits_for_the_loop_and_then_for_on_outcome(engine: Engine) -> None:
+    async def play(*_: object) -> None:
+        engine.start_turn(betting_turn(), on_outcome=lambda *_: is_saved.wait()).act("call")
+
+    is_saved = asyncio.Event()
+    run = engine.run_table("t1", play, is_new=True)
+    await run_other_tasks()
+    assert not run.has_ended
+    is_saved.set()
+    await run.wait()
+
+
+async def test_handle_raises_the_loops_error(engine: Engine) -> None:
+    run = engine.run_table("t1", AsyncMock(side_effect=KeyError), is_new=True)
+    with pytest.raises(KeyError):
+        await run.wait()
+
+
+async def test_loop_cannot_wait_on_its_own_handle(engine: Engine) -> None:
+    run = engine.run_table("t1", lambda *_: run.wait(), is_new=True)
+    with pytest.raises(ClientError, match="own loop"):
+        await run.wait()
+
+
+async def test_callback_that_returns_a_handle_does_not_wait_for_the_table(engine: Engine) -> None:
+    def run_next(*_: object) -> object:
+        return engine.run_table("t2", Game(engine).play, is_new=True)
+
+    engine.start_turn(betting_turn(), on_outcome=run_next).act("fold")
+    await engine.release_table("t1")
+
+
+async def test_id_is_free_as_soon_as_its_loop_has_returned(engine: Engine) -> None:
+    async def play(table_id: str, _: asyncio.Event) -> None:
+        free.put_nowait(table_id)
+
+    free = asyncio.Queue[str]()
+    free.put_nowait("t1")
+    for _ in range(20):
+        engine.run_table(await free.get(), play, is_new=True)
+    assert await free.get() == "t1"
 
 
 async def test_no_loop_starts_while_the_engine_is_closing(engine: Engine) -> None:

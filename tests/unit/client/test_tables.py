@@ -24,7 +24,7 @@ from seatwarden_client import (
     TableResumed,
     sync,
 )
-from seatwarden_client._tables import OpenTables, Read
+from seatwarden_client._table import State, Table
 from tests.support.clients import betting_turn, until, watch
 
 UNREACHABLE = "amqp://127.0.0.1:1"
@@ -167,36 +167,38 @@ def test_read_that_waits_for_the_callers_lock_does_not_deadlock() -> None:
 
 @given(st.data())
 def test_reads_in_any_order_end_with_the_stored_state(data: st.DataObject) -> None:
-    tables = OpenTables()
+    tables = {table_id: Table(table_id, Mock(), Mock()) for table_id in "ab"}
     stored = dict.fromkeys("ab", False)
     opened: set[str] = set()
     published: dict[str, bool] = {}
-    results: dict[Read, dict[str, bool]] = {}
+    reads: list[list[tuple[Table, int, bool]]] = []
+
+    def begin_a_read(table_ids: str) -> None:
+        selected = [tables[each] for each in table_ids if tables[each].state is not State.STOPPED]
+        reads.append([(table, table.begin_read(), stored[table.id]) for table in selected])
 
     def finish_a_read() -> None:
-        read = data.draw(st.sampled_from(list(results)))
-        result = results.pop(read)
-        for table_id in tables.accept_read(read):
-            published[table_id] = result[table_id]
-        tables.end_read(read)
+        for table, number, is_paused in reads.pop(data.draw(st.integers(0, len(reads) - 1))):
+            published.update({table.id: is_paused} if table.accept_read(number) else {})
+            table.end_read()
 
     moves = st.sampled_from(["open", "change", "change-all", "release", "finish"])
     for move, table_id in data.draw(st.lists(st.tuples(moves, st.sampled_from("ab")))):
         if move == "open":
             opened.add(table_id)
-            results[tables.begin_read({table_id})] = dict(stored)
+            tables[table_id].begin_opening(1)
+            begin_a_read(table_id)
         elif move == "release":
             opened.discard(table_id)
             published.pop(table_id, None)
-            tables.forget(table_id)
+            tables[table_id].stop("released")
         elif move.startswith("change"):
             stored[table_id] = not stored[table_id]
-            selected = tables.select({table_id} if move == "change" else None)
-            results[tables.begin_read(selected)] = dict(stored)
-        elif results:
+            begin_a_read(table_id if move == "change" else "ab")
+        elif reads:
             finish_a_read()
-    while results:
+    while reads:
         finish_a_read()
 
     assert published == {table_id: stored[table_id] for table_id in opened}
-    assert tables.select(None) == opened
+    assert {table.id for table in tables.values() if table.state is State.OPEN} == opened

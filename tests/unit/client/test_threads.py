@@ -82,6 +82,7 @@ AWAITED_CALLS: dict[str, Call] = {
     "Engine.run_table": lambda backend: backend.engine.run_table("t1", AsyncMock()),
     "Engine.open_table": lambda backend: backend.engine.open_table("t1"),
     "Engine.refresh_pauses": lambda backend: backend.engine.refresh_pauses(),
+    "Engine.wait_for_table": lambda backend: backend.engine.wait_for_table("t1"),
     "Engine.release_table": lambda backend: backend.engine.release_table("t1"),
     "Gateway.query": lambda backend: backend.gateway.query("t1"),
     "Turn.wait": lambda backend: backend.turn.wait(),

@@ -16,11 +16,12 @@ from seatwarden_client import (
     Engine,
     Outcome,
     TableState,
-    UnavailableError,
     _choices,
     _countdown,
     _lag,
     _open_turn,
+    _table,
+    _tables,
     _turns,
     _watchdog,
     events,
@@ -53,7 +54,7 @@ def loop(monkeypatch: pytest.MonkeyPatch) -> Iterator[SimLoop]:
     """Provide a loop whose virtual time is also the client's monotonic and wall clock."""
     ticks = count()
     with closing(SimLoop(random.Random(0), fifo=True, max_steps=100_000)) as loop:
-        for module in (_choices, _countdown, _lag, _open_turn, _turns, _watchdog):
+        for module in (_choices, _countdown, _lag, _open_turn, _table, _tables, _turns, _watchdog):
             # A real clock has always passed a timer's time when it fires.
             monkeypatch.setattr(module, "monotonic", lambda: loop.time() + next(ticks) * 1e-7)
         for module in (_countdown, _open_turn):
@@ -110,6 +111,7 @@ class Greenlets(EventLoop):
     """A gevent backend, during whose stalls the client's own thread keeps running."""
 
     def __init__(self) -> None:
+        super().__init__()
         self._hub = asyncio.Lock()
 
     async def stall(self, seconds: float, passes: int = 1) -> None:
@@ -135,17 +137,30 @@ def reply(turns: _turns.OpenTurns, seat: dict[str, Any], table_id: str = "t1") -
     decision = output("decision.made") if "decision" in seat else None
     defaults = {**IDS, "state": "acting", "seq": 0, "until": None, "act_by": None}
     state = Mock(**defaults | with_dates(seat) | {"decision": decision})
-    table = output("table.state", table_id=table_id, paused="paused" in seat, seats=[state])
+    table = output(
+        "table.state", table_id=table_id, paused=seat.get("paused", False), seats=[state]
+    )
     turns.observe_reply(table)
     return table
 
 
-async def answer(turns: _turns.OpenTurns, seat: dict[str, Any], timeout_seconds: float) -> Any:
-    if not seat:
-        await asyncio.sleep(timeout_seconds)
-        raise UnavailableError
+async def answer(turns: _turns.OpenTurns, seat: dict[str, Any]) -> Any:
+    while not seat:  # noqa: ASYNC110 - the publisher repeats a query
+        await asyncio.sleep(2)
     await asyncio.sleep(0.01)
     return reply(turns, seat)
+
+
+def create_turns(publisher: Mock, case: dict[str, Any], backend=None) -> _turns.OpenTurns:
+    tasks = Tasks()
+    return _turns.OpenTurns(
+        _tables.Tables(publisher, tasks, lambda: "/engines/a"),
+        backend or Backend(),
+        tasks,
+        lambda: case.get("answering", True),
+        allowance_seconds=case.get("allowance", 300),
+        shadow="shadow" in case,
+    )
 
 
 def receive(turns: _turns.OpenTurns, name: str, data: dict[str, Any]) -> None:
@@ -179,14 +194,8 @@ async def play(
     async def show(deadline: datetime | None) -> None:
         shown.extend([now(), deadline and (deadline - START).total_seconds()])
 
-    turns: _turns.OpenTurns = _turns.OpenTurns(
-        publisher,
-        lambda _, timeout_seconds: answer(turns, seat, timeout_seconds),
-        lambda: case.get("answering", True),
-        allowance_seconds=300,
-        shadow="shadow" in case,
-        backend=lambda: backend,
-    )
+    publisher.request = lambda _: answer(turns, seat)
+    turns = create_turns(publisher, case, backend)
     turn = start_turn(turns, case)
     ended = []
     following = asyncio.create_task(turn.follow(show))
@@ -253,13 +262,12 @@ def test_wait_begins_when_the_backend_runs_again(
 def test_busy_service_gets_few_queries_until_the_fallbacks(loop: SimLoop) -> None:
     asked: list[float] = []
 
-    async def query(_: str, timeout_seconds: float) -> Any:
+    async def query(_: events.TableQuery) -> Any:
         asked.append(now())
-        await asyncio.sleep(timeout_seconds)
-        raise UnavailableError
+        await asyncio.Future()
 
     async def start_turns() -> None:
-        turns = _turns.OpenTurns(Mock(), query, lambda: True, allowance_seconds=30, shadow=False)
+        turns = create_turns(Mock(request=query), {"allowance": 30})
         for number in range(100):
             fields: Any = {**IDS, **AMOUNTS, "table_id": f"t{number}"}
             turns.add(events.BettingTurn(**fields, format="cash", turn_seconds=20))
@@ -272,11 +280,11 @@ def test_busy_service_gets_few_queries_until_the_fallbacks(loop: SimLoop) -> Non
 
 def test_many_lost_decisions_are_recovered_promptly(loop: SimLoop) -> None:
     async def play_turns() -> list[Outcome]:
-        async def query(table_id: str, timeout_seconds: float) -> Any:
-            await asyncio.sleep(timeout_seconds / 10)
-            return reply(turns, {"decision": True}, table_id)
+        async def query(event: events.TableQuery) -> Any:
+            await asyncio.sleep(0.1)
+            return reply(turns, {"decision": True}, event.table_id)
 
-        turns = _turns.OpenTurns(Mock(), query, lambda: True, allowance_seconds=30, shadow=False)
+        turns = create_turns(Mock(request=query), {"allowance": 30})
         tables: Any = ({**IDS, **AMOUNTS, "table_id": f"t{number}"} for number in range(100))
         started = (events.BettingTurn(**each, format="cash", turn_seconds=20) for each in tables)
         async with asyncio.timeout(22):
@@ -307,7 +315,7 @@ def test_stalls_are_logged_at_a_limited_rate(
 
 def test_choices_that_no_event_will_clear_are_forgotten(loop: SimLoop) -> None:
     async def choose_after_each_closing() -> list[str]:
-        turns = _turns.OpenTurns(Mock(), Mock(), lambda: True, allowance_seconds=30, shadow=False)
+        turns = create_turns(Mock(), {})
         turns.observe_input(events.TablePaused(table_id="paused"), None)
         for number in range(10):
             table_id = f"t{number}"
@@ -315,7 +323,7 @@ def test_choices_that_no_event_will_clear_are_forgotten(loop: SimLoop) -> None:
             turns.observe_input(events.TableClosed(table_id=table_id), None)
             turns.observe_input(choice, None, asyncio.Future[str]())
             await asyncio.sleep(2400)
-        return list(turns._tables)  # noqa: SLF001 - only memory is affected
+        return [table.id for table in turns._tables]  # noqa: SLF001 - only memory is affected
 
     assert loop.run_until_complete(choose_after_each_closing()) == ["paused", "t7", "t8", "t9"]
 
@@ -328,7 +336,7 @@ class Callbacks:
         self.calls = 0
         self.tasks = Tasks()
         self.turns = [_open_turn.OpenTurn(betting_turn(), 0, None) for _ in range(count)]
-        watchdog = _watchdog.DeadlineWatchdog(lambda: backend, self.tasks)
+        watchdog = _watchdog.DeadlineWatchdog(backend, self.tasks)
         on_deadline = partial(self.wait_for_ack, "secret cards")
         for turn in self.turns:
             turn.update()

@@ -22,7 +22,7 @@ export class CardChoices {
       if (!isForTurn || !fits(fields, openTurn)) return;
     }
     // Once a discard has been open, it may have removed the chosen card from the hand.
-    const choice = { ...fields, confirmedAt: Infinity, hasMetDiscard: openTurn?.kind === 'discard' };
+    const choice = { ...fields, confirmedAt: Infinity, openTurnId: openTurn?.turn_id, hasMetDiscard: openTurn?.kind === 'discard' };
     this.#bySeat.set(fields.seat, choice);
     const confirm = () => {
       choice.confirmedAt = now();

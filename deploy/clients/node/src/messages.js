@@ -92,3 +92,5 @@ export function decode(body) {
     return { id, type: name, time, data };
   });
 }
+
+export const idsOf = ({ table_id, seat, hand_id, turn_id }) => ({ table_id, seat, hand_id, turn_id });

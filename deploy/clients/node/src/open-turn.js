@@ -70,6 +70,7 @@ export class OpenTurn {
   phase = AWAITING_DECISION;
   held; // The held `decision`, and `wasEarly`: whether it arrived while the countdown was running or paused.
   fallbackReason = 'unavailable';
+  outcome; // Set at the end, unless the turn was abandoned.
   result = deferred();
   bankUsedMs = deferred();
 
@@ -87,7 +88,6 @@ export class OpenTurn {
   allowanceMs;
   messageDue; // When the service should send its next message. Each query postpones this.
   announcedStates = new Set();
-  #announcedTriggers = new Set();
   // Whether the turn is uncovered, and no failure of the service has affected it. Such a turn has no allowance, and
   // the engine measures its time bank.
   isPlainTimer = false;
@@ -95,6 +95,8 @@ export class OpenTurn {
   #latestSeq = 0;
   #postponementsApplied = 0;
 
+  onChange; // Updates the countdown and the timer, after a pause or a resume.
+  abandon; // Reports the turn as cancelled, and rejects its outcome with the given error.
   timer;
   recheckMs = RECHECK_MS;
   notified = Promise.resolve(); // The latest call of `onDeadline`.
@@ -199,31 +201,39 @@ export class OpenTurn {
     this.held = { decision, wasEarly };
   }
 
-  end(outcome) {
+  /** Give the backend the outcome, or an error. */
+  end(result) {
     this.phase = ENDED;
     clearTimeout(this.timer);
-    this.result.resolve(outcome);
+    if (result instanceof Error) {
+      this.result.reject(result);
+      this.bankUsedMs.reject(result);
+    } else {
+      this.outcome = result;
+      this.result.resolve(result);
+    }
   }
 
   // -- The engine's pauses, extensions and stalls
 
   /** Restart the clock, and give back the part of the pause that fell within the turn. */
-  resume(pausedAt) {
+  resume(pausedAt, { isForeign }) {
     this.#earlierRuns.push([this.#runningSince, pausedAt]);
     this.#runningSince = now();
     const pausedMs = now() - Math.max(pausedAt, this.startedAt);
-    this.#postpone('table.resumed', pausedMs);
+    // The service's deadlines already include another process's resume.
+    if (!isForeign) this.postponements.push({ type: 'table.resumed', milliseconds: pausedMs });
+    this.#postpone(pausedMs);
   }
 
   /** Add time to the turn. A time bank that has started does not run during the added time. */
   extend(milliseconds) {
     this.#bankBeforeExtensionMs = this.bankRunMs;
-    this.#postpone('turn.extended', milliseconds);
+    this.postponements.push({ type: 'turn.extended', milliseconds });
+    this.#postpone(milliseconds);
   }
 
-  /** Record a resume or an extension, and move all the turn's deadlines by its length. */
-  #postpone(type, milliseconds) {
-    this.postponements.push({ type, milliseconds });
+  #postpone(milliseconds) {
     this.#latestActBy += milliseconds;
     this.messageDue += milliseconds;
     this.countdown.postpone(milliseconds);
@@ -270,7 +280,6 @@ export class OpenTurn {
    * outstanding postponement of that kind, and all the postponements before that one.
    */
   observeChange(change, time) {
-    this.#announcedTriggers.add(change.trigger);
     const index = this.#unappliedPostponements().findIndex(({ type }) => type === change.trigger);
     if (index >= 0 && change.seq >= this.#latestSeq) this.#postponementsApplied += index + 1;
 
@@ -296,17 +305,6 @@ export class OpenTurn {
   postponeFallback(actBy, sentAt) {
     const current = Math.max(new Date(sentAt), Date.now());
     this.#latestActBy = Math.max(this.#latestActBy, toMonotonic(actBy, current));
-  }
-
-  /** Postpone the fallback, and hide the countdown, while another process has paused the table. */
-  observeForeignPause() {
-    // Postpone the fallback only if the pause began during this turn. A pause from before the turn was left by an
-    // earlier process, and this engine has not opened the table. Nobody would end that pause, so waiting for its end
-    // would stop the table for ever.
-    if (!this.#announcedTriggers.has('table.paused')) return;
-    const longestMs = this.event.turn_seconds * 1000 + this.countdown.bankMs + this.allowanceMs;
-    this.#latestActBy = Math.max(this.#latestActBy, now() + longestMs);
-    this.countdown.isOverdue = true;
   }
 
   /**

@@ -1,63 +1,153 @@
-// The tables that an engine runs, and the order in which their stored pauses are published.
+// An engine's tables, and what it learns about them from the service.
 //
-// A *read* is one call of the backend's `findPaused`. Reads can overlap, and can finish in any order. A table that is
-// opening may read "running" just before the staff pause the room. If that result were published last, it would undo
-// the pause. So a read that finishes takes its tables away from all the reads that began before it.
+// The engine that opened a table last runs it. Each engine sends the time of its opening with its turns, pauses and
+// queries, and the service tells any engine with an earlier time to stop.
 //
-// A queue would also keep the order. But a read that hangs would then keep the staff from pausing any table, and new
-// tables would open only one at a time.
-import { checkTableIds } from './validation.js';
+// Another process may pause a table: an earlier engine, or a tool of the staff. The engine then *adopts* that pause,
+// and asks the service from time to time whether it has ended.
+import { PAUSE_EVENTS } from './client.js';
+import { now } from './countdown.js';
+import { idsOf } from './messages.js';
+import { STOPPED, Table } from './table.js';
 
-/** The tables whose stored state has been published, and the reads that are in progress. */
-export class OpenTables {
-  #open = new Set();
-  #reads = new Set(); // For each read, oldest first, the set of tables for which its result is not yet out of date.
-  #findPaused;
-  #publish;
+// The least time for which card choices are kept at a table that holds nothing else.
+const CHOICE_MS = 3_600_000;
+// The first wait between two queries about an adopted pause. It doubles up to the maximum.
+const PAUSE_CHECK_MS = 2000;
+const MAX_PAUSE_CHECK_MS = 30_000;
+// The events that could change or end the next engine's turn if they arrived late.
+export const WITHDRAWN_EVENTS = ['turn.started', 'card.chosen', ...PAUSE_EVENTS, 'seat.vacated', 'table.closed'];
 
-  constructor(findPaused, publish) {
-    this.#findPaused = findPaused;
-    this.#publish = publish;
+/** The tables of one engine, by id. */
+export class Tables {
+  #client;
+  #byId = new Map();
+  #sweptAt = now();
+  #clockBehindMs = 0; // How far this host's clock is known to be behind the service's.
+  #lastOpenedUs = 0;
+
+  constructor(client) {
+    this.#client = client;
   }
 
-  has(tableId) {
-    return this.#open.has(tableId);
+  get all() {
+    return Array.from(this.#byId.values());
   }
 
-  /** Return those of the tables that are open or opening. Without an argument, return all such tables. */
-  select(tableIds) {
-    const beingRead = new Set(Array.from(this.#reads).flatMap((read) => Array.from(read)));
-    const candidates = tableIds ?? [...this.#open, ...beingRead];
-    return Array.from(candidates).filter((tableId) => this.#open.has(tableId) || beingRead.has(tableId));
+  /** Return a table if the engine knows anything about it. */
+  find(id) {
+    return this.#byId.get(id);
   }
 
-  /** Read and publish the stored state of some tables, which are then open. */
-  async readPauses(tableIds) {
-    if (!tableIds.length) return;
-    const read = new Set(tableIds);
-    this.#reads.add(read);
-    try {
-      const found = await this.#findPaused(Array.from(read));
-      this.#accept(read, checkTableIds('The result of findPaused', found));
-    } finally {
-      this.#reads.delete(read);
+  /** Return a table, which may be new. */
+  get(id) {
+    if (!this.#byId.has(id)) this.#byId.set(id, new Table(id, this.#forget));
+    return this.#byId.get(id);
+  }
+
+  #forget = (table) => {
+    if (this.#byId.get(table.id) === table) this.#byId.delete(table.id);
+  };
+
+  /**
+   * Forget the stopped tables that have nothing left but old card choices. A choice can be published after its table
+   * has closed. No later event would clear that choice, so the table would stay in memory for ever.
+   */
+  forgetOldChoices() {
+    if (now() < this.#sweptAt + CHOICE_MS) return;
+    for (const table of this.#byId.values()) {
+      const isUnused = !table.turns.size && !table.loops.size && !table.isPaused;
+      if (table.state === STOPPED && isUnused && table.chosenAt < this.#sweptAt) this.#forget(table);
+    }
+    this.#sweptAt = now();
+  }
+
+  // -- Which engine runs a table
+
+  /** Compare clocks with a reply's, because an engine whose clock is behind could not replace another. */
+  observeClock(time) {
+    this.#clockBehindMs = Math.max(0, new Date(time) - Date.now());
+  }
+
+  /** Return the `opened_us` of a table that is opened now. It differs from that of the last opening. */
+  dateOpening() {
+    const microseconds = 1000 * (Date.now() + this.#clockBehindMs);
+    const isSameMillisecond = Math.abs(this.#lastOpenedUs - microseconds) < 1000;
+    this.#lastOpenedUs = isSameMillisecond ? this.#lastOpenedUs + 1 : microseconds;
+    return this.#lastOpenedUs;
+  }
+
+  /** Stop a table as a release does, unless this engine has stopped or opened it since. */
+  observeTakeover({ table_id, opened_us, opened_by }) {
+    const table = this.find(table_id);
+    if (!table || table.openedUs !== opened_us) return;
+    const remedy = 'Release a table, or close its engine, before another engine opens it';
+    this.#client._log('error', `${opened_by} has opened table ${table_id}, so this engine has stopped it. ${remedy}`);
+    this.#client._withdraw(table_id, WITHDRAWN_EVENTS);
+    table.stop(`Another engine opened table ${table_id}`, { isTaken: true });
+  }
+
+  /** Cancel the turns that other processes have left open. */
+  recover(table) {
+    if (!table.recovery) {
+      const controller = new AbortController();
+      table.recovery = { controller, done: this.#recover(table, controller.signal) };
+    }
+    return table.recovery.done;
+  }
+
+  async #recover(table, signal) {
+    const reply = await this.query(table, Infinity, signal);
+    for (const seat of reply?.data.seats ?? []) {
+      if (!seat.turn_id || seat.engine === this.#client.source) continue;
+      this.#client._queue('turn.cancelled', idsOf({ ...seat, table_id: table.id }), { force: true });
     }
   }
 
-  #accept(read, paused) {
-    for (const earlier of this.#reads) {
-      if (earlier === read) break;
-      for (const tableId of read) earlier.delete(tableId);
+  /**
+   * Query a table, and apply what the service knows of its engine and its pause. Return nothing if there is no reply,
+   * or if another engine runs the table.
+   */
+  async query(table, timeoutMs, signal) {
+    const { id: table_id, openedUs: opened_us, pauseChanges } = table;
+    // A refusal has been logged, and so will be a fallback that follows from a missing reply.
+    const reply = await this.#client._query({ table_id, opened_us }, timeoutMs, signal).catch(() => undefined);
+    if (!reply || signal?.aborted) return undefined;
+    const { opened_by, paused } = reply.data;
+    if (opened_us && opened_by && opened_by !== this.#client.source) {
+      this.observeTakeover({ table_id, opened_us, opened_by });
+      return undefined;
     }
-    for (const table_id of read) {
-      this.#open.add(table_id);
-      this.#publish(paused.has(table_id) ? 'table.paused' : 'table.resumed', { table_id });
-    }
+    if (table.pauseChanges === pauseChanges) this.#followPause(table, paused);
+    return reply;
   }
 
-  /** Forget a table, so that even a read in progress publishes nothing for it. */
-  forget(tableId) {
-    this.#open.delete(tableId);
-    for (const read of this.#reads) read.delete(tableId);
+  // -- Pauses of other processes
+
+  /**
+   * Find out, after a delay, whether another process has paused a table with open turns, and until when. A resume is
+   * normally announced. The repetitions are for a lost message, or an uncovered turn.
+   */
+  checkPause(table, delayMs = 0) {
+    table.pauseCheck?.abort();
+    table.pauseCheck = new AbortController();
+    const { signal } = table.pauseCheck;
+    const check = async () => {
+      await this.query(table, Infinity, signal);
+      if (signal.aborted || !table.isPauseForeign) return;
+      this.checkPause(table, Math.min(2 * delayMs || PAUSE_CHECK_MS, MAX_PAUSE_CHECK_MS));
+    };
+    const timer = setTimeout(check, delayMs);
+    signal.addEventListener('abort', () => clearTimeout(timer));
+  }
+
+  #followPause(table, isPaused) {
+    if (isPaused && !table.isPaused) {
+      this.#client._log('warn', `Table ${table.id} is paused, but not by this engine: its turns wait until it is resumed`);
+      table.pause({ isForeign: true });
+      if (table.turns.size) this.checkPause(table, PAUSE_CHECK_MS);
+    } else if (table.isPauseForeign && !isPaused) {
+      table.resume({ isForeign: true });
+    }
   }
 }

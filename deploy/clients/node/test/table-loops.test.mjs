@@ -23,7 +23,8 @@ async function until(condition) {
 
 async function start(t, options) {
   const errors = [];
-  const logger = { warn() {}, error: (line) => errors.push(line) };
+  const warnings = [];
+  const logger = { warn: (line) => warnings.push(line), error: (line) => errors.push(line) };
   const engine = await new Engine('amqp://127.0.0.1:1', { logger, ...options }).start();
   engine._connected = async () => ({ send() {} });
   engine._probe = async () => {};
@@ -31,7 +32,7 @@ async function start(t, options) {
     await engine.close();
     delete engine._connected;
   });
-  return { engine, errors };
+  return { engine, errors, warnings };
 }
 
 const startTurn = (engine, table_id) => engine.startTurn({ ...TURN, table_id, turn_id: crypto.randomUUID() });
@@ -81,15 +82,15 @@ for (const [name, stop] of Object.entries(STOPS)) {
     assert.deepEqual([signal.aborted, errors], [true, []]);
   });
 
-  test(`${name} waits for a loop whose timer has called it`, async (t) => {
+  test(`${name} waits for a loop, also from a function that the loop has started`, async (t) => {
     const { engine } = await start(t);
     const saving = deferred();
     const stopping = deferred();
-    async function onCommand() {
+    async function readCommands() {
       await sleep(1);
       stopping.resolve({ stopped: stop(engine) });
     }
-    engine.runTable('t1', () => setTimeout(onCommand) && saving.promise, NEW);
+    engine.runTable('t1', () => readCommands() && saving.promise, NEW);
     const { stopped } = await stopping.promise;
     assert.equal(await Promise.race([stopped, sleep(50, 'waiting')]), 'waiting');
     saving.resolve();
@@ -113,28 +114,80 @@ for (const [name, stop] of Object.entries(STOPS)) {
     assert.deepEqual([saved, errors], [[false], []]);
   });
 
-  test(`a loop that calls ${name} does not wait for itself`, async (t) => {
+  test(`a loop may call ${name} and return`, async (t) => {
     const { engine, errors } = await start(t);
-    const returned = deferred();
-    engine.runTable('t1', () => sleep(1).then(() => stop(engine)).then(returned.resolve), NEW);
-    await returned.promise;
+    let stopped;
+    const run = engine.runTable('t1', () => void (stopped = stop(engine)), NEW);
+    await run.wait();
+    await stopped;
     assert.deepEqual(errors, []);
+  });
+
+  test(`a loop that deals again after ${name} lets other tables save`, async (t) => {
+    const { engine, warnings } = await start(t);
+    const game = newGame(engine);
+    async function dealAgain(tableId) {
+      for (let deal = 0; !game.saved.length; deal++) {
+        assert.ok(deal < 10_000);
+        await startTurn(engine, tableId).outcome.catch(() => {});
+      }
+    }
+    const run = engine.runTable('t1', dealAgain, NEW);
+    engine.runTable('t2', game.play, NEW);
+    await game.click('t2');
+    const stopped = stop(engine);
+    setTimeout(game.database.resolve, 50);
+    await Promise.all([run.wait(), stopped]);
+    assert.equal(warnings.filter((line) => line.includes('table t1 is stopping')).length, 1);
   });
 }
 
-test("two loops may release each other's tables", async (t) => {
-  const { engine } = await start(t);
-  const running = [];
-  const ended = [];
-  async function play(tableId) {
-    running.push(tableId);
-    await until(() => running.length === 2);
-    await Promise.all(running.map((each) => engine.releaseTable(each)));
-    ended.push(tableId);
+test('a close that gives a loop up fails, and so does every other wait', async (t) => {
+  const warnings = [];
+  const logger = { warn: (line) => warnings.push(line), error() {} };
+  const engine = await new Engine('amqp://127.0.0.1:1', { logger }).start();
+  engine._connected = async () => ({ send() {} });
+  engine._probe = async () => {};
+  const game = newGame(engine);
+  const run = engine.runTable('t1', game.play, NEW);
+  await game.click();
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const waits = [STOPS['table.closed'](engine), run.wait(), engine.close()];
+  t.mock.timers.tick(30_000);
+  t.mock.timers.reset();
+  const message = new RegExp(`turn ${game.turns.get('t1').event.turn_id} at table t1 .*call.*p1`);
+  for (const wait of waits) await assert.rejects(wait, { code: 'unsaved', message });
+  const { outcomes } = await engine.close().catch((error) => error);
+  assert.deepEqual(outcomes.map(({ outcome }) => outcome.action), ['call']);
+  assert.ok(warnings.some((line) => line.includes('drop that await')));
+  delete engine._connected;
+});
+
+test('a stop beside an accepted action logs it', async (t) => {
+  const { engine, warnings } = await start(t);
+  const turns = [];
+  function discard(table_id) {
+    for (const seat of [1, 2]) turns.push(engine.startTurn({ ...TURN, table_id, seat, turn_id: `u${seat}` }));
+    return Promise.all(turns.map(({ outcome }) => outcome));
   }
-  engine.runTable('t1', play, NEW);
-  engine.runTable('t2', play, NEW);
-  await until(() => ended.length === 2);
+  engine.runTable('t1', discard, NEW);
+  await until(() => turns.length);
+  turns[0].act('discard');
+  await engine.close();
+  assert.match(warnings.at(-1), /saved turn u1 at table t1 \(action discard[^)]*\)$/);
+});
+
+test("the handle frees the table's id, and rejects with the loop's error", async (t) => {
+  const { engine } = await start(t);
+  for (let hand = 0; hand < 20; hand++) await engine.runTable('t1', () => sleep(1), NEW).wait();
+  const failing = engine.runTable('t1', () => Promise.reject(new RangeError()), NEW);
+  await assert.rejects(failing.wait(), RangeError);
+});
+
+test('awaiting the handle itself does not wait for the table', async (t) => {
+  const { engine } = await start(t);
+  const run = await engine.runTable('t1', (_, signal) => once(signal, 'abort'), NEW);
+  assert.equal(await Promise.race([run.wait(), sleep(50, 'running')]), 'running');
 });
 
 test("a new loop starts only after the closed table's loop", async (t) => {

@@ -1,6 +1,7 @@
 // The client's timeout, in virtual time. tests/system/clients/test_node.py passes the cases.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Tables } from '../src/tables.js';
 import { CANCELLED, OpenTurns } from '../src/turns.js';
 
 const STEP_MS = 50;
@@ -9,6 +10,8 @@ const allowances = [
   { policy: 'house', seconds: 28, turn_time_factor: 0 },
   { policy: 'double', seconds: 10, turn_time_factor: 2 },
 ];
+
+const newTurns = (client) => new OpenTurns(client, new Tables(client));
 
 function withDates(data) {
   const times = ['time', 'until', 'act_by', 'deadline'].filter((key) => key in data);
@@ -56,12 +59,12 @@ for (const { name, turn: fields, steps = [], ends, shows, charges, ...options } 
       _log() {},
       _queue: (_, { by, action, card }) => reported.push([by, action, card].filter(Boolean)),
       async _query(_, timeoutMs) {
-        if (!seat) return new Promise((_, reject) => setTimeout(reject, timeoutMs));
+        if (!seat) return new Promise((_, reject) => timeoutMs < Infinity && setTimeout(reject, timeoutMs));
         await undefined; // No reply arrives within the call.
         return reply(turns, seat);
       },
     };
-    const turns = new OpenTurns(client);
+    const turns = newTurns(client);
     if (learned) turns.observeOutput(output('table.state'));
     const onDeadline = (date) => shown.push([Date.now() / 1000, date && date / 1000]);
     if (stalled_before) {
@@ -117,7 +120,7 @@ test('a busy service gets few queries until the fallbacks', async ({ mock }) => 
     asked.push(Date.now());
     return new Promise((_, reject) => setTimeout(reject, timeoutMs));
   };
-  const turns = new OpenTurns({ _log() {}, _queue() {}, _query, _options: { allowanceSeconds: 30 } });
+  const turns = newTurns({ _log() {}, _queue() {}, _query, _options: { allowanceSeconds: 30 } });
   for (let number = 0; number < 100; number++) {
     turns.add({ ...IDS, table_id: `t${number}`, turn_seconds: 20, to_call: 100 }, { id: 'start' });
   }
@@ -129,13 +132,13 @@ test('a busy service gets few queries until the fallbacks', async ({ mock }) => 
 test('many lost decisions are recovered promptly', async ({ mock }) => {
   mock.timers.enable({ apis: ['setTimeout', 'Date'] });
   mock.method(performance, 'now', () => Date.now());
-  const _query = async (table_id) => {
+  const _query = async ({ table_id }) => {
     await new Promise((resolve) => setTimeout(resolve, 100));
     return reply(turns, { decision: true }, table_id);
   };
   const reported = [];
   const _queue = (_, { by }) => reported.push(by);
-  const turns = new OpenTurns({ _log() {}, _queue, _query, _options: { allowanceSeconds: 30 } });
+  const turns = newTurns({ _log() {}, _queue, _query, _options: { allowanceSeconds: 30 } });
   for (let number = 0; number < 100; number++) {
     turns.add({ ...IDS, table_id: `t${number}`, turn_seconds: 20, to_call: 100 }, { id: 'start' });
   }
@@ -148,7 +151,7 @@ test('stalls are logged at a limited rate', async ({ mock }) => {
   mock.method(performance, 'now', () => Date.now());
   const logged = [];
   const _log = (level, message) => logged.push([level, ...message.match(/[\d.]*\d/g).map(Math.round)]);
-  const turns = new OpenTurns({ _log, _queue() {}, _options: { allowanceSeconds: 30 } });
+  const turns = newTurns({ _log, _queue() {}, _options: { allowanceSeconds: 30 } });
   turns.add({ ...IDS, turn_seconds: 600, to_call: 100 }, { id: 'start' });
   const run = (seconds) => {
     const end = Date.now() + seconds * 1000;
@@ -170,7 +173,7 @@ function watchCallbacks(mock, count, onDeadline) {
   mock.method(performance, 'now', () => Date.now());
   const warnings = [];
   const _log = (_, message) => message.startsWith('onDeadline') && warnings.push(message);
-  const turns = new OpenTurns({ _log, _queue() {}, _options: { allowanceSeconds: 30 } });
+  const turns = newTurns({ _log, _queue() {}, _options: { allowanceSeconds: 30 } });
   const events = Array.from({ length: count }, (_, number) => ({ ...IDS, table_id: `t${number}`, turn_seconds: 600 }));
   for (const event of events) turns.add(event, {}, onDeadline);
   const extend = () => events.forEach((event) => turns.observeInput('turn.extended', { ...event, seconds: 5 }));
@@ -212,7 +215,7 @@ test('a stalled process gets no warning about its callback', async ({ mock }) =>
 test('choices that no event will clear are forgotten', ({ mock }) => {
   mock.timers.enable({ apis: ['setTimeout', 'Date'] });
   mock.method(performance, 'now', () => Date.now());
-  const turns = new OpenTurns({ _log() {}, _queue() {}, _options: { allowanceSeconds: 30, shadow: true } });
+  const turns = newTurns({ _log() {}, _queue() {}, _options: { allowanceSeconds: 30, shadow: true } });
   turns.observeInput('table.paused', { table_id: 'paused' });
   for (const table_id of ['t0', 't1', 't2']) {
     mock.timers.tick(3_601_000);

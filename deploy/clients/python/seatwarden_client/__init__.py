@@ -2,13 +2,14 @@
 
 from seatwarden_client._outcome import Outcome
 from seatwarden_client.client import Options
-from seatwarden_client.engine import Engine, Turn
+from seatwarden_client.engine import Engine, TableRun, Turn
 from seatwarden_client.errors import (
     AccessDeniedError,
     BufferFullError,
     ClientClosedError,
     ClientError,
     UnavailableError,
+    UnsavedActionsError,
 )
 from seatwarden_client.events import (
     BettingTurn,
@@ -35,6 +36,7 @@ from seatwarden_client.outputs import (
     SeatChanged,
     SeatState,
     TableState,
+    TableTaken,
     TurnUncovered,
 )
 
@@ -66,10 +68,13 @@ __all__ = [
     "TableClosed",
     "TablePaused",
     "TableResumed",
+    "TableRun",
     "TableState",
+    "TableTaken",
     "Turn",
     "TurnExtended",
     "TurnStarted",
     "TurnUncovered",
     "UnavailableError",
+    "UnsavedActionsError",
 ]

@@ -1,7 +1,12 @@
 """Where the backend's callbacks run."""
 
-from collections.abc import Callable
+import asyncio
+from collections.abc import Callable, Hashable
 from inspect import isawaitable
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from seatwarden_client._work import Work
 
 failure_listeners: list[Callable[[BaseException], None]] = []
 """Functions that get every error of a callback. The client only logs most of those errors, so the
@@ -21,7 +26,10 @@ class Backend:
     """
 
     websockets_module = "websockets.asyncio.connection"
-    uses_threads = False
+
+    def __init__(self) -> None:
+        self._work: dict[Hashable, Work] = {}
+        """The work that is running, by its task or thread."""
 
     def check(self, name: str, function: object) -> None:
         """Raise `TypeError` unless an argument is None, or a function that `call` can run."""
@@ -38,6 +46,32 @@ class Backend:
             report_failure(error)
             raise
         return result
+
+    async def call_in_caller(self, function: Callable[..., object], *args: object) -> object:
+        """Run a callback in the task or thread that is waiting for the client's current call."""
+        return await self.call(function, *args)
+
+    async def run_work(self, work: "Work", function: Callable[..., object], *args: object) -> None:
+        """Run a table's loop or `on_outcome`, so that `find_calling_work` can recognize it."""
+        task = asyncio.current_task()
+        self._work[task] = work
+        try:
+            await self.call(function, *args)
+            work.has_returned = True
+        finally:
+            del self._work[task]
+
+    def find_calling_work(self) -> "Work | None":
+        """Return the work whose own task or thread has made the client's current call, if any.
+
+        A task that the work has created does not count: nothing shows whether the work awaits it.
+        """
+        return self._work.get(asyncio.current_task())
+
+    def create_event(self) -> tuple[object, Callable[[], object]]:
+        """Return an event that the backend can wait on, and the function that sets it."""
+        event = asyncio.Event()
+        return event, event.set
 
     async def wait_until_running(self) -> None:
         """Wait until the backend can run a callback, which it cannot do during a stall."""

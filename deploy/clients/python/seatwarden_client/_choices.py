@@ -18,6 +18,8 @@ class _Choice:
     """A `card.chosen`, and when the broker confirmed it."""
 
     event: events.CardChosen
+    turn_id: str | None
+    """The turn that was open at the seat."""
     confirmed_at: float = math.inf
     has_met_discard: bool = False
     """Whether a discard has been open since the choice, and may have removed its card."""
@@ -51,7 +53,8 @@ class CardChoices:
             is_for_turn = event.turn_id in (None, open_turn.turn_id)
             if not (is_for_turn and _fits(event, open_turn)):
                 return
-        choice = _Choice(event, has_met_discard=isinstance(open_turn, events.DiscardTurn))
+        turn_id = open_turn.turn_id if open_turn else None
+        choice = _Choice(event, turn_id, has_met_discard=isinstance(open_turn, events.DiscardTurn))
         self._by_seat[event.seat] = choice
         confirmation.add_done_callback(choice.confirm)
 
@@ -89,9 +92,12 @@ class CardChoices:
     def confirmed_at(self, turn: events.DiscardTurn) -> float | None:
         """Return when the broker confirmed the turn's choice.
 
-        The result is infinity if the choice is unconfirmed, and None if there is no choice.
+        The result is infinity if the choice is unconfirmed. It is None if there is no choice, or if
+        the service has received it before the turn's start. The service may then know better: it
+        remembers a discard that an earlier engine accepted.
         """
-        if choice := self._find(turn):
+        choice = self._find(turn)
+        if choice and (choice.turn_id == turn.turn_id or choice.confirmed_at == math.inf):
             return choice.confirmed_at
         return None
 

@@ -118,8 +118,7 @@ class OpenTurn:
         is_plain_timer: Whether the turn is uncovered, and no failure of the service has affected
             it. Such a turn has no allowance, and the engine measures its time bank.
         announced_states: The states that the service has reported for the turn.
-        announced_triggers: The triggers of the turn's `seat.changed` messages.
-        changed: Set after every change, to wake the turn's timeout.
+        on_change: Called after every change, to set the turn's timeout.
     """
 
     def __init__(
@@ -156,14 +155,13 @@ class OpenTurn:
         self.allowance = allowance
         self.message_due = self.countdown.end
         self.announced_states: set[str] = set()
-        self.announced_triggers: set[str] = set()
         self.is_plain_timer = False
         self._latest_act_by = -math.inf
         self._latest_seq = 0
         self._postponements_applied = 0
         self._is_answering = is_answering
 
-        self.changed = asyncio.Event()
+        self.on_change: Callable[[], None] | None = None
         self._countdown_changed = asyncio.Event()
         self._countdown_timer: asyncio.TimerHandle | None = None
 
@@ -283,22 +281,23 @@ class OpenTurn:
         self.countdown.paused_at = paused_at
         self.update()
 
-    def resume(self, paused_at: float) -> None:
+    def resume(self, paused_at: float, *, is_foreign: bool) -> None:
         """Restart the clock, and give back the part of the pause that fell within the turn."""
         self.countdown.paused_at = None
         self._earlier_runs.append((self._running_since, paused_at))
         self._running_since = monotonic()
         seconds = monotonic() - max(paused_at, self.started_at)
-        self._postpone(events.TableResumed.name, seconds)
+        if not is_foreign:  # The service's deadlines already include another process's resume.
+            self.postponements.append(_Postponement(events.TableResumed.name, seconds))
+        self._postpone(seconds)
 
     def extend(self, seconds: float) -> None:
         """Add time to the turn. A time bank that has started does not run during the added time."""
         self._bank_before_extension_ms = self.bank_run_ms
-        self._postpone(events.TurnExtended.name, seconds)
+        self.postponements.append(_Postponement(events.TurnExtended.name, seconds))
+        self._postpone(seconds)
 
-    def _postpone(self, event_name: str, seconds: float) -> None:
-        """Record a resume or an extension, and move all the turn's deadlines by its length."""
-        self.postponements.append(_Postponement(event_name, seconds))
+    def _postpone(self, seconds: float) -> None:
         self._latest_act_by += seconds
         self.message_due += seconds
         self.countdown.postpone(seconds)
@@ -347,7 +346,6 @@ class OpenTurn:
         If its trigger is a resume or an extension, the service has applied the oldest outstanding
         postponement of that kind, and all the postponements before that one.
         """
-        self.announced_triggers.add(change.trigger)
         unapplied = [each.event_name for each in self._unapplied_postponements()]
         if change.trigger in unapplied and change.seq >= self._latest_seq:
             self._postponements_applied += unapplied.index(change.trigger) + 1
@@ -364,10 +362,7 @@ class OpenTurn:
     ) -> None:
         """Apply a query's reply. `postponements` is how many were published before the query."""
         self._postponements_applied = max(self._postponements_applied, postponements)
-        if table.paused and not self.countdown.is_paused:
-            self._observe_foreign_pause()
-        else:
-            self._record_deadlines(seat.state, seat, table.time, delay=0)
+        self._record_deadlines(seat.state, seat, table.time, delay=0)
 
     def postpone_fallback(self, act_by: datetime, sent_at: datetime) -> None:
         """Move the fallback deadline, but not the countdown, to allow for a reply's `act_by`.
@@ -378,17 +373,6 @@ class OpenTurn:
         """
         now = max(sent_at, datetime.now(UTC))
         self._latest_act_by = max(self._latest_act_by, to_monotonic(act_by, now))
-
-    def _observe_foreign_pause(self) -> None:
-        log.warning("table %s is paused, but not by this engine; resume it", self.event.table_id)
-        # Postpone the fallback only if the pause began during this turn. A pause from before the
-        # turn was left by an earlier process, and this engine has not opened the table. Nobody
-        # would end that pause, so waiting for its end would stop the table for ever.
-        if "table.paused" not in self.announced_triggers:
-            return
-        self._latest_act_by = max(self._latest_act_by, monotonic() + self.longest_seconds)
-        self.countdown.is_overdue = True
-        self.update()
 
     def _record_deadlines(
         self,
@@ -426,18 +410,15 @@ class OpenTurn:
     # -- The countdown
 
     def update(self) -> None:
-        """Wake the timeout and bring the countdown up to date, after any change."""
-        self.changed.set()
+        """Bring the countdown and the timeout up to date, after any change."""
         if self._countdown_timer:
             self._countdown_timer.cancel()
-        if self.phase is Phase.ENDED:
-            self._countdown_changed.set()
-            return
-
         if self._is_answering and self.is_undecided and not self.countdown.is_paused:
             self._advance_countdown(is_answering=self._is_answering())
-        if self.countdown.show():
+        if self.phase is Phase.ENDED or self.countdown.show():
             self._countdown_changed.set()
+        if self.on_change:
+            self.on_change()
 
     def _advance_countdown(self, *, is_answering: bool) -> None:
         """Hide or extend a countdown that has run out, and set a timer for the next check."""

@@ -1,7 +1,7 @@
 """The threads behind the blocking clients of `sync`, with or without gevent.
 
 `Loop` runs an asynchronous client in a thread of its own, and passes the backend's calls to it.
-`_Threads` runs the backend's callbacks, so that they may block.
+`Threads` runs the backend's callbacks, so that they may block.
 """
 
 import _thread
@@ -22,6 +22,7 @@ from typing import Any, TypeAlias, TypeVar
 
 from seatwarden_client._backend import Backend, report_failure
 from seatwarden_client._log import log
+from seatwarden_client._work import Work
 from seatwarden_client.errors import ClientClosedError, ClientError
 
 _T = TypeVar("_T")
@@ -64,13 +65,6 @@ def refuse_eventlet() -> None:
 
 def refuse_async(name: str, function: object) -> None:
     if iscoroutinefunction(function):
-        raise TypeError(f"{name} is async, so use seatwarden_client's asynchronous classes")
-
-
-def refuse_coroutine(name: str, result: object) -> None:
-    """Raise for a lambda that has called an async function, which `refuse_async` cannot detect."""
-    if iscoroutine(result):
-        result.close()
         raise TypeError(f"{name} is async, so use seatwarden_client's asynchronous classes")
 
 
@@ -123,7 +117,32 @@ def _caller() -> Callable[[Callable[[], object]], object]:
     return lambda function: function()
 
 
-class _Threads(Backend):
+def _settle(result: asyncio.Future[object], value: object, error: BaseException | None) -> None:
+    """Pass a callback's result to the client's loop, from any thread."""
+
+    def settle() -> None:
+        if result.done():
+            return
+        if error:
+            result.set_exception(_as_exception(error))
+        else:
+            result.set_result(value)
+
+    with suppress(RuntimeError):  # The loop has closed.
+        result.get_loop().call_soon_threadsafe(settle)
+
+
+class _Waiter:
+    """A thread or greenlet that is blocked in a call of the client, and can run jobs meanwhile."""
+
+    def __init__(self) -> None:
+        self.thread = threading.get_ident()
+        self.jobs: deque[Callable[[], None]] = deque()
+        self.woken = threading.Event()
+        self.wake = partial(_caller(), self.woken.set)
+
+
+class Threads(Backend):
     """Runs callbacks in greenlets under gevent, or else in as many threads as are needed.
 
     The executors of `concurrent.futures` cannot be used. They refuse work once the main thread has
@@ -131,10 +150,13 @@ class _Threads(Backend):
     """
 
     websockets_module = "websockets.sync.connection"
-    uses_threads = True
 
     def __init__(self) -> None:
-        self.in_owner = _caller()
+        super().__init__()
+        self.in_owner: Callable[[Callable[[], object]], object]
+        """Runs a function for the thread that has started the client. See `_caller`."""
+        self.waiters: dict[object, _Waiter] = {}
+        """The blocked callers, by the task that runs their call."""
         self._idle: list[_Jobs] = []
         """Each idle thread's queue. The newest is used first, so that spare threads time out."""
         self._is_stopped = False
@@ -144,23 +166,16 @@ class _Threads(Backend):
         refuse_async(name, function)
 
     async def call(self, function: Callable[..., object], *args: object) -> object:
-        loop = asyncio.get_running_loop()
-        result = loop.create_future()
-
-        def settle(setter: Callable[[Any], None], value: object) -> None:
-            if not result.done():
-                setter(value)
+        result = asyncio.Future[object]()
 
         def run() -> None:
             try:
                 value = function(*args)
             except BaseException as error:  # noqa: BLE001 - gevent.Timeout is not an Exception
                 report_failure(error)
-                finish = partial(settle, result.set_exception, _as_exception(error))
+                _settle(result, None, error)
             else:
-                finish = partial(settle, result.set_result, value)
-            with suppress(RuntimeError):  # The loop has closed.
-                loop.call_soon_threadsafe(finish)
+                _settle(result, value, None)
 
         if gevent := _gevent():
             self.in_owner(partial(gevent.spawn, run))
@@ -169,15 +184,56 @@ class _Threads(Backend):
             jobs.put(run)
         return await result
 
+    async def call_in_caller(self, function: Callable[..., object], *args: object) -> object:
+        waiter = self.waiters.get(asyncio.current_task())
+        if waiter is None:
+            return await self.call(function, *args)
+        result = asyncio.Future[object]()
+
+        def run() -> None:
+            try:
+                value = function(*args)
+            except BaseException as error:
+                _settle(result, None, error)
+                raise
+            _settle(result, value, None)
+
+        waiter.jobs.append(run)
+        waiter.wake()
+        return await result
+
+    async def run_work(self, work: Work, function: Callable[..., object], *args: object) -> None:
+        def run() -> None:
+            thread = threading.get_ident()
+            self._work[thread] = work
+            try:
+                result = function(*args)
+            finally:
+                del self._work[thread]
+            if iscoroutine(result):  # `check` cannot detect a lambda that calls an async function.
+                result.close()
+                raise TypeError("the function is async, so use the asynchronous Engine")
+            work.has_returned = True
+
+        await self.call(run)
+
+    def find_calling_work(self) -> Work | None:
+        waiter = self.waiters.get(asyncio.current_task())
+        return self._work.get(waiter.thread) if waiter else None
+
+    def create_event(self) -> tuple[object, Callable[[], object]]:
+        event = threading.Event()
+        return event, partial(self.in_owner, event.set)
+
     async def _reserve_thread(self) -> _Jobs:
         """Claim an idle thread, or else start one, and return its queue."""
         while True:
             with suppress(IndexError):
                 return self._idle.pop()
             jobs: _Jobs = SimpleQueue()
-            work = partial(self._work, jobs)
+            serve = partial(self._serve, jobs)
             try:
-                threading.Thread(target=work, name="seatwarden", daemon=True).start()
+                threading.Thread(target=serve, name="seatwarden", daemon=True).start()
             except RuntimeError as error:
                 log.error("a callback is waiting for a thread: %s", error)
                 await asyncio.sleep(1)
@@ -190,7 +246,7 @@ class _Threads(Backend):
         for jobs in self._idle.copy():
             jobs.put(None)
 
-    def _work(self, jobs: _Jobs) -> None:
+    def _serve(self, jobs: _Jobs) -> None:
         while job := self._next_job(jobs):
             Context().run(job)  # One callback's context variables must not reach the next.
             self._idle.append(jobs)
@@ -217,26 +273,25 @@ class Loop:
     as the running loop of all the other greenlets in that thread too.
     """
 
-    def __init__(self) -> None:
-        threads = _Threads()
-        self.threads = threads
+    def __init__(self, threads: Threads) -> None:
+        self._threads = threads
         self._pid = os.getpid()
         self._is_stopping = False
         self._has_stopped = False
         self._waiters: set[threading.Event] = set()
         started = threading.Event()
-        in_owner = _caller()
+        threads.in_owner = _caller()
 
         class EventLoop(asyncio.SelectorEventLoop):
             # The loop's executor is used to resolve the broker's host name and to load
-            # certificates. Run those jobs through `_Threads`, whose docstring explains why.
+            # certificates. Run those jobs through `Threads`, whose docstring explains why.
             def run_in_executor(self, _: object, function: Any, *args: Any) -> Any:  # type: ignore[override]  # noqa: ANN401
                 return self.create_task(threads.call(function, *args))
 
         async def serve() -> None:
             self._loop = asyncio.get_running_loop()
             self._stop = asyncio.Event()
-            in_owner(started.set)
+            threads.in_owner(started.set)
             await self._stop.wait()
 
         def run() -> None:
@@ -250,6 +305,11 @@ class Loop:
             start = gevent.monkey.get_original("_thread", "start_new_thread")
         start(run, ())
         _wait(started)
+
+    @property
+    def is_stopping(self) -> bool:
+        """Whether `stop` has been called."""
+        return self._is_stopping
 
     def _can_wait(self) -> bool:
         """Return whether the caller can block until the loop has run a call.
@@ -317,30 +377,34 @@ class Loop:
         if os.getpid() != self._pid:
             raise ClientClosedError("the client was started before the fork; start it afterwards")
         self.check_caller()
-        done = threading.Event()
-        in_caller = _caller()
+        waiter = _Waiter()
         task: asyncio.Future[_T] | None = None
 
         def begin() -> None:
             nonlocal task
             task = asyncio.ensure_future(function())
+            self._threads.waiters[task] = waiter
             task.add_done_callback(finish)
 
         def finish(task: asyncio.Future[_T]) -> None:
+            del self._threads.waiters[task]
             if not task.cancelled():
                 # Mark the exception as retrieved. If `stop` has already woken the caller, nothing
                 # else retrieves it, and asyncio would log it.
                 task.exception()
-            in_caller(done.set)
+            waiter.wake()
 
-        self._waiters.add(done)
+        self._waiters.add(waiter.woken)
         try:
             if not self._is_stopping:
-                with suppress(RuntimeError):  # The loop has closed, and `stop` wakes the caller.
-                    self._loop.call_soon_threadsafe(begin)
-                _wait(done)
+                self._schedule(begin)  # If the loop has closed, `stop` wakes the caller.
+            while not self._is_stopping and not (task and task.done()):
+                _wait(waiter.woken)
+                waiter.woken.clear()
+                while waiter.jobs:
+                    waiter.jobs.popleft()()
         finally:
-            self._waiters.discard(done)
+            self._waiters.discard(waiter.woken)
 
         if task is None or not task.done() or task.cancelled():
             raise ClientClosedError("the client is closed")

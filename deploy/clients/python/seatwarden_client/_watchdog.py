@@ -39,7 +39,7 @@ class _Call:
 class DeadlineWatchdog:
     """Makes an engine's calls of `on_deadline`, and watches those that are in progress."""
 
-    def __init__(self, backend: Callable[[], Backend], tasks: Tasks) -> None:
+    def __init__(self, backend: Backend, tasks: Tasks) -> None:
         self._backend = backend
         self._tasks = tasks
         self._calls: dict[OpenTurn, _Call] = {}
@@ -52,7 +52,7 @@ class DeadlineWatchdog:
         if self._watcher is None or self._watcher.done():
             self._watcher = self._tasks.start(self._watch())
         try:
-            await self._backend().call(function, deadline)
+            await self._backend.call(function, deadline)
         finally:
             self._calls.pop(turn, None)
 
@@ -60,7 +60,7 @@ class DeadlineWatchdog:
         while self._calls:
             await asyncio.sleep(STEP_SECONDS)
             # Under gevent, the backend can stall while this event loop keeps running.
-            await self._backend().wait_until_running()
+            await self._backend.wait_until_running()
             self._count_step()
 
     def _count_step(self) -> None:

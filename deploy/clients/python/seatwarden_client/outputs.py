@@ -172,13 +172,26 @@ class Allowance(BaseModel):
 
 
 class TableState(OutputEvent):
-    """What `Client.query` returns. An unknown table has no seats."""
+    """What `Client.query` returns. An unknown table has no seats.
+
+    Attributes:
+        opened_by: The `source` of the engine that opened the table last, if the service knows it.
+    """
 
     table_id: str
     paused: bool
     seats: list[SeatState]
     default_policy: str
     allowances: list[Allowance]
+    opened_by: str | None = None
+
+
+class TableTaken(OutputEvent):
+    """The engine `opened_by` has opened the table, so this engine no longer runs it."""
+
+    table_id: str
+    opened_by: str
+    opened_us: int
 
 
 _MODELS: dict[str, type[OutputEvent]] = {
@@ -187,6 +200,7 @@ _MODELS: dict[str, type[OutputEvent]] = {
     "seat.advice": SeatAdvice,
     "seat.changed": SeatChanged,
     "table.state": TableState,
+    "table.taken": TableTaken,
     "turn.uncovered": TurnUncovered,
 }
 
