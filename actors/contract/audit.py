@@ -342,6 +342,29 @@ class CutOffEntry(_Object):
     """For how long the clock stopped, in milliseconds."""
 
 
+class HoldEntry(_Object):
+    """No gateway was serving while the player was absent, which stopped the turn's clock.
+
+    A timeline has one entry for each hold. It is placed where the service last prolonged the stop.
+    """
+
+    kind: Literal["hold"]
+    at: Timestamp
+    """When the service last prolonged the stop."""
+    cause: Annotated[str, _values_of(Impairment)]
+    """How the last gateway was lost: `gateway-silent` or `gateway-reset`."""
+    start: Timestamp
+    """When the hold began, which can be before the turn started."""
+    end: Timestamp
+    """When the clock was due to run again, which includes the time for the player to reconnect.
+
+    The turn can close before this time, and a later pause or outage postpones it. So take the
+    length of the stop from `held_ms` in the turn's facts.
+    """
+    until: Timestamp | None
+    """The new deadline. Null if the table was paused."""
+
+
 class AdviceEntry(_Object):
     """The policy's advice about a player who has timed out, as in `seat.advice`."""
 
@@ -394,6 +417,7 @@ Entry = (
     | DecisionEntry
     | OutageEntry
     | CutOffEntry
+    | HoldEntry
     | AdviceEntry
     | UncoveredEntry
     | LateDisconnectEntry
@@ -450,10 +474,17 @@ class Facts(_Object):
     free_time_ms: int
     """In an impaired turn, the time used beyond the turn timer and extensions. Otherwise 0.
 
-    It includes the time for which the clock was stopped because the player was cut off.
+    It includes the time for which the clock was stopped by a cut-off or a hold.
     """
     impairment: Annotated[str, _values_of(Impairment)] | None
     """The operator's failure that impaired the turn, if any."""
+    held_ms: NotRequired[Count]
+    """For how long holds stopped the turn's clock, without the time of pauses and outages.
+
+    Present only if the turn waited because no gateway was serving.
+    """
+    stopped_ms: NotRequired[Count]
+    """`held_ms`, plus any part of the cut-off stop outside the holds. Present with `held_ms`."""
 
 
 class ConnectedTimeout(_Object):

@@ -46,7 +46,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from actors.shard.published import PublishedEvent
-from statecharts.base.states import Trigger
+from statecharts.base.states import Impairment, Trigger
 from statecharts.base.time import SECOND, Instant, Reading, from_seconds
 from statecharts.messages.errors import EventRefusedError, RefusalCode
 from statecharts.messages.events import Event
@@ -189,6 +189,19 @@ class GatewayMonitor:
         """Return whether a gateway has expired or been reset since its last heartbeat."""
         gateway = self._gateways.get(source)
         return gateway is not None and gateway.status is not GatewayStatus.LIVE
+
+    def has(self, status: GatewayStatus) -> bool:
+        """Return whether any gateway has a status."""
+        return any(gateway.status is status for gateway in self._gateways.values())
+
+    def find_total_loss(self) -> Impairment | None:
+        """Return how the last gateway was lost, if there are gateways and all have expired."""
+        if not self._gateways or len(self.silent) + len(self.stopped) < len(self._gateways):
+            return None
+        last = max(self._gateways.values(), key=lambda gateway: gateway.expires_at)
+        if last.status is GatewayStatus.STOPPED:
+            return Impairment.GATEWAY_RESET
+        return Impairment.GATEWAY_SILENT
 
     def has_lapsed(self, heartbeat: Event, arrival: int, outages: tuple[Interval, ...]) -> bool:
         """Return whether a live gateway's next heartbeat was sent after its last one had expired.

@@ -9,6 +9,7 @@ from enum import StrEnum
 
 from msgspec import Struct, field
 
+from actors.shard.holds import HoldChange
 from actors.shard.snapshots import Key, SeatKey
 from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRefusedError
@@ -104,6 +105,7 @@ ShardStep = (
     | Abandonment
     | PolicyReplacement
     | GatewayExpiry
+    | HoldChange
     | Eviction
     | Exception
 )

@@ -18,6 +18,7 @@ from actors.shard.gateways import (
     find_sources,
     find_without_heartbeats,
 )
+from actors.shard.holds import HoldMonitor
 from actors.shard.published import user_of
 from actors.shard.result import (
     Disposition,
@@ -41,8 +42,9 @@ from statecharts.messages.outputs import EventRefused, TableState
 from statecharts.messages.payloads import Role, TurnStarted
 from statecharts.model.clock import Interval, TurnClock
 from statecharts.model.context import MAX_CLOCK_LAG, ShardContext
+from statecharts.model.impairment import find_absence
 from statecharts.model.seat import Seat
-from statecharts.model.step import Cause, Outage, TimerFired
+from statecharts.model.step import Cause, Held, Outage, TimerFired
 from statecharts.model.table import apply_table_event
 from statecharts.policies.policy import Policies, Policy
 
@@ -82,6 +84,7 @@ class Shard:
         self._store = SeatStore()
         self.deadlines = DeadlineQueue()
         self.gateways = GatewayMonitor()
+        self.holds = HoldMonitor(self.gateways)
         self.outages: tuple[Interval, ...] = ()
         self.watermark = 0
         """The latest arrival time processed."""
@@ -201,8 +204,10 @@ class Shard:
                 self._fire_deadline(key, due, processed_at, result)
             elif expiry:
                 due, source = expiry
+                self._advance_holds(due, result)
                 self._expire_gateway(source, due, result)
             else:
+                self._advance_holds(before, result)
                 break
         return result
 
@@ -234,6 +239,7 @@ class Shard:
             new_clock = old_clock.stop([(outage.start, outage.end)])
         self.outages = new_clock.stops[-MAX_OUTAGES:]
         self.gateways.change_clock(old_clock, new_clock)
+        self.holds.change_clock(old_clock, new_clock, set_back=max(0, -offset))
 
         playing = (actor for actor in self._store.actors() if actor.seat.state in OPEN_STATES)
         for actor in sorted(playing, key=lambda actor: actor.key):
@@ -250,14 +256,36 @@ class Shard:
             processed_at = max(due, self.watermark)
         table_id, number = key
         actor = self._store.tables[table_id].seats[number]
-        self._step(actor, TimerFired(processed_at), due, result)
+        self._advance_holds(due, result)
+        self._hold(actor, due, result)
+        if actor.seat.deadline == due:
+            self._step(actor, TimerFired(processed_at), due, result)
 
     def _expire_gateway(self, source: str, due: int, result: Result) -> None:
         event, is_unexpected = self.gateways.expire(source, self.outages)
         if is_unexpected:
             result.steps.append(GatewayExpiry(source))
         for actor in self._store.affected_actors(event):
+            self._hold(actor, due, result)
             self._step(actor, event, due, result)
+        self._update_holds(due, result)
+
+    def _update_holds(self, now: int, result: Result) -> None:
+        result.steps += self.holds.update(now, self.policies.cut_off_stop)
+
+    def _advance_holds(self, tick: int, result: Result) -> None:
+        self._update_holds(tick, result)
+        result.steps += self.holds.begin_if_due(tick)
+
+    def _hold(self, actor: SeatActor, at: int, result: Result) -> None:
+        """Bring an open turn up to date with the holds.
+
+        This must precede every event and deadline of the seat. An event can change the player's
+        presence, and afterwards nothing would show that they were absent during a hold.
+        """
+        holds = self.holds.until(at)
+        if holds and actor.seat.state in OPEN_STATES and find_absence(actor.seat):
+            self._step(actor, Held(holds), at, result)
 
     def _shift_time(self, offset: int, result: Result) -> None:
         self.watermark += offset
@@ -289,6 +317,7 @@ class Shard:
             )
             if not is_new:
                 return Admission.DUPLICATE
+            self._update_holds(arrival, result)
             if not was_down:  # No seat has a suspended session to resume.
                 return None
         return self._dispatch(event, arrival, result)
@@ -311,11 +340,15 @@ class Shard:
         if isinstance(event.data, TurnStarted):
             self._check_unique_turn_id(actors[0].seat, event, event.data.turn_id)
 
+        for actor in actors:
+            self._hold(actor, arrival, result)
         admissions = [self._step(actor, event, arrival, result, policy) for actor in actors]
         if None in admissions:
             raise internal_failure(event.identity)
         if replacement and admissions == [Admission.TURN_STARTED]:
             result.steps.append(replacement)
+        if admissions == [Admission.TURN_STARTED]:
+            self._hold(actors[0], arrival, result)
 
         if event.table_id:
             table = self._store.tables[event.table_id]
@@ -423,7 +456,10 @@ class Shard:
             self._abandon(actor, at, "failed", result)
             return None
 
+        if isinstance(cause, Held) and outcome.admission.is_ignored:
+            return outcome.admission
         result.steps.append(outcome)
+        result.steps += self.holds.follow_step(outcome, self.policies.cut_off_stop)
         result.outputs += outputs
         if outcome.context is not context:
             self._store.tables[table_id].state = outcome.context.table
@@ -481,6 +517,7 @@ class Shard:
             gateways=self.gateways.snapshot(),
             last_tick=self._last_tick,
             latest_date=self._latest_date,
+            holds=self.holds.state,
         )
 
     def restore(self, snapshot: ShardSnapshot) -> None:
@@ -490,6 +527,7 @@ class Shard:
         for actor in self._store.actors():
             self.deadlines.move(actor.key, actor.seat.deadline)
         self.gateways = GatewayMonitor(snapshot.gateways, snapshot.resets_by_gateway())
+        self.holds = HoldMonitor(self.gateways, snapshot.holds)
         self.outages = snapshot.outages
         self.watermark = snapshot.watermark
         self._last_tick = snapshot.last_tick

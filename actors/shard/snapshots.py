@@ -11,6 +11,7 @@ from typing import Any, Generic, TypeVar
 from msgspec import Struct, convert
 
 from actors.shard.gateways import Gateway, GatewayStatus, find_sources
+from actors.shard.holds import HoldState
 from statecharts.model import seat as seats
 from statecharts.model.clock import Interval
 from statecharts.model.context import ShardContext
@@ -49,6 +50,7 @@ class ShardSnapshot:
         gateways: The gateways that send heartbeats.
         last_tick: The time up to which deadlines have fired.
         latest_date: The latest date of any event.
+        holds: The periods in which no gateway was serving.
     """
 
     seats: Mapping[SeatKey, SnapshotEntry[Seat] | None]
@@ -61,6 +63,7 @@ class ShardSnapshot:
     gateways: tuple[Gateway, ...] = ()
     last_tick: int = 0
     latest_date: int = 0
+    holds: HoldState = HoldState()  # noqa: RUF009 - it is frozen
 
     def resets_by_gateway(self) -> dict[str, tuple[SessionReset, ...]]:
         """Return `resets`, grouped by gateway."""

@@ -172,6 +172,8 @@ def _effect_entries(effect: Change | TurnOutput, outcome: Outcome) -> Iterator[E
     if not isinstance(effect, Change):
         yield _output_entry(effect, outcome, fired_at)
         return
+    if effect.transition == Admission.HELD.id:  # The hold's entry has the new deadline.
+        return
     if isinstance(cause, Outage):
         yield _outage_entry(outcome.at, cause.start, cause.end, effect.until)
         if effect.source is effect.target:  # The outage's entry already has the new deadline.

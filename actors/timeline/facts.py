@@ -7,7 +7,7 @@ from statecharts.base.time import MILLISECOND, Reading, to_rfc3339
 from statecharts.machine import Outcome
 from statecharts.messages.outputs import DecisionMade
 from statecharts.model.entitlements import disconnect_reason, has_protection
-from statecharts.model.impairment import time_stopped
+from statecharts.model.impairment import time_held, time_stopped
 from statecharts.model.presence import (
     Presence,
     Session,
@@ -34,13 +34,14 @@ _NO_FACTS = Facts(
 )
 
 
-def find_facts(seat: Seat, used: Reading, stopped: int = 0) -> Facts:
+def find_facts(seat: Seat, used: Reading, stopped: int = 0, held: int = 0) -> Facts:
     """Return the facts of a seat's turn, which ends at the reading `used`.
 
     Args:
         seat: The seat before the step that ended the turn.
         used: The reading of the turn's clock when the turn ended.
-        stopped: For how long the cut-off stop has stopped the clock.
+        stopped: For how long the cut-off stop and holds have stopped the clock.
+        held: For how long holds have stopped it.
     """
     turn = seat.turn
     assert turn is not None  # noqa: S101 - the seat is from before the turn's end
@@ -65,7 +66,7 @@ def find_facts(seat: Seat, used: Reading, stopped: int = 0) -> Facts:
     session = None
     if turn.disconnects:
         session = _find_loss(seat.sessions, seat.player, seat.presence())
-    return Facts(
+    facts = Facts(
         presence=seat.presence().value,
         disconnects=turn.disconnects,
         reconnects=turn.reconnects,
@@ -77,6 +78,10 @@ def find_facts(seat: Seat, used: Reading, stopped: int = 0) -> Facts:
         free_time_ms=free_time // MILLISECOND,
         impairment=turn.impairment.value if turn.impairment else None,
     )
+    if turn.holds:
+        facts["held_ms"] = held // MILLISECOND
+        facts["stopped_ms"] = stopped // MILLISECOND
+    return facts
 
 
 def find_uncovered_facts(seat: Seat, timeline: Timeline) -> Facts:
@@ -103,17 +108,17 @@ def find_uncovered_facts(seat: Seat, timeline: Timeline) -> Facts:
     return facts
 
 
-def used_time(outcome: Outcome) -> tuple[Reading, int]:
-    """Return the arguments `used` and `stopped` of `find_facts`, for a step that ended a turn.
+def used_time(outcome: Outcome) -> tuple[Reading, int, int]:
+    """Return the times that `find_facts` takes, for a step that ended a turn.
 
-    If an action ended the turn, neither includes the time that the action spent in transit.
+    If an action ended the turn, none of them includes the time that the action spent in transit.
     """
     seat = outcome.before
     context = outcome.context
     assert seat.turn is not None  # noqa: S101 - the step ended it
     policy = seat.turn.policy
     step = Step(seat, outcome.cause, outcome.at, outcome.date, policy, context, context.table)
-    return step.used, time_stopped(step)
+    return step.used, time_stopped(step), time_held(step)
 
 
 def find_protection_denial(outcome: Outcome, decision: DecisionMade) -> str | None:

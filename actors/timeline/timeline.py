@@ -201,7 +201,7 @@ class TransitionEntry(_Entry, frozen=True):
 
 
 class JsonEntry(_Entry, frozen=True):
-    """An `outage`, `cut_off`, `decision` or `advice`, or a notice that the turn is `uncovered`."""
+    """An entry of the kind `outage`, `cut_off`, `hold`, `decision`, `advice` or `uncovered`."""
 
     kind: str
     fields: dict[str, Any]

@@ -27,7 +27,7 @@ from statecharts.admission import departures, discards, sessions, timing, turns
 from statecharts.admission.results import Admission
 from statecharts.base.states import PRESENCE_TRIGGERS, Trigger
 from statecharts.messages.events import Event
-from statecharts.model.step import Step, TimerFired
+from statecharts.model.step import Held, Step, TimerFired
 
 __all__ = ["Admission", "admit"]
 
@@ -66,4 +66,6 @@ def admit(step: Step) -> Admission:
         return Admission.NOT_AFFECTED
     if isinstance(cause, TimerFired):
         return timing.admit_timer(step)
+    if isinstance(cause, Held):
+        return timing.admit_holds(step, cause)
     return timing.admit_outage(step, cause)

@@ -250,8 +250,8 @@ class SeatChanged(TurnOutput):
     """The new state."""
 
     trigger: Trigger
-    """The cause: an input event, `deadline` (a timer expired) or `outage` (the service or the
-    broker had failed).
+    """The cause: an input event, `deadline` (a timer expired), `outage` (the service or the
+    broker had failed) or `hold` (the player is absent, and no gateway is serving).
     """
 
     until: PublishedTime | None

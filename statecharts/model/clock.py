@@ -49,7 +49,8 @@ class TurnClock(Stored, frozen=True):
 
     started: Instant
     stops: tuple[Interval, ...] = ()
-    """The intervals in which the clock is stopped: ended pauses, outages and any cut-off stop."""
+    """The intervals in which the clock is stopped: ended pauses, outages, holds and any cut-off
+    stop."""
     paused_at: int | None = None
     """The start of a table pause that has not ended."""
 

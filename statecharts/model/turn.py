@@ -78,6 +78,20 @@ class Grace(Stored, frozen=True):
     """When the added time runs out. The player uses the added time before any more grace time."""
 
 
+class Hold(Stored, frozen=True):
+    """A period in which no gateway was serving (`model.impairment`). Its times are instants."""
+
+    start: int
+    end: int
+    """When a gateway was back or, if the hold still lasts, the latest time that it has reached."""
+    cause: Impairment
+    """How the last gateway was lost."""
+
+    def shift(self, offset: int) -> Hold:
+        """Return the same hold for a shard whose time has been moved by `offset`."""
+        return Hold(self.start + offset, self.end + offset, self.cause)
+
+
 class Turn(Struct, array_like=True, gc=False):
     """An open turn, or a decided turn that the engine has not yet closed.
 
@@ -178,11 +192,18 @@ class Turn(Struct, array_like=True, gc=False):
     A policy can make this choice count instead of `choice` for a disconnected player
     (`entitlements.needs_early_choice`).
     """
+    holds: tuple[Hold, ...] = ()
+    """The holds for which the turn has waited, in order."""
 
     @property
     def is_cut_off(self) -> bool:
         """Whether a gateway's failure or restart has cut the player off (`model.impairment`)."""
         return self.cut_off_at is not None
+
+    @property
+    def was_unreachable(self) -> bool:
+        """Whether the clock was stopped because the player could not reach the room."""
+        return self.is_cut_off or bool(self.holds)
 
     @property
     def timer_end(self) -> Reading:

@@ -1,0 +1,23 @@
+"""A turn during which the only gateway fails."""
+
+from tests.support.timelines import SESSION, TURN, ShardDriver, TimedEvent, play
+
+GATEWAY = "/gateways/a"
+BACK_AT = 60
+CONNECTED = TimedEvent("player.connected", -10, SESSION, source=GATEWAY)
+STARTED = TimedEvent("turn.started", 0, TURN)
+CRASH = TimedEvent("gateway.heartbeat", 2.5, {"ttl_seconds": 2.5}, source=GATEWAY)
+"""The gateway's last heartbeat. It expires at 5 s, and the hold begins at 10 s."""
+
+
+def gateway_back(seconds: float = BACK_AT) -> TimedEvent:
+    """Return a heartbeat of another gateway, which stays valid for 10 minutes."""
+    return TimedEvent("gateway.heartbeat", seconds, {"ttl_seconds": 600}, source="/gateways/b")
+
+
+def held_turn(back_at: float | None = BACK_AT) -> ShardDriver:
+    """Play a turn whose player never returns. Another gateway starts at `back_at`, if given."""
+    events = [CONNECTED, STARTED, CRASH]
+    if back_at is not None:
+        events.append(gateway_back(back_at))
+    return play(*events)
