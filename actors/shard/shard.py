@@ -266,8 +266,7 @@ class Shard:
         if is_unexpected:
             result.steps.append(GatewayExpiry(source))
         for actor in self._store.affected_actors(event):
-            self._hold(actor, due, result)
-            self._step(actor, event, due, result)
+            self._deliver(actor, event, due, result)
         self._update_holds(due, result)
 
     def _update_holds(self, now: int, result: Result) -> None:
@@ -340,15 +339,11 @@ class Shard:
         if isinstance(event.data, TurnStarted):
             self._check_unique_turn_id(actors[0].seat, event, event.data.turn_id)
 
-        for actor in actors:
-            self._hold(actor, arrival, result)
-        admissions = [self._step(actor, event, arrival, result, policy) for actor in actors]
+        admissions = [self._deliver(actor, event, arrival, result, policy) for actor in actors]
         if None in admissions:
             raise internal_failure(event.identity)
         if replacement and admissions == [Admission.TURN_STARTED]:
             result.steps.append(replacement)
-        if admissions == [Admission.TURN_STARTED]:
-            self._hold(actors[0], arrival, result)
 
         if event.table_id:
             table = self._store.tables[event.table_id]
@@ -432,6 +427,16 @@ class Shard:
             result.changed += evicted
 
     # -- Steps
+
+    def _deliver(
+        self, actor: SeatActor, event: Event, at: int, result: Result, policy: Policy | None = None
+    ) -> Admission | None:
+        """Send an event to an actor, as `_step` does, with the holds that concern its turn."""
+        self._hold(actor, at, result)
+        admission = self._step(actor, event, at, result, policy)
+        if admission is Admission.TURN_STARTED:
+            self._hold(actor, at, result)
+        return admission
 
     def _step(
         self, actor: SeatActor, cause: Cause, at: int, result: Result, policy: Policy | None = None

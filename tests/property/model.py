@@ -1,8 +1,8 @@
 """A reference model of the published rules, for one player whose events are all punctual.
 
 It is written from `statecharts/policies/keys.md` and shares no code with the statechart. It knows
-nothing of delays, duplicates or faults, which other tests compare with a run without them. Times
-are in microseconds.
+nothing of delays, duplicates or faults, except for holds. Other tests compare those with a run
+without them. Times are in microseconds.
 """
 
 import math
@@ -299,3 +299,35 @@ class Turn:
             self.player.protected += 1
             return "protect", "all-in-protected"
         return "fold", rule
+
+
+# -- Holds
+
+HOLD_DELAY = 5 * SECOND
+TIME_TO_RETURN = 15 * SECOND
+LONGEST_HOLD = 600 * SECOND
+
+
+def held_periods(start: int, downtimes: Sequence[tuple[int, float]]) -> list[tuple[int, float]]:
+    """Return when holds stop the clock of an absent player's turn, which starts at `start`.
+
+    Each downtime lasts from the last gateway's expiry until the next heartbeat of any gateway.
+    """
+    holds = [(down + HOLD_DELAY, up) for down, up in downtimes if down + HOLD_DELAY < up]
+    holds = [(begin, end) for begin, end in holds if end + TIME_TO_RETURN > start]
+    if not holds:
+        return []
+    latest = max(start, holds[0][0]) + LONGEST_HOLD - TIME_TO_RETURN
+    return [(begin, min(end, latest) + TIME_TO_RETURN) for begin, end in holds if begin <= latest]
+
+
+def run_clock(start: int, length: int, stops: Sequence[tuple[int, float]]) -> float:
+    """Return when a clock has run for `length`, if it stands still during each stop."""
+    now: float = start
+    left: float = length
+    for begin, end in sorted(stops):
+        if begin > now + left:
+            break
+        left -= max(0, begin - now)
+        now = max(now, end)
+    return now + left

@@ -8,6 +8,8 @@ CONNECTED = TimedEvent("player.connected", -10, SESSION, source=GATEWAY)
 STARTED = TimedEvent("turn.started", 0, TURN)
 CRASH = TimedEvent("gateway.heartbeat", 2.5, {"ttl_seconds": 2.5}, source=GATEWAY)
 """The gateway's last heartbeat. It expires at 5 s, and the hold begins at 10 s."""
+SPARE = TimedEvent("gateway.heartbeat", -60, {"ttl_seconds": 600}, source="/gateways/spare")
+"""A heartbeat of another gateway that keeps serving, so that no failure leads to a hold."""
 
 
 def gateway_back(seconds: float = BACK_AT) -> TimedEvent:

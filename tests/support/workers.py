@@ -218,6 +218,13 @@ class WorkerHarness:
             body, key or routing_key(subject.partition("/")[0]), exchange_for(name)
         )
 
+    async def start_spare_gateway(self) -> None:
+        """Start a gateway that keeps serving, so that another's failure leads to no hold."""
+        attributes = {"source": "/gateway/spare"}
+        await self.publish(
+            "gateway.heartbeat", {"ttl_seconds": 600}, key="all", attributes=attributes
+        )
+
     async def publish_raw(
         self, body: bytes, key: str, exchange: str = ENGINE_EVENTS, /, **headers: str
     ) -> None:

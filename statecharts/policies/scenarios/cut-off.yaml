@@ -1,6 +1,7 @@
 # A player whom the operator cuts off: the turn's clock stops for 15 s while they come back.
 policy: adda52
 x-values:
+  - &spare [-60, gateway.heartbeat, {source: /spare, ttl_seconds: 600}]  # Another gateway is serving, so there is no hold.
   - &in {to_call: 100, contributed: 50, pots: [450]}
   - &grid {<<: *in, policy: gridpoker, format: tournament}
   - &party {<<: *in, policy: partypoker-classic}
@@ -39,6 +40,7 @@ scenarios:
     decisions: [[38, protect], [120, protect]]
   - name: a deployment gives nothing to a player who had already left
     events:
+      - *spare
       - [-60, player.connected, {session_id: s1, source: /g1}]
       - [-30, player.disconnected, {session_id: s1, source: /g1}]
       - [-10.5, gateway.heartbeat, {ttl_seconds: 2.5, source: /g1}]
@@ -89,7 +91,7 @@ scenarios:
     events: [[-5, player.connected, {player_id: p2}], [0, turn.started, *grid], [5, gateway.reset, *reset]]
     decisions: [[20, fold]]
   - name: a player who has left does not get it
-    events: [*connect, [0, turn.started, *grid], [4, player.disconnected], [5, gateway.reset, *reset]]
+    events: [*connect, [0, turn.started, *grid], [4, player.disconnected, {reason: closed}], [5, gateway.reset, *reset]]
     decisions: [[20, fold]]
 
   # A turn that starts during the stop
@@ -129,6 +131,7 @@ scenarios:
     decisions: [[38, protect]]
   - name: a player who returns and leaves again keeps the free check
     events:
+      - *spare
       - *connect
       - [0, turn.started, {policy: ninestacks}]
       - [5, gateway.heartbeat, *ttl]
@@ -139,14 +142,16 @@ scenarios:
   # The silence after a clean stop
   - name: it gives nothing to a player who left after the last heartbeat
     events:
+      - *spare
       - *connect
       - [-10.5, gateway.heartbeat, *ttl]
-      - [-10.2, player.disconnected]
+      - [-10.2, player.disconnected, {reason: closed}]
       - [-10, gateway.reset, *reset]
       - [0, turn.started, {policy: ninestacks}]
     decisions: [[95, fold]]
   - name: it covers a player whose socket was closed for the restart
     events:
+      - *spare
       - *connect
       - [-31, player.disconnected, *restart]
       - [-30.5, gateway.heartbeat, *ttl]
@@ -155,11 +160,12 @@ scenarios:
     decisions: [[95, check]]
     advice: []
   - name: an unannounced silence still covers a player who had left
-    events: [*connect, [-30, player.disconnected], [-10, gateway.heartbeat, *ttl], [0, turn.started, {policy: ninestacks}]]
+    events: [*spare, *connect, [-30, player.disconnected], [-10, gateway.heartbeat, *ttl], [0, turn.started, {policy: ninestacks}]]
     decisions: [[95, check]]
     advice: []
   - name: so does a crash after a restart under the same source
     events:
+      - *spare
       - *connect
       - [-30, player.disconnected]
       - [-21, gateway.heartbeat, *ttl]

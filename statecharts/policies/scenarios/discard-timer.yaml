@@ -1,6 +1,7 @@
 # Only a choice from before the discard timer counts for a disconnected player (clauses D6a and D6b).
 policy: adda52
 x-values:
+  - &spare [-60, gateway.heartbeat, {source: /spare, ttl_seconds: 600}]  # Another gateway is serving, so there is no hold.
   - &cards {kind: discard, cards: [As, Kd, 7c], turn_seconds: 10}
   - &online [0, player.connected]
   - &early [6, card.chosen, {card: As}]
@@ -45,7 +46,7 @@ scenarios:
     events: [*online, *start, *late, [15, gateway.reset, {gateway: /scenario}]]
     decisions: [[38, discard, {card: Kd}]]
   - name: a player whose gateway is silent keeps the latest choice
-    events: [*online, *start, [11, gateway.heartbeat, {ttl_seconds: 4}], *late]
+    events: [*spare, *online, *start, [11, gateway.heartbeat, {ttl_seconds: 4}], *late]
     decisions: [[38, discard, {card: Kd}]]
 
   # What counts as before the timer

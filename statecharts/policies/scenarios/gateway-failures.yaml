@@ -2,6 +2,7 @@
 # period until 38 s, or until 53 s if the player was cut off.
 policy: adda52
 x-values:
+  - &spare [-60, gateway.heartbeat, {source: /spare, ttl_seconds: 600}]  # Another gateway is serving, so there is no hold.
   - &bet {to_call: 100, contributed: 50, pots: [450]}
   - &start [0, turn.started, *bet]
   - &with-bank [0, turn.started, {<<: *bet, time_bank_seconds: 10}]
@@ -29,7 +30,7 @@ scenarios:
   - name: a reset impairs a turn whose start it has overtaken, although the player is back elsewhere
     events:
       - [0, player.connected]
-      - [0.2, player.disconnected]
+      - [0.2, player.disconnected, {reason: closed}]
       - [0.5, gateway.reset, *reset]
       - [1, player.connected, *elsewhere]
       - [0, turn.started, {<<: *bet, arrives: 1.5}]
@@ -71,6 +72,7 @@ scenarios:
     decisions: *unimpaired
   - name: a clean stop does not affect a player who had left, even during an earlier silence
     events:
+      - *spare
       - *connect
       - [-50, gateway.heartbeat, *ttl]
       - [-40, player.disconnected]
@@ -80,6 +82,7 @@ scenarios:
 
   - name: a player keeps the free check if their gateway was silent when the turn ended, and then recovered
     events:
+      - *spare
       - *connect
       - [-30, gateway.heartbeat, *ttl]
       - [0, turn.started, {policy: ninestacks}]
@@ -88,6 +91,7 @@ scenarios:
     decisions: [[95, check]]
   - name: they also keep it if they came back through another gateway
     events:
+      - *spare
       - *connect
       - [-30, gateway.heartbeat, *ttl]
       - [0, turn.started, {policy: ninestacks}]

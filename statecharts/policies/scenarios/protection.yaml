@@ -1,6 +1,7 @@
 # Which disconnect decides on all-in protection. This policy denies it to a player who was kicked.
 policy: partypoker-classic
 x-values:
+  - &spare [-60, gateway.heartbeat, {source: /spare, ttl_seconds: 600}]  # Another gateway is serving, so there is no hold.
   - &bet {to_call: 100, contributed: 50, pots: [450]}
   - &start [0, turn.started, *bet]
   - &away {<<: *bet, connected: false}
@@ -30,6 +31,7 @@ scenarios:
     decisions: [[23, protect]]
   - name: a gateway that recovers in the buffer does not take protection away
     events:
+      - *spare
       - [-60, player.connected]
       - [-30, gateway.heartbeat, {ttl_seconds: 2.5}]
       - *start

@@ -1,11 +1,13 @@
 # A silent gateway under policies that treat connected and disconnected players differently.
 # The player gets the longer time and the better action, and is charged nothing for it.
 x-values:
+  - &spare [-60, gateway.heartbeat, {source: /spare, ttl_seconds: 600}]  # Another gateway is serving, so there is no hold.
   - &connect [0, player.connected]
   - &silent [5, gateway.heartbeat, {ttl_seconds: 2.5}]
 scenarios:
   - name: the time bank runs although the policy denies it to disconnected players
     events:
+      - *spare
       - *connect
       - [0, turn.started, {policy: relax, to_call: 100, contributed: 50, pots: [450], time_bank_seconds: 60}]
       - *silent
@@ -13,11 +15,12 @@ scenarios:
     time_bank_used: [[115, 0]]
     advice: []
   - name: the player checks although the policy folds disconnected players
-    events: [*connect, [0, turn.started, {policy: ninestacks}], *silent]
+    events: [*spare, *connect, [0, turn.started, {policy: ninestacks}], *silent]
     decisions: [[110, check, {rule: turn-timeout}]]
     advice: []
   - name: all-in protection applies and is not used up
     events:
+      - *spare
       - *connect
       - [0, turn.started, {policy: partypoker-classic, to_call: 100, contributed: 50, pots: [450]}]
       - *silent
@@ -27,6 +30,7 @@ scenarios:
     decisions: [[38, protect], [60, protect]]
   - name: a recovery does not start the shorter time that follows a reconnect
     events:
+      - *spare
       - *connect
       - [0, turn.started, {policy: pokermagnet, to_call: 100, contributed: 50, pots: [450]}]
       - *silent

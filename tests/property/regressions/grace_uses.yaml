@@ -5,6 +5,8 @@ policy:
   grace: [{seconds: 30}]
   buffer_seconds: 3
   grace_uses_per_hand: 1
+x-spare:
+  - &spare [-60, gateway.heartbeat, {source: /spare, ttl_seconds: 600}]  # Another gateway is serving, so there is no hold.
 scenarios:
   - name: only the buffer applies once the limit per hand is reached
     events:
@@ -26,6 +28,7 @@ scenarios:
     decisions: [[72, fold, {rule: turn-timeout}]]
   - name: the first disconnect is covered even if the gateway's heartbeat resumed before its report
     events:
+      - *spare
       - [0, player.connected, {session_id: s1, source: /gw}]
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [15, gateway.heartbeat, {ttl_seconds: 2.5, source: /gw}]

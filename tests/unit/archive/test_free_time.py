@@ -11,6 +11,7 @@ from actors.archive.report import build_report
 from actors.archive.verification import verify
 from tests.support.audit import archived
 from tests.support.cli import invoke
+from tests.support.holds import SPARE
 from tests.support.timelines import (
     DECISION_APPLIED,
     NEW_SESSION,
@@ -81,7 +82,7 @@ def test_free_time_is_what_the_player_used_beyond_the_turn_timer(
 
 
 def test_a_player_who_stalls_a_gateway_for_protection_is_ranked_first(archive_url: str) -> None:
-    events = [TimedEvent("player.connected", -10, SESSION, source=GATEWAY)]
+    events = [SPARE, TimedEvent("player.connected", -10, SESSION, source=GATEWAY)]
     bystander = {"player_id": "p1", "session_id": "s-1"}
     events.append(TimedEvent("player.connected", -10, bystander, source=GATEWAY, subject="t2/1"))
     for hand in range(4):

@@ -22,6 +22,7 @@ from actors.timeline import audit_messages
 from actors.timeline.gaps import Gap, GapReason
 from statecharts.messages.payloads import EVENT_TYPES
 from statecharts.model.presence import SessionStatus
+from tests.support import holds
 from tests.support.archiver import BY, new_archive
 from tests.support.audit import archived, audit_records
 from tests.support.cli import invoke
@@ -103,6 +104,7 @@ def play_every_kind() -> Iterator[ShardDriver]:
     restart = replace(DISCONNECTED, data={**SESSION, "reason": "server-restart"})
     yield play(CONNECTED, start("cut-off"), restart)
     yield ShardDriver().send(start("outage")).outage(5, 9, detected=9).finish()
+    yield play(holds.CONNECTED, start("hold"), holds.CRASH, holds.gateway_back())
     yield play(start("uncovered", format="tournament"))
     yield play(start("refused", policy="unknown"))
 

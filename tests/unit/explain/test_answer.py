@@ -19,6 +19,7 @@ from actors.explain.reply import write_reply
 from statecharts.base.digests import digest64
 from statecharts.base.states import Impairment
 from tests.support.console.records import record_turn
+from tests.support.holds import SPARE
 from tests.support.timelines import (
     DECISION_APPLIED,
     DISCARD,
@@ -71,7 +72,7 @@ def test_gateway_expiry_and_recovery_are_explained(times: list[int], shown: str)
         TimedEvent("gateway.heartbeat", time, {"ttl_seconds": 2.5}, source="/g") for time in times
     ]
     events = [*heartbeats, STARTED] if times[0] < 0 else [STARTED, *heartbeats]
-    text = answer(TimedEvent("player.connected", -9, SESSION, source="/g"), *events)
+    text = answer(SPARE, TimedEvent("player.connected", -9, SESSION, source="/g"), *events)
     assert any(shown in sentence and "heartbeats" in sentence for sentence in text.split(". "))
 
 
@@ -217,7 +218,7 @@ def test_reconnect_without_a_disconnect(keys: dict[str, object], at: int, expect
 def test_expired_heartbeat() -> None:
     source = FOLDED[0].source
     beat = TimedEvent("gateway.heartbeat", 5, {"ttl_seconds": 2}, source=source, subject="")
-    data = play(*FOLDED[:2], beat).records[-1]["data"]
+    data = play(SPARE, *FOLDED[:2], beat).records[-1]["data"]
     text = explain_outcome(data)
     assert "no heartbeats after 20:15:05.000" in text
     assert "disconnected" not in f"{text} {write_reply(data)}"
@@ -229,7 +230,7 @@ def test_recovery_after_the_deadline_is_not_a_reconnect() -> None:
         TimedEvent("gateway.heartbeat", at, {"ttl_seconds": ttl}, source=FOLDED[0].source)
         for at, ttl in [(5, 2), (65, 60)]
     )
-    text = answer(*FOLDED[:2], first, second, TimedEvent("turn.acted", 70, DECISION_APPLIED))
+    text = answer(SPARE, *FOLDED[:2], first, second, TimedEvent("turn.acted", 70, DECISION_APPLIED))
     assert "recovery was reported at 20:16:05.000" in text
     assert "reconnect" not in text
 

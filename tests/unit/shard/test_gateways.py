@@ -29,6 +29,11 @@ def heartbeat(shard: Shard, seconds: int, **data: Any) -> Disposition:
     return apply(shard, seconds, "gateway.heartbeat", ttl_seconds=2.5, **data).disposition
 
 
+def start_spare_gateway(shard: Shard) -> None:
+    """Start a gateway that keeps serving, so that another's failure leads to no hold."""
+    apply(shard, 0, "gateway.heartbeat", ttl_seconds=600, source="/spare")
+
+
 def decided_as_connected(shard: Shard) -> list[bool]:
     outputs = shard.fire(START + 99 * SECOND).outputs
     return [output.connected for output in outputs if isinstance(output, DecisionMade)]
@@ -52,6 +57,7 @@ def test_heartbeat_does_not_visit_seats(shard: Shard, monkeypatch: pytest.Monkey
 def test_tick_fires_expiry_and_deadline_in_order(
     shard: Shard, seconds: int, connected: bool
 ) -> None:
+    start_spare_gateway(shard)
     heartbeat(shard, seconds)
     assert decided_as_connected(shard) == [connected]
 
@@ -73,6 +79,7 @@ def test_backlog_does_not_delay_an_expiry(shard: Shard) -> None:
 @pytest.mark.parametrize(("last_heartbeat", "decided"), [(19, 62), (29, 32)])
 def test_outage_does_not_hide_a_crash_from_an_ended_turn(last_heartbeat: int, decided: int) -> None:
     shard = Shard(load_bundled())
+    start_spare_gateway(shard)
     apply(shard, 0, "player.connected")
     apply(shard, 0, "turn.started", to_call=100, contributed=50, pots=[450])
     heartbeat(shard, 19)
@@ -145,6 +152,7 @@ def test_reset_is_not_backdated_across_an_outage(
 def test_later_date_of_a_reset_costs_the_player_nothing(policy: str, rule: str) -> None:
     """The gateway may have crashed at 19 s, before the end of the turn."""
     shard = Shard(load_bundled())
+    start_spare_gateway(shard)
     apply(shard, 0, "player.connected")
     apply(shard, 0, "turn.started", to_call=100, contributed=50, pots=[450], policy=policy)
     heartbeat(shard, 19)
@@ -190,6 +198,7 @@ def test_heartbeat_that_waited_for_an_outage_causes_no_expiry(shard: Shard) -> N
 
 
 def test_crash_just_after_a_restatement_is_noticed(shard: Shard) -> None:
+    start_spare_gateway(shard)
     heartbeat(shard, 0)
     apply(shard, 1, "gateway.reset", gateway="/scenario")
     apply(shard, 2, "player.connected", session_id="restated")

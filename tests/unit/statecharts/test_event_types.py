@@ -21,6 +21,7 @@ def test_every_external_trigger_is_declared() -> None:
     internal = {
         Trigger.DEADLINE,
         Trigger.OUTAGE,
+        Trigger.HOLD,
         Trigger.GATEWAY_EXPIRED,
         Trigger.GATEWAY_FORGOTTEN,
     }

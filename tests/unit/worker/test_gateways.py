@@ -33,6 +33,7 @@ GRACE_EXPIRED = [("u1", "fold", "grace-expired", 53)]
 
 
 async def start_gateway_and_turn(harness: WorkerHarness) -> None:
+    await harness.start_spare_gateway()
     await harness.publish("gateway.heartbeat", TTL, key=BROADCAST_KEY, attributes=GATEWAY)
     await harness.publish("player.connected", SESSION, attributes=GATEWAY)
     await harness.start_turn()

@@ -121,6 +121,7 @@ async def test_gateway_survives_an_outage_and_expires_when_it_dies(
                 await harness.publish("gateway.heartbeat", {"ttl_seconds": 2.5}, key="all")
                 await harness.advance(1)
 
+        await harness.start_spare_gateway()
         await harness.publish("player.connected", {"player_id": "p1", "session_id": "s1"})
         await harness.start_turn(to_call=0)
         await send_heartbeats(2)
