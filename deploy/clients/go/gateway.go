@@ -20,6 +20,7 @@ type gateway struct {
 	mu        sync.Mutex // Also guards the fields of each session.
 	sessions  map[*session]bool
 	isStopped bool
+	losses    losses
 }
 
 // session is one socket at one seat. It is live, lost or closed.
@@ -27,6 +28,7 @@ type session struct {
 	gateway            *gateway
 	seat, player, id   string
 	disconnect         *event // Nil while the session is live.
+	isReported         bool   // Whether the service counts the session as open.
 	pongedAt, closedAt time.Time
 	pongs              chan bool
 }
@@ -34,6 +36,7 @@ type session struct {
 // startGateway waits only for the first attempt to connect and send a heartbeat (duty 14).
 func startGateway(urls, name string) *gateway {
 	g := &gateway{client: newClient("gateway", name), sessions: map[*session]bool{}}
+	g.losses.lostAt = map[string]time.Time{}
 	go g.run(urls, func(output) {}) // Players get their countdowns from the engine (duty 6).
 	go g.sendHeartbeats()
 	<-g.startup.Done()
@@ -46,6 +49,7 @@ func (g *gateway) open(seat, player string, ping func(*session)) *session {
 	defer g.mu.Unlock()
 	s := &session{gateway: g, seat: seat, player: player, pongedAt: g.now(), pongs: make(chan bool, 1)}
 	g.sessions[s] = true
+	g.losses.isUnreachable = false
 	s.connect()
 	go s.watch(ping)
 	return s
@@ -94,7 +98,8 @@ func (s *session) pong() {
 	if len(s.pongs) == 0 {
 		s.pongs <- true
 	}
-	if s.disconnect != nil {
+	s.gateway.losses.isUnreachable = false
+	if !s.isReported {
 		s.connect()
 	}
 }
@@ -117,17 +122,21 @@ func (s *session) leave() {
 }
 
 func (s *session) connect() {
-	s.id, s.disconnect = newID(), nil
+	s.id, s.disconnect, s.isReported = newID(), nil, true
+	delete(s.gateway.losses.lostAt, s.player)
 	data := fields{"player_id": s.player, "session_id": s.id}
 	s.gateway.report(event{name: "player.connected", subject: s.seat, data: data})
 }
 
 func (s *session) lose(reason string) {
-	if s.disconnect == nil {
-		data := fields{"player_id": s.player, "session_id": s.id, "reason": reason}
-		s.disconnect = &event{"player.disconnected", s.seat, data, s.pongedAt}
-		s.gateway.report(*s.disconnect)
+	if s.disconnect != nil {
+		return
 	}
+	data := fields{"player_id": s.player, "session_id": s.id, "reason": reason}
+	s.disconnect = &event{"player.disconnected", s.seat, data, s.pongedAt}
+	s.isReported = false
+	s.gateway.report(*s.disconnect)
+	s.gateway.recordLoss(s.player, reason)
 }
 
 func (g *gateway) report(e event) {
@@ -145,6 +154,9 @@ func (g *gateway) sendHeartbeats() {
 	for ticker := time.NewTicker(interval); ; <-ticker.C {
 		startedAt := time.Now()
 		<-g.flushed()
+		if g.isUnreachable() {
+			continue
+		}
 		l := g.link.Load()
 		if l != nil && (l != statedOn || time.Since(confirmedAt) > maxGap) {
 			g.restate()

@@ -153,9 +153,11 @@ async def test_exit_cancels_the_turns_and_resets_the_gateway(
     times = {event["type"]: event["time"] for event in events}
     assert "seatwarden.turn.cancelled.v1" in times
     assert times["seatwarden.gateway.reset.v1"] > times["seatwarden.player.connected.v1"]
+    # The reset covers a disconnect without a reason that came shortly before it.
     for event in events:
         if event["type"] == "seatwarden.player.disconnected.v1":
-            assert event["data"].get("reason") == "server-restart"
+            assert event["data"].get("reason") is None
+            assert event["time"] < times["seatwarden.gateway.reset.v1"]
 
 
 @pytest.mark.extended

@@ -1,6 +1,6 @@
 import { Client } from './client.js';
+import { MassLossDetector } from './mass-loss.js';
 import { Session } from './session.js';
-import { Shutdown } from './shutdown.js';
 import { checkCall } from './validation.js';
 
 // The time between heartbeats and between pings, and the number of those intervals for which a heartbeat is valid.
@@ -21,15 +21,19 @@ const SYNC_MS = 60_000;
 const NO_PONGS =
   'No session has ever received a pong, so every player counts as disconnected. If you passed a ' +
   'function to watch, check that it reaches the player and that you call session.pong() for each answer';
+const MASS_LOSS =
+  'Nearly all players were lost at once, which is reported as a failure of the gateway. Check your proxy or load ' +
+  'balancer, unless the server is shutting down';
 
 /** Reports the presence of players and receives their countdowns. */
 export class Gateway extends Client {
   #sessions = new Set(); // The open sessions, and those that closed within about SYNC_MS.
   #isFirstPing = true;
-  _shutdown = new Shutdown();
+  _isReachable = true; // False from a mass loss until a pong or a new socket shows that players get through.
 
   constructor(url, options) {
     super('gateway', url, options);
+    this._losses = new MassLossDetector(this._options.timeScale);
   }
 
   get #intervalMs() {
@@ -41,6 +45,7 @@ export class Gateway extends Client {
     checkCall('watch', { player_id });
     const session = new Session(player_id, pingOrSocket, this, this.#intervalMs);
     this.#sessions.add(session);
+    if (session.isAlive) this._isReachable = true;
     return session;
   }
 
@@ -48,6 +53,17 @@ export class Gateway extends Client {
   _onPing(isAnswered) {
     if (this.#isFirstPing && !isAnswered) this._log('error', NO_PONGS);
     this.#isFirstPing = false;
+  }
+
+  /**
+   * Publish a reset, after which the service counts the disconnects of the last 10 seconds as the operator's failure.
+   * This cannot wait for the next heartbeat, because a turn's deadline may come first.
+   */
+  _reportMassLoss() {
+    if (this._isClosing) return;
+    this._log('warn', MASS_LOSS);
+    this.#reset();
+    for (const session of this.#sessions) session._forgetConnects();
   }
 
   /** Send heartbeats. They share the event loop with the pings, so a stall stops both. */
@@ -68,6 +84,13 @@ export class Gateway extends Client {
       await this._flush();
       const connection = await this._connected();
       if (this._isClosing) return;
+
+      // Without heartbeats the gateway expires. If no other gateway is serving, the service then holds the turns
+      // until the players can return.
+      if (!this._isReachable) {
+        await this._sleep(this.#intervalMs);
+        continue;
+      }
 
       if (connection !== previousConnection || hasGap()) {
         await this.#restate();
@@ -94,13 +117,8 @@ export class Gateway extends Client {
     }
   }
 
-  _onStart() {
-    if (!this._isClosing) this._shutdown.listen();
-  }
-
   /** Report the shutdown with a reset. Disconnects, unlike a reset, would be charged to the players. */
   _onClose() {
-    this._shutdown.stopListening();
     // This reports no disconnects, because the gateway is closing.
     for (const session of this.#sessions) session.close();
     this.#reset();

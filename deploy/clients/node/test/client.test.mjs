@@ -655,6 +655,39 @@ test('closing the gateway is reported as a reset, without disconnects', async ()
   assert.deepEqual([sent('gateway.reset').length, sent('player.disconnected')], [1, []]);
 });
 
+test('a mass loss is reported at once, and stops the heartbeats until a socket is alive', async () => {
+  const gateway = await startGateway();
+  await until(() => keys.includes('heartbeat'));
+  const sessions = Array.from({ length: 12 }, (_, seat) => watch(gateway, `p${seat}`));
+  sessions.forEach((session, seat) => session.join(table_id, seat));
+  await until(() => sent('player.connected').length === 12);
+  published = [];
+  for (const session of sessions) session.close();
+  await until(() => sent('gateway.reset').length);
+  // The reset follows the 11th loss, and ends the 12th session.
+  assert.deepEqual([sent('player.disconnected').length, sent('player.connected')], [11, []]);
+
+  await sleep(2500);
+  const [{ time }] = sent('gateway.reset');
+  const later = () => sent('gateway.heartbeat').filter((event) => event.time > time).length;
+  assert.ok(later() <= 1); // One may have been on its way.
+  watch(gateway, 'p0');
+  await until(() => later() > 1);
+});
+
+test('a socket that survives a mass loss is reported again at its next pong', async () => {
+  const gateway = await startGateway();
+  await until(() => keys.includes('heartbeat'));
+  const sessions = Array.from({ length: 11 }, (_, seat) => watch(gateway, `p${seat}`));
+  sessions.forEach((session, seat) => session.join(table_id, seat));
+  await until(() => sent('player.connected').length === 11);
+  published = [];
+  for (const session of sessions.slice(1)) session.close();
+  await until(() => sent('gateway.reset').length && sent('player.connected').length);
+  assert.deepEqual(sent('player.connected').map(({ data }) => data.player_id), ['p0']);
+  await awaitHeartbeats(2);
+});
+
 /** Seat a player, let `end` close their connection, and return the reason that the gateway reports. */
 async function reasonAfter(gateway, transport, end) {
   const connection = await TRANSPORTS[transport]();
@@ -667,11 +700,11 @@ async function reasonAfter(gateway, transport, end) {
   return find().data.reason;
 }
 
-test("a server's shutdown is reported as server-restart, while the gateway stays open", async () => {
+test("the backend's reason server-restart is reported, while the gateway stays open", async () => {
   const gateway = await startGateway({ slowdown: 5 });
   for (const [transport, end] of [
-    ['socket.io', ({ shutDown }) => shutDown()],
-    ['socket.io polling', ({ shutDown }) => shutDown()],
+    ['socket.io', ({ session, shutDown }) => (session.close('server-restart'), shutDown())],
+    ['socket.io polling', ({ session, shutDown }) => (session.close('server-restart'), shutDown())],
     ['ws', ({ session, shutDown }) => (session.close('server-restart'), shutDown())],
     ['ws', ({ session, socket, shutDown }) => (socket.on('close', () => session.close('server-restart')), shutDown())],
   ]) {
