@@ -15,6 +15,7 @@ from statecharts import machine
 from statecharts.base.states import OPEN_STATES
 from statecharts.base.time import to_rfc3339
 from statecharts.machine import Outcome
+from statecharts.messages.events import Event
 from statecharts.messages.outputs import Output, SeatState
 from statecharts.model.context import ShardContext
 from statecharts.model.presence import Presence, SessionStatus
@@ -86,6 +87,13 @@ class SeatActor(Struct, gc=False):
         outputs = outcome.messages(with_routine=with_routine)
         self.seat = outcome.seat
         return Response(outcome, outputs)
+
+    def is_changed_by(self, event: Event, at: int, policy: Policy, context: ShardContext) -> bool:
+        """Return whether `receive` would apply an event, instead of ignoring or refusing it."""
+        try:
+            return not machine.step(self.seat, event, at, policy, context).admission.is_ignored
+        except Exception:  # noqa: BLE001 - `receive` raises it again, and its caller reports it
+            return False
 
     def abandon(self, at: int, reason: Literal["failed", "expired"]) -> Abandonment | None:
         """Give up an undecided turn, which its engine must end. Return None if there is none."""

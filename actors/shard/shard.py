@@ -282,9 +282,12 @@ class Shard:
         This must precede every event and deadline of the seat. An event can change the player's
         presence, and afterwards nothing would show that they were absent during a hold.
         """
-        holds = self.holds.until(at)
-        if holds and actor.seat.state in OPEN_STATES and find_absence(actor.seat):
-            self._step(actor, Held(holds), at, result)
+        if self._may_be_held(actor, at):
+            self._step(actor, Held(self.holds.until(at)), at, result)
+
+    def _may_be_held(self, actor: SeatActor, at: int) -> bool:
+        seat = actor.seat
+        return bool(self.holds.until(at) and seat.state in OPEN_STATES and find_absence(seat))
 
     def _shift_time(self, offset: int, result: Result) -> None:
         self.watermark += offset
@@ -432,7 +435,11 @@ class Shard:
         self, actor: SeatActor, event: Event, at: int, result: Result, policy: Policy | None = None
     ) -> Admission | None:
         """Send an event to an actor, as `_step` does, with the holds that concern its turn."""
-        self._hold(actor, at, result)
+        if self._may_be_held(actor, at):
+            # A duplicate must change nothing, but updating the turn would announce a new deadline.
+            context = self._context(actor.seat.table_id)
+            if actor.is_changed_by(event, at, policy or self.policies.default, context):
+                self._hold(actor, at, result)
         admission = self._step(actor, event, at, result, policy)
         if admission is Admission.TURN_STARTED:
             self._hold(actor, at, result)

@@ -111,6 +111,13 @@ groups:
           summary: "{{ $labels.gateway }} reports sessions but no heartbeats, so its players can lose their grace periods."
           runbook: deploy/docs/runbooks.md#gatewaywithoutheartbeats
 
+      - alert: NoGatewayServing
+        expr: sum(seatwarden_shards_on_hold) > 0
+        labels: {severity: page}
+        annotations:
+          summary: No gateway is serving, so players cannot reach the room, and their turns wait for up to 10 minutes.
+          runbook: deploy/docs/runbooks.md#nogatewayserving
+
       - alert: HeartbeatsUnreadable
         expr: seatwarden_heartbeats_unreadable == 1 and seatwarden_connected == 1 and seatwarden_blocked == 0
         for: 30s

@@ -20,6 +20,7 @@ from statecharts.policies.policy import Policies
 from tests.property.harness import START, apply_event
 from tests.property.model import ModelEvent
 from tests.support.clock import VirtualClock
+from tests.support.holds import add_spare_gateway
 from tests.support.snapshots import restore_copy
 
 HORIZON = 300_000
@@ -171,6 +172,7 @@ class Cluster:
         self.queue = deque[tuple[int, ModelEvent | Message]]()
         """Events and ticks, with the earliest time at which each is processed."""
         self.shard, self.clock = Shard(policies), _Clock(self, 0)
+        add_spare_gateway(self.shard)
         self.ticker: Ticker | None = None
         self.unconfirmed: Message | None = None
         self.last_tick: int | None = None

@@ -29,6 +29,7 @@ from tests.property.harness import (
     to_cloudevent,
 )
 from tests.property.model import SECOND, ModelEvent
+from tests.support.holds import add_spare_gateway
 from tests.support.messages import BODIES, boundary_timestamps
 
 # -- Arbitrary messages
@@ -107,6 +108,7 @@ EXPECTED_OUTPUTS = [output.encode() for output in run_unrelated_turn(Shard(POLIC
 @given(bodies=st.lists(BODIES, min_size=1, max_size=6))
 def test_arbitrary_messages_do_not_affect_other_tables(bodies: list[bytes]) -> None:
     shard = Shard(POLICIES)
+    add_spare_gateway(shard)  # Otherwise the expiry of any heartbeat would hold every table.
     for number, body in enumerate(bodies):
         event = decode_or_refuse(body)
         if isinstance(event, Event):

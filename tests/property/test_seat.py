@@ -23,8 +23,9 @@ from tests.property.harness import (
     check_forecasts,
     decisions_in,
 )
-from tests.property.model import SECOND, ModelEvent, seconds
+from tests.property.model import LONGEST_HOLD, SECOND, ModelEvent, seconds
 from tests.property.strategies import CUSTOM_POLICIES
+from tests.support.holds import add_spare_gateway
 from tests.support.policy_files import possible_rules
 from tests.support.snapshots import restore_copy
 
@@ -69,10 +70,17 @@ class SeatMachine(RuleBasedStateMachine):
     `restarted` is restored from its snapshot after every event. Only `repeating` gets duplicates.
     """
 
-    @initialize(policy=st.sampled_from([*POLICIES.by_name.values()]) | CUSTOM_POLICIES)
-    def begin(self, policy: Policy) -> None:
+    @initialize(
+        policy=st.sampled_from([*POLICIES.by_name.values()]) | CUSTOM_POLICIES,
+        has_spare=st.booleans(),
+    )
+    def begin(self, policy: Policy, *, has_spare: bool = True) -> None:
         policies = Policies({policy.name: policy}, policy.name)
         self.shard, self.restarted, self.repeating = (Shard(policies) for _ in range(3))
+        self.has_spare = has_spare
+        if has_spare:
+            for shard in (self.shard, self.restarted, self.repeating):
+                add_spare_gateway(shard)
         self.policy, self.now, self.was_paused = policy, START, False
         self.repeatable: list[ModelEvent] = []
         self.outputs: list[Output] = []
@@ -148,7 +156,8 @@ class SeatMachine(RuleBasedStateMachine):
 
     def _check_act_by(self, outputs: list[Output]) -> None:
         """Assert that `act_by` is the time of the decision if no further event arrives."""
-        if self.shard.gateways.next_expiry():
+        holds = self.shard.holds.state
+        if self.shard.gateways.next_expiry(END_OF_TIME) or holds.cause or holds.ended:
             return  # The absence of heartbeats is an event too.
         decided = {item.turn_id: item.at for item in check_forecasts(self.shard)}
         for change in outputs:
@@ -248,7 +257,7 @@ class SeatMachine(RuleBasedStateMachine):
     @rule(name=st.sampled_from(["gateway.reset", "gateway.heartbeat"]), timing=TIMINGS,
           gateway=st.sampled_from(["/a", "/b"]))  # fmt: skip
     def gateway_event(self, name: str, timing: Timing, gateway: str) -> None:
-        self.stop = CUT_OFF_STOP
+        self.stop = CUT_OFF_STOP if self.has_spare else CUT_OFF_STOP + LONGEST_HOLD
         self._send(name, timing, gateway, 0, gateway=gateway, ttl_seconds=2.5)
         if name == "gateway.heartbeat":
             self._forget_heartbeats(gateway)

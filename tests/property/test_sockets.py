@@ -29,6 +29,7 @@ from tests.property.gateways import (
 )
 from tests.property.harness import POLICIES, START, apply_event
 from tests.property.model import ModelEvent
+from tests.support.holds import add_spare_gateway
 
 MAX_DELAY = 500
 REPORT_BOUND = TIMEOUT + MAX_DELAY
@@ -141,6 +142,7 @@ def play(
                 deliveries += [(arrival, message) for arrival in arrivals]
 
     shard = Shard(POLICIES)
+    add_spare_gateway(shard)
     outputs: list[Output] = []
     for time, event in sorted(deliveries, key=lambda delivery: delivery[0]):
         if currently_in_test_context() and event.type.startswith(("player.", "gateway.reset")):

@@ -16,6 +16,7 @@ from statecharts.model.clock import union
 from statecharts.model.context import MAX_CLOCK_LAG
 from statecharts.model.step import Outage
 from statecharts.policies.policy import Policies, Policy
+from tests.support.holds import add_spare_gateway
 from tests.support.recorded import RecordedShard
 from tests.support.timelines import DISCARD, POLICIES, START, TURN, ShardDriver, TimedEvent
 
@@ -210,6 +211,7 @@ class Table:
         if keys := HOUSE_RULES.get(script.policy):
             available = Policies({keys["name"]: Policy.model_validate(keys)}, keys["name"])
         self.driver = ShardDriver(RecordedShard(available))
+        add_spare_gateway(self.driver.shard)
         self.sessions: list[Session] = []
         self.now, self._received = -9000, 0
         self._has_used_bank = False

@@ -23,6 +23,7 @@ from statecharts.policies.policy import Policies, Policy
 from tests.support.workers import exchange_for
 
 START = from_rfc3339("2026-03-01T12:00:00Z")
+REPLACEMENT = "/g3"
 HORIZON = 16.0
 """Seconds within which turns begin and faults happen."""
 SMALL_CLOCK_ERROR = 20 * MILLISECOND
@@ -236,6 +237,12 @@ class _TableGenerator:
             self._emit(at, "gateway.heartbeat", "-", data, source=gateway, key=BROADCAST_KEY)
             at = _round(at + rng.choice((1, 1, 1, 1, 2.5, 5)))
 
+    def generate_replacement(self) -> None:
+        """Start a gateway that keeps serving, after the others have died. That ends any hold."""
+        data = {"ttl_seconds": 600}
+        at = HORIZON + 20
+        self._emit(at, "gateway.heartbeat", "-", data, source=REPLACEMENT, key=BROADCAST_KEY)
+
     def generate_expiry(self, ends_at: float) -> None:
         """Start a disconnected player's turn that ends at a given time."""
         data = {
@@ -391,6 +398,8 @@ def _heartbeats(seed: int) -> list[ScheduledMessage]:
     generator = _TableGenerator(rng, "heartbeats")
     for gateway in rng.choice(((), (), ("/g1",), ("/g1", "/g2"))):
         generator.generate_heartbeats(gateway)
+    if generator.messages:
+        generator.generate_replacement()
     return generator.messages
 
 

@@ -24,7 +24,7 @@ from actors.worker.ticks import TICK_TYPE
 from actors.worker.worker import Worker
 from tests.simulation.loop import LoopClock, SimLoop, SimTask, process_context
 from tests.simulation.network import SimBroker, SimConnection, SimTransport
-from tests.simulation.plan import START, Plan
+from tests.simulation.plan import REPLACEMENT, START, Plan
 from tests.simulation.recorder import Recording
 from tests.support.clock import SkewedClock
 
@@ -172,7 +172,8 @@ class World:
                 pending.append(f"shard {shard}: {len(waiting)} messages in the queue")
             state = lease._processor.shard
             expired = state.gateways.silent | state.gateways.stopped
-            if state.deadlines.next() or len(state.gateways.snapshot()) > len(expired):
+            running = {gateway.source for gateway in state.gateways.snapshot()} - expired
+            if state.deadlines.next() or running - {REPLACEMENT}:
                 pending.append(f"shard {shard}: open deadlines")
             if outbox.sent_through != outbox._last:
                 pending.append(f"shard {shard}: unsent messages")

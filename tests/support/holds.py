@@ -1,5 +1,9 @@
 """A turn during which the only gateway fails."""
 
+from dataclasses import replace
+
+from actors.shard.gateways import Gateway
+from actors.shard.shard import Shard
 from tests.support.timelines import SESSION, TURN, ShardDriver, TimedEvent, play
 
 GATEWAY = "/gateways/a"
@@ -10,6 +14,12 @@ CRASH = TimedEvent("gateway.heartbeat", 2.5, {"ttl_seconds": 2.5}, source=GATEWA
 """The gateway's last heartbeat. It expires at 5 s, and the hold begins at 10 s."""
 SPARE = TimedEvent("gateway.heartbeat", -60, {"ttl_seconds": 600}, source="/gateways/spare")
 """A heartbeat of another gateway that keeps serving, so that no failure leads to a hold."""
+
+
+def add_spare_gateway(shard: Shard) -> None:
+    """Give a new shard a gateway that never expires, so that no failure leads to a hold."""
+    spare = Gateway("/spare", "e", timestamp=0, seen_at=0, ttl=1, expires_at=3 << 61)
+    shard.restore(replace(shard.snapshot(), gateways=(spare,)))
 
 
 def gateway_back(seconds: float = BACK_AT) -> TimedEvent:

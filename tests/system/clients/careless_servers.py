@@ -3,11 +3,12 @@
 Each seats the player of `/t1/SEAT`, and speaks the protocol of the example servers.
 """
 
-UVICORN = """
-import os
+ASGI = """
+import asyncio, os
 from contextlib import asynccontextmanager
 
 from fastapi import FastAPI, WebSocket
+from fastapi.responses import StreamingResponse
 from seatwarden_client import Gateway
 
 gateway = Gateway(os.environ["AMQP_URL"])
@@ -18,6 +19,14 @@ async def lifespan(_):
         yield
 
 app = FastAPI(lifespan=lifespan)
+
+@app.get("/stream")
+async def stream():
+    async def lines():
+        while True:
+            yield "news"
+            await asyncio.sleep(0.5)
+    return StreamingResponse(lines())
 
 @app.websocket("/t1/{seat}")
 async def play(socket: WebSocket, seat: int):
@@ -47,7 +56,7 @@ reactor.addSystemEventTrigger(
 )
 
 async def app(scope, receive, send):
-    seat = int(scope["path"][-1])
+    seat = int(scope["path"].split("/")[-1])
     await receive()
     await send({"type": "websocket.accept"})
     ping = lambda: send({"type": "websocket.send", "text": "ping"})
@@ -67,7 +76,7 @@ workers = []  # The hook `post_worker_init` adds this process's worker.
 
 def app(environ, start_response):
     tcp = environ["gunicorn.socket"]
-    seat = int(environ["PATH_INFO"][-1])
+    seat = int(environ["PATH_INFO"].split("/")[-1])
     with gateway.watch(f"t1-{seat}", lambda: tcp.sendall(b"ping\\n")) as session:
         session.join("t1", seat)
         while workers[0].alive and tcp.recv(100):
@@ -90,7 +99,7 @@ from seatwarden_client import Gateway
 
 async def main():
     async def handle(socket):
-        seat = int(socket.request.path[-1])
+        seat = int(socket.request.path.split("/")[-1])
         with gateway.watch(f"t1-{seat}", lambda: socket.send("ping")) as session:
             session.join("t1", seat)
             while True:
@@ -131,7 +140,8 @@ WS = NODE.replace(
 import { WebSocketServer } from 'ws';
 
 const server = new WebSocketServer({ server: http }).on('connection', (socket, { url }) => {
-  gateway.watch(`t1-${url.at(-1)}`, socket).join('t1', Number(url.at(-1)));
+  const seat = Number(url.split('/').at(-1));
+  gateway.watch(`t1-${seat}`, socket).join('t1', seat);
   socket.send('ping');
 });
 const closeSockets = () => server.clients.forEach((socket) => socket.terminate());

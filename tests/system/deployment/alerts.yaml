@@ -195,6 +195,19 @@ tests:
       - {eval_time: 1m, alertname: HeartbeatsUnreadable}
       - {eval_time: 3m, alertname: HeartbeatsUnreadable}
 
+  - name: no gateway is serving for two minutes
+    interval: 1m
+    input_series:
+      - {series: 'seatwarden_shards_on_hold{instance="w1"}', values: 0 4 4 0}
+      - {series: 'seatwarden_shards_on_hold{instance="w2"}', values: 0 4 0 0}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing", alertname=~"NoGateway.*"})
+        eval_time: 1m
+        exp_samples: [{labels: '{alertname="NoGatewayServing", severity="page"}', value: 1}]
+    alert_rule_test:
+      - {eval_time: 0m, alertname: NoGatewayServing}
+      - {eval_time: 3m, alertname: NoGatewayServing}
+
   - name: a gateway reports disconnects late
     interval: 1m
     input_series:

@@ -12,7 +12,7 @@ from typing import Any
 
 worker_class = "gevent"
 workers = 1  # Each table must run in only one process.
-max_requests = 0  # It would stop the worker without SIGTERM.
+max_requests = 0  # It would stop the worker without calling `stop`.
 graceful_timeout = 60  # Enough for `on_outcome` to finish, and for both clients to close.
 
 
@@ -24,7 +24,7 @@ def post_worker_init(worker: Any) -> None:  # noqa: ANN401 - Gunicorn has no typ
     def stop() -> None:
         poker.stop_timers()
         poker.engine.close()
-        # The gateway cannot see a signal that gevent handles, so close it before the sockets.
+        # Close the gateway before the sockets, so that their players are not charged.
         poker.gateway.close()
         # Gunicorn would wait for a dead socket for longer than the players' 15 seconds.
         worker.cfg.set("graceful_timeout", 1)
