@@ -20,6 +20,7 @@ from actors.shard.gateways import (
     find_sources,
     find_without_heartbeats,
 )
+from actors.shard.holds import HoldMonitor
 from actors.shard.published import user_of
 from actors.shard.result import (
     Disposition,
@@ -43,9 +44,10 @@ from statecharts.messages.outputs import EventRefused, TableState, TableTaken
 from statecharts.messages.payloads import Role, TurnStarted
 from statecharts.model.clock import Interval, TurnClock
 from statecharts.model.context import MAX_CLOCK_LAG, ShardContext
+from statecharts.model.impairment import find_absence
 from statecharts.model.openings import read_opening
 from statecharts.model.seat import Seat
-from statecharts.model.step import Cause, Outage, TimerFired
+from statecharts.model.step import Cause, Held, Outage, TimerFired
 from statecharts.model.table import apply_table_event
 from statecharts.policies.policy import Policies, Policy
 
@@ -85,6 +87,7 @@ class Shard:
         self._store = SeatStore()
         self.deadlines = DeadlineQueue()
         self.gateways = GatewayMonitor()
+        self.holds = HoldMonitor(self.gateways)
         self.outages: tuple[Interval, ...] = ()
         self.watermark = 0
         """The latest arrival time processed."""
@@ -213,8 +216,10 @@ class Shard:
                 self._fire_deadline(key, due, processed_at, result)
             elif expiry:
                 due, source = expiry
+                self._advance_holds(due, result)
                 self._expire_gateway(source, due, result)
             else:
+                self._advance_holds(before, result)
                 break
         return result
 
@@ -246,6 +251,7 @@ class Shard:
             new_clock = old_clock.stop([(outage.start, outage.end)])
         self.outages = new_clock.stops[-MAX_OUTAGES:]
         self.gateways.change_clock(old_clock, new_clock)
+        self.holds.change_clock(old_clock, new_clock, set_back=max(0, -offset))
 
         playing = (actor for actor in self._store.actors() if actor.seat.state in OPEN_STATES)
         for actor in sorted(playing, key=lambda actor: actor.key):
@@ -262,14 +268,38 @@ class Shard:
             processed_at = max(due, self.watermark)
         table_id, number = key
         actor = self._store.tables[table_id].seats[number]
-        self._step(actor, TimerFired(processed_at), due, result)
+        self._advance_holds(due, result)
+        self._hold(actor, due, result)
+        if actor.seat.deadline == due:
+            self._step(actor, TimerFired(processed_at), due, result)
 
     def _expire_gateway(self, source: str, due: int, result: Result) -> None:
         event, is_unexpected = self.gateways.expire(source, self.outages)
         if is_unexpected:
             result.steps.append(GatewayExpiry(source))
         for actor in self._store.affected_actors(event):
-            self._step(actor, event, due, result)
+            self._deliver(actor, event, due, result)
+        self._update_holds(due, result)
+
+    def _update_holds(self, now: int, result: Result) -> None:
+        result.steps += self.holds.update(now, self.policies.cut_off_stop)
+
+    def _advance_holds(self, tick: int, result: Result) -> None:
+        self._update_holds(tick, result)
+        result.steps += self.holds.begin_if_due(tick)
+
+    def _hold(self, actor: SeatActor, at: int, result: Result) -> None:
+        """Bring an open turn up to date with the holds.
+
+        This must precede every event and deadline of the seat. An event can change the player's
+        presence, and afterwards nothing would show that they were absent during a hold.
+        """
+        if self._may_be_held(actor, at):
+            self._step(actor, Held(self.holds.until(at)), at, result)
+
+    def _may_be_held(self, actor: SeatActor, at: int) -> bool:
+        seat = actor.seat
+        return bool(self.holds.until(at) and seat.state in OPEN_STATES and find_absence(seat))
 
     def _shift_time(self, offset: int, result: Result) -> None:
         self.watermark += offset
@@ -330,6 +360,7 @@ class Shard:
             )
             if not is_new:
                 return Admission.DUPLICATE
+            self._update_holds(arrival, result)
             if not was_down:  # No seat has a suspended session to resume.
                 return None
         return self._dispatch(event, arrival, result)
@@ -352,7 +383,7 @@ class Shard:
         if isinstance(event.data, TurnStarted):
             self._check_unique_turn_id(actors[0].seat, event, event.data.turn_id)
 
-        admissions = [self._step(actor, event, arrival, result, policy) for actor in actors]
+        admissions = [self._deliver(actor, event, arrival, result, policy) for actor in actors]
         if None in admissions:
             raise internal_failure(event.identity)
         if replacement and admissions == [Admission.TURN_STARTED]:
@@ -441,6 +472,20 @@ class Shard:
 
     # -- Steps
 
+    def _deliver(
+        self, actor: SeatActor, event: Event, at: int, result: Result, policy: Policy | None = None
+    ) -> Admission | None:
+        """Send an event to an actor, as `_step` does, with the holds that concern its turn."""
+        if self._may_be_held(actor, at):
+            # A duplicate must change nothing, but updating the turn would announce a new deadline.
+            context = self._context(actor.seat.table_id)
+            if actor.is_changed_by(event, at, policy or self.policies.default, context):
+                self._hold(actor, at, result)
+        admission = self._step(actor, event, at, result, policy)
+        if admission is Admission.TURN_STARTED:
+            self._hold(actor, at, result)
+        return admission
+
     def _step(
         self, actor: SeatActor, cause: Cause, at: int, result: Result, policy: Policy | None = None
     ) -> Admission | None:
@@ -464,7 +509,10 @@ class Shard:
             self._abandon(actor, at, "failed", result)
             return None
 
+        if isinstance(cause, Held) and outcome.admission.is_ignored:
+            return outcome.admission
         result.steps.append(outcome)
+        result.steps += self.holds.follow_step(outcome, self.policies.cut_off_stop)
         result.outputs += outputs
         if outcome.context is not context:
             self._store.tables[table_id].state = outcome.context.table
@@ -522,6 +570,7 @@ class Shard:
             gateways=self.gateways.snapshot(),
             last_tick=self._last_tick,
             latest_date=self._latest_date,
+            holds=self.holds.state,
         )
 
     def restore(self, snapshot: ShardSnapshot) -> None:
@@ -531,6 +580,7 @@ class Shard:
         for actor in self._store.actors():
             self.deadlines.move(actor.key, actor.seat.deadline)
         self.gateways = GatewayMonitor(snapshot.gateways, snapshot.resets_by_gateway())
+        self.holds = HoldMonitor(self.gateways, snapshot.holds)
         self.outages = snapshot.outages
         self.watermark = snapshot.watermark
         self._last_tick = snapshot.last_tick
