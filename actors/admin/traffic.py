@@ -11,9 +11,10 @@ Times are microseconds since the Unix epoch.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from typing import Any
 
 from actors.admin import topology
 from actors.admin.findings import CheckContext
@@ -41,7 +42,8 @@ from statecharts.messages.payloads import full_type
 from statecharts.model.clock import Interval
 from statecharts.model.presence import LEFT, Presence, SessionStatus
 from statecharts.model.seat import Seat
-from statecharts.policies.policy import Policies
+from statecharts.policies.omissions import Omission, find_omissions
+from statecharts.policies.policy import Policies, Policy
 
 LOOKBACK = 600 * SECOND
 """How far back the checks read the audit stream, unless they first reach a limit below."""
@@ -118,6 +120,8 @@ class Traffic:
         fallbacks: By engine, the seat, id and end of each covered turn that it ended by fallback.
         stuck: By engine, the seats whose decided turn is still open after `ENGINE_TIMEOUT`.
         uncovered: By policy, reason and remedy, the seat and id of each uncovered turn.
+        omissions: By policy name and omission, the seat and id of each turn whose start lacked a
+            field that one of the policy's keys needs.
         unmatched_choices: By process name, the seat and id of each discard for which it reported
             the choice of a card that the player did not hold.
         tables: The number of tables with an active seat that has had a turn.
@@ -156,6 +160,9 @@ class Traffic:
     )
     stuck: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     uncovered: defaultdict[tuple[str, str, str], set[tuple[str, str]]] = field(
+        default_factory=lambda: defaultdict(set)
+    )
+    omissions: defaultdict[tuple[str, Omission], set[tuple[str, str]]] = field(
         default_factory=lambda: defaultdict(set)
     )
     unmatched_choices: defaultdict[str, set[tuple[str, str]]] = field(
@@ -210,6 +217,7 @@ class Traffic:
             # A turn has no policy digest if its `turn.started` was refused or lost.
             if data["policy"]["digest"]:
                 self._add_turn(record["subject"], data, ending)
+                self._add_recorded_omissions(record["subject"], data, ending)
 
     def add_shard(self, state: Record) -> None:
         """Add a shard's committed state. Call this after adding the audit records."""
@@ -289,6 +297,22 @@ class Traffic:
             for event in recording.timeline.entries:
                 if isinstance(event, EventEntry) and event.name and event.timestamp:
                     self._add_event(event.name, event.source, event.timestamp, event.arrival)
+            opening = next(iter(recording.timeline.entries), None)
+            if seat.turn and isinstance(opening, EventEntry):
+                turn = _subject(seat), seat.turn.turn_id
+                self._add_omissions(turn, seat.turn.policy, opening.payload)
+
+    def _add_recorded_omissions(self, seat: str, data: TurnData, ending: Ending) -> None:
+        start = find_opening(data["entries"])
+        policy = self.policies.by_digest.get(data["policy"]["digest"]) if self.policies else None
+        if start and policy and not ending.uncovered:
+            self._add_omissions((seat, data["turn_id"]), policy, start["payload"])
+
+    def _add_omissions(
+        self, turn: tuple[str, str], policy: Policy, start: Mapping[str, Any]
+    ) -> None:
+        for omission in find_omissions(policy, start):
+            self.omissions[policy.name, omission].add(turn)
 
     def _add_fallback(self, seat: str, data: TurnData, ending: Ending) -> None:
         if was_owed_decision(data["entries"], self.policies):

@@ -43,6 +43,13 @@ _EXPECTED = "expected a file path or postgresql://user:password@host/database"
 _SEVERAL_HOSTS = "postgresql://user:password@/database?host=db-1:5432&host=db-2:5432"
 _CONNECTION_STRING = re.compile(r"^[\w\s'\"]+=|password\s*=", re.IGNORECASE)
 """libpq's `keyword=value` form. To name a file such as `room=1.db`, write `./room=1.db`."""
+_NAME_CHARACTERS = r"\w .,+()\[\]&#\x80-\U0010ffff-"
+_PLAIN_PATH = re.compile(rf"[{_NAME_CHARACTERS}]*(/[/:=@~%'!\\{_NAME_CHARACTERS}]*)?")
+"""A path. Its first part has fewer characters, so that `host:5432` or `~/a.db` is not one."""
+_NOT_A_PATH = (
+    f"{_EXPECTED}, without quotes or unexpanded variables; for a file with an unusual name,"
+    " write sqlite:///NAME"
+)
 
 
 class ArchiveError(Exception):
@@ -69,7 +76,10 @@ class Archive:
     """
 
     def __init__(self, url: str | Path, *, writable: bool = False) -> None:
-        address = _parse_url(str(url))
+        if isinstance(url, Path):
+            address = sa.URL.create("sqlite", database=str(url))
+        else:
+            address = _parse_url(url)
         self._is_writable = writable
         self.path: Path | None = None
         if address.drivername == "sqlite":
@@ -244,15 +254,13 @@ def start_thread(function: Callable[[], T]) -> asyncio.Future[T]:
 
 
 def _parse_url(text: str) -> sa.URL:
-    # A mistyped URL or a connection string must not become the name of a file.
-    is_path = not re.search(r":/|:.*@", text) and not _CONNECTION_STRING.search(text)
-    if text and is_path:
+    if _is_plain_path(text):
         return sa.URL.create("sqlite", database=text)
     problem = None if text.startswith("sqlite:") else _find_url_error(text)
     if problem is None:
         with suppress(sa.exc.ArgumentError, ValueError):
             url = sa.make_url(text)
-            if url.drivername == "sqlite" and url.database:
+            if url.drivername == "sqlite" and url.database not in {None, "", ":memory:"}:
                 return url
             if url.get_backend_name() in {"postgres", "postgresql"}:
                 for host in (url.host or "").split(","):
@@ -260,8 +268,18 @@ def _parse_url(text: str) -> sa.URL:
                     # `UnicodeError` for it, and not a database error.
                     host.encode("idna")
                 return url
-        problem = f"{_EXPECTED}, with special characters percent-encoded"
-    raise ArchiveError("archive_url", f"invalid archive URL; {problem}")
+        is_url = re.match(r"\w+://", text)
+        problem = f"{_EXPECTED}, with special characters percent-encoded" if is_url else _NOT_A_PATH
+    setting = "--archive, SEATWARDEN_ARCHIVE_URL or its file"
+    raise ArchiveError("archive_url", f"invalid archive URL in {setting}; {problem}")
+
+
+def _is_plain_path(text: str) -> bool:
+    """Return whether a setting is a path. Anything else must not become the name of a new file."""
+    if not text or text != text.strip() or not _PLAIN_PATH.fullmatch(text):
+        return False
+    # A path may contain `:` and `=`, but not as a mistyped URL or a connection string does.
+    return not re.search(r":/|:.*@", text) and not _CONNECTION_STRING.search(text)
 
 
 def _find_url_error(text: str) -> str | None:

@@ -15,6 +15,7 @@ TLS_FILES = ("cafile", "certfile", "keyfile", "keypasswordfile")
 _INVALID_URL = "(invalid URL)"
 _SECOND_URL = re.compile(r"\S[\s;]+amqps?://", re.IGNORECASE)
 _UNESCAPED_PASSWORD = re.compile(r"[^/]*//[^/?#]*[/?#].*@", re.DOTALL)
+_BRACKET_IN_PASSWORD = re.compile(r"[^/]*//[^][/]*[][][^/]*@")
 
 
 def split_urls(text: str) -> list[str]:
@@ -72,6 +73,8 @@ def _find_typing_error(url: str) -> str | None:
     # A raw / ? or # ends the address early, so that the password's start would be read as the port.
     if _UNESCAPED_PASSWORD.match(url):
         return "characters such as / ? # @ in its password must be written as %2F %3F %23 %40"
+    if _BRACKET_IN_PASSWORD.match(url):  # It would be read as the start or end of an IPv6 address.
+        return "the characters [ and ] in its user or password must be written as %5B and %5D"
     return None
 
 

@@ -18,7 +18,14 @@ from actors.admin.findings import TIMEOUT_SECONDS, CheckContext, Finding, Level
 from actors.broker.clock import SystemClock
 from actors.broker.slots import SLOTS
 from actors.broker.topology import Layout
-from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, exit_with_error, flag, format_cell
+from actors.cli.common import (
+    EXIT_FAILURE,
+    EXIT_USAGE,
+    exit_with_error,
+    flag,
+    format_cell,
+    warn_of_skipped_policies,
+)
 from actors.cli.connection import (
     AmqpOption,
     JsonOption,
@@ -28,6 +35,7 @@ from actors.cli.connection import (
 )
 from actors.cli.settings import Settings, SettingsError, describe_unknown_variables, load_settings
 from actors.policy import PolicyError
+from actors.policy.registry import find_skipped
 from actors.worker import layout
 from statecharts.base.formatting import escape_unprintable, pluralize
 from statecharts.base.time import to_rfc3339
@@ -88,6 +96,7 @@ def recreate(
     """
     settings = load_settings(amqp_url)
     if not force:
+        warn_of_skipped_policies(settings.policies)
         obstacles = run_on_broker(settings, topology.find_obstacles, require_policies(settings))
         if obstacles:
             exit_with_error(
@@ -114,6 +123,7 @@ def check(amqp_url: AmqpOption = None) -> None:
     Exit status: 0 no problems, 1 problems found, 2 invalid settings.
     """
     settings = load_settings(amqp_url)
+    warn_of_skipped_policies(settings.policies)
     context = _check_context(settings, require_policies(settings))
     findings = run_on_broker(settings, check_topology, context)
     findings += run_on_broker(settings, check_journals, context)
@@ -233,6 +243,9 @@ def _run_checks(amqp_url: str | None, timeout: float, report: Callable[[Finding]
         report(Finding("settings", Level.WARNING, warning, "Rename or remove it."))
     if not warnings:
         report(Finding("settings", Level.OK, "valid"))
+    for file in find_skipped(settings.policies):
+        if file.resembles_policy:
+            report(Finding("policies", Level.WARNING, str(file), "Move, rename or remove it."))
     try:
         loaded_policies = policies.load_for_service(settings.policy, settings.policies)
         report(

@@ -7,11 +7,11 @@ functions, because any such import loads the whole statechart.
 import asyncio
 import signal
 from collections.abc import Callable
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import partial, wraps
 from inspect import Signature, signature
 from pathlib import Path
-from typing import Annotated, NoReturn
+from typing import Annotated, NoReturn, TypeVar
 
 import typer
 
@@ -23,21 +23,66 @@ EXIT_USAGE = 2
 flag = partial(typer.Option, metavar="")
 """An option without a value. Typer's help would otherwise suggest that it takes a `<bool>`."""
 
+_QUOTES = tuple("\"'`\u2018\u2019\u201c\u201d\u201e")
+
+T = TypeVar("T")
+
+
+def check_setting_text(text: str) -> None:
+    """Raise `ValueError` if a setting has characters that its file's syntax has left around it.
+
+    `docker run --env-file` keeps quotes and spaces, and a Kubernetes Secret keeps a final newline.
+    The message never includes the value, which may be a secret.
+    """
+    if "\r" in text:
+        raise ValueError(
+            "contains a carriage return; save the file that sets it with Unix line endings (LF)"
+        )
+    if text != text.strip():
+        raise ValueError("begins or ends with a space or a line break; remove it")
+    if text.startswith(_QUOTES) or text.endswith(_QUOTES):
+        raise ValueError("begins or ends with a quote; remove the quotes from the value")
+
+
+def check_setting_option(value: T) -> T:
+    """Apply `check_setting_text` to an option that Typer may have read from the environment."""
+    try:
+        check_setting_text(str(value))
+    except ValueError as error:
+        raise typer.BadParameter(str(error)) from None
+    return value
+
+
+def warn_of_skipped_policies(folder: Path | None) -> None:
+    """Name the files on standard error that resemble policies, but are not read from a folder."""
+    from actors.policy.registry import find_skipped  # noqa: PLC0415 - slow import
+
+    for file in find_skipped(folder):
+        if file.resembles_policy:
+            print_line(file, err=True)
+
+
+def _check_policy_directory(folder: Path | None) -> Path | None:
+    warn_of_skipped_policies(check_setting_option(folder))
+    return folder
+
+
 Command = Callable[..., None]
 YesOption = Annotated[bool, flag("--yes", help="Do not ask for confirmation.")]
 PolicyOption = Annotated[
     str | None, typer.Option("--policy", metavar="NAME|FILE", help="Policy name or policy file.")
 ]
-PolicyDirectoryOption = Annotated[
-    Path | None,
-    typer.Option(
-        "--policies",
-        metavar="DIR",
-        readable=False,  # checked later, when the policies are loaded
-        envvar="SEATWARDEN_POLICIES",
-        help="Directory of policy files to load in addition to the bundled ones.",
-    ),
-]
+_policy_directory = partial(
+    typer.Option,
+    "--policies",
+    metavar="DIR",
+    readable=False,  # checked later, when the policies are loaded
+    envvar="SEATWARDEN_POLICIES",
+    help="Directory of policy files to load in addition to the bundled ones.",
+)
+PolicyDirectoryOption = Annotated[Path | None, _policy_directory(callback=_check_policy_directory)]
+WorkerPolicyDirectoryOption = Annotated[Path | None, _policy_directory()]
+"""The same option for a worker, which names the skipped files in its log instead."""
 
 
 def option_group(build: Callable[..., object]) -> Callable[[Command], Command]:
@@ -103,25 +148,16 @@ def parse_time(option: str, value: str | None) -> int | None:
 
     A time without a zone is UTC, and a note on standard error says so.
     """
-    from statecharts.base.time import from_rfc3339  # noqa: PLC0415 - slow import
+    from actors.times import read_time  # noqa: PLC0415 - slow import
 
     if value is None:
         return None
     try:
-        moment = datetime.fromisoformat(value.strip().upper().replace(" UTC", "Z"))
-    except ValueError:
-        exit_with_error(
-            f"{option}: must be a date or a time in ISO 8601, such as 2026-01-31,"
-            " '2026-01-31 20:15' or 2026-01-31T20:15:00+05:30"
-        )
-    has_zone = moment.tzinfo is not None
-    if not has_zone:
-        moment = moment.replace(tzinfo=UTC)
-    try:
-        instant = from_rfc3339(moment.isoformat())
+        instant, has_zone = read_time(value)
     except ValueError as error:
         exit_with_error(f"{option}: {error}")
     if not has_zone:
+        moment = datetime.fromtimestamp(0, UTC) + timedelta(microseconds=instant)
         print_line(
             f"{option} has no time zone, so it is read as UTC: {moment.isoformat()}", err=True
         )

@@ -2,9 +2,11 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
+from pathlib import Path
 from typing import Annotated, Concatenate, ParamSpec, TypeVar
 
 import typer
+from structlog.typing import FilteringBoundLogger
 
 from actors import policy as policies
 from actors.broker.failover import NodeCheck, check_confirms, with_failover
@@ -12,6 +14,7 @@ from actors.broker.transport import Connection, Transport
 from actors.cli.common import exit_with_error, flag
 from actors.cli.settings import Settings
 from actors.policy import PolicyError
+from actors.policy.registry import find_skipped
 from statecharts.policies.policy import Policies
 
 P = ParamSpec("P")
@@ -32,6 +35,12 @@ def require_policies(settings: Settings) -> Policies:
         return policies.load_for_service(settings.policy, settings.policies)
     except PolicyError as error:
         exit_with_error(f"cannot load policies: {error}")
+
+
+def warn_skipped(folder: Path | None, log: FilteringBoundLogger) -> None:
+    """Log each visible file in the policy folder that is not read, such as `house.yaml.txt`."""
+    for file in find_skipped(folder):
+        log.warning("policy_file_skipped", file=str(file.path), reason=file.reason)
 
 
 def create_node_transports(settings: Settings, name: str = "operator") -> Mapping[str, Transport]:

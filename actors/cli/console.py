@@ -23,7 +23,7 @@ from actors.broker.clock import Clock, SystemClock
 from actors.broker.failover import check_subscribes
 from actors.broker.transport import Transport
 from actors.cli.common import exit_with_error, stop_on_signal
-from actors.cli.connection import AmqpOption, create_transport, require_policies
+from actors.cli.connection import AmqpOption, create_transport, require_policies, warn_skipped
 from actors.cli.reading import ArchiveOption
 from actors.cli.settings import (
     PREFIX,
@@ -260,6 +260,7 @@ async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive 
     transport = None
     if archive is None or "amqp_url" in settings.model_fields_set:
         transport = create_transport(settings, "console", check_subscribes)
+    warn_skipped(settings.policies, log)
     monitor = Monitor(transport, archive, require_policies(settings), SystemClock(), log)
     host, port = parse_address(options.console)
     listener = listen(host, port, f"{PREFIX}CONSOLE")

@@ -15,11 +15,11 @@ from actors.policy.diagrams import (
     render_png,
     render_svg,
 )
-from actors.policy.diff import tabulate_impacts
+from actors.policy.diff import summarize_impacts, tabulate_impacts
 from statecharts.diagrams.drawing import to_dot, to_mermaid
 from statecharts.diagrams.exports import to_markdown, to_scxml
 from statecharts.diagrams.graph import build_diff, build_graph
-from statecharts.policies.policy import Policy
+from statecharts.policies.policy import CLIENTS_POLICY, Policy
 
 BUNDLED_TABLE = BUNDLED_SVG.with_name("table.md")
 
@@ -92,7 +92,8 @@ def diagram(
         title = f"Changes from {name} to {diff}"
     draws_every_feature = everything and not policy and not diff
     drawn = None if draws_every_feature else selected
-    content = _render(format_ or _infer_format(output), drawn, other, title, recovery=everything)
+    format_ = format_ or _infer_format(output)
+    content = _render(format_, drawn, other, title, folder, recovery=everything)
     if output is None:
         typer.echo(content, nl=False)
     else:
@@ -112,6 +113,7 @@ def _render(
     policy: Policy | None,
     other: Policy | None,
     title: str | None,
+    folder: Path | None,
     *,
     recovery: bool,
 ) -> bytes:
@@ -122,7 +124,9 @@ def _render(
             return to_scxml(policy).encode()
         return to_markdown(policy).encode()
     if policy and other:
-        graph = build_diff(policy, other, tabulate_impacts(policy, other), recovery=recovery)
+        if_uncovered = policies.find(CLIENTS_POLICY, folder).default
+        summary = summarize_impacts(tabulate_impacts(policy, other, if_uncovered))
+        graph = build_diff(policy, other, summary, recovery=recovery)
     else:
         graph = build_graph(policy, recovery=recovery)
     if title:

@@ -15,10 +15,10 @@ from actors.cli.simulate import run_scenarios
 from actors.policy import PolicyError, reference
 from actors.policy.descriptions import describe_changes, describe_policy
 from actors.policy.diff import tabulate_impacts
-from actors.policy.registry import SKIP_REASON, SUFFIXES, find_skipped, read_file, read_folder
+from actors.policy.registry import SUFFIXES, find_skipped, read_file, read_folder
 from statecharts.base.formatting import escape_unprintable
 from statecharts.diagrams.graph import Table, tabulate_keys
-from statecharts.policies.policy import Policy
+from statecharts.policies.policy import CLIENTS_POLICY, Policy
 
 _WIDTH = 100
 _INDENT = 24
@@ -100,7 +100,7 @@ def check(
         print_line(f"{file.path}: valid; policy {name}, digest {digest}{note}")
     if is_folder:
         for skipped in find_skipped(Path(path)):
-            print_line(f"{skipped}: skipped, because {SKIP_REASON}")
+            print_line(skipped)
     if not files and not problems:
         print_line(f"{path}: no policy files (*{', *'.join(SUFFIXES)})")
     if problems or not files:
@@ -111,12 +111,13 @@ def diff(a: Name, b: Name, folder: PolicyDirectoryOption = None) -> None:
     """Show what changes for players if policy B replaces policy A, losses first."""
     old = policies.find(a, folder).default
     new = policies.find(b, folder).default
+    if_uncovered = policies.find(CLIENTS_POLICY, folder).default
     keys = tabulate_keys(old, new)
     if not keys.rows:
         for line in (f"{a} and {b} have the same rules.", *keys.notes):
             print_line(line)
         return
-    _print_table(tabulate_impacts(old, new), f" from {a} to {b}")
+    _print_table(tabulate_impacts(old, new, if_uncovered), f" from {a} to {b}")
     typer.echo()
     _print_table(keys)
     changes = list(describe_changes(old, new))

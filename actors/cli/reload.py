@@ -10,7 +10,12 @@ from typing import Annotated
 import typer
 
 from actors import policy as policies
-from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, exit_with_error
+from actors.cli.common import (
+    EXIT_FAILURE,
+    PolicyDirectoryOption,
+    check_setting_option,
+    exit_with_error,
+)
 from actors.policy import PolicyError
 from actors.worker.telemetry.endpoint import parse_address
 from actors.worker.telemetry.metrics import describe_policies, read_policy_state
@@ -26,12 +31,20 @@ def reload(
     health: Annotated[
         str,
         typer.Option(
-            metavar="HOST:PORT", envvar="SEATWARDEN_HEALTH", help="The worker's health address."
+            metavar="HOST:PORT",
+            envvar="SEATWARDEN_HEALTH",
+            callback=check_setting_option,
+            help="The worker's health address.",
         ),
     ],
     policy: Annotated[
         str,
-        typer.Option(metavar="NAME|FILE", envvar="SEATWARDEN_POLICY", help="The default policy."),
+        typer.Option(
+            metavar="NAME|FILE",
+            envvar="SEATWARDEN_POLICY",
+            callback=check_setting_option,
+            help="The default policy.",
+        ),
     ] = policies.DEFAULT,
     policy_directory: PolicyDirectoryOption = None,
     timeout: Annotated[

@@ -21,18 +21,18 @@ from actors.broker.clock import SystemClock
 from actors.broker.failover import with_failover
 from actors.broker.rabbitmq import node_transports
 from actors.cli.common import (
-    PolicyDirectoryOption,
     PolicyOption,
+    WorkerPolicyDirectoryOption,
     exit_with_error,
     flag,
     print_line,
     stop_on_signal,
+    warn_of_skipped_policies,
 )
-from actors.cli.connection import AmqpOption, require_policies
+from actors.cli.connection import AmqpOption, require_policies, warn_skipped
 from actors.cli.settings import Settings, describe_unknown_variables, load_settings
 from actors.cli.watchdog import watch_event_loop
 from actors.policy import PolicyError
-from actors.policy.registry import SKIP_REASON, find_skipped
 from actors.worker.garbage_collector import garbage_collector
 from actors.worker.telemetry.endpoint import can_serve_http, listen, parse_address
 from actors.worker.telemetry.logs import StructlogHandler, create_logger
@@ -45,7 +45,7 @@ _POLICIES_KEPT = "the previous policies remain active"
 def run(
     amqp_url: AmqpOption = None,
     policy: PolicyOption = None,
-    policy_directory: PolicyDirectoryOption = None,
+    policy_directory: WorkerPolicyDirectoryOption = None,
     all_changes: Annotated[
         bool | None,
         flag(
@@ -85,6 +85,7 @@ def run(
 def config() -> None:
     """Validate and print the settings, with secrets hidden."""
     settings = require_service_settings()
+    warn_of_skipped_policies(settings.policies)
     require_policies(settings)
     for name, value in settings.without_secrets().items():
         print_line(f"SEATWARDEN_{name.upper()}={_format_setting(value)}")
@@ -244,12 +245,6 @@ async def reload_policies(
 def _load_policies(settings: Settings, log: FilteringBoundLogger) -> Policies:
     warn_skipped(settings.policies, log)
     return policies.load_for_service(settings.policy, settings.policies)
-
-
-def warn_skipped(folder: Path | None, log: FilteringBoundLogger) -> None:
-    """Log each visible file in the policy folder that is not read, such as `house.yaml.txt`."""
-    for file in find_skipped(folder):
-        log.warning("policy_file_skipped", file=str(file), reason=SKIP_REASON)
 
 
 def _policy_changes(before: Policies, after: Policies) -> dict[str, dict[str, str]]:

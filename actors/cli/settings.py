@@ -33,6 +33,7 @@ from actors.broker.address import (
 from actors.broker.slots import SLOTS
 from actors.broker.tls import SETTINGS, create_context
 from actors.broker.topology import DEFAULT_RETENTION, Retention
+from actors.cli.common import check_setting_text
 from actors.files import read_secret
 from actors.policy import DEFAULT
 from actors.worker.options import COMMIT_INTERVAL_SECONDS, Options
@@ -77,11 +78,8 @@ class EnvironmentSettings(BaseSettings):
 
     @field_validator("*", mode="before")
     @classmethod
-    def _refuse_carriage_return(cls, value: object) -> object:
-        if "\r" in str(value):
-            raise ValueError(
-                "contains a carriage return; save the file that sets it with Unix line endings (LF)"
-            )
+    def _refuse_stray_characters(cls, value: object) -> object:
+        check_setting_text(str(value))
         return value
 
 

@@ -103,8 +103,10 @@ def run_scenarios(
             print_line(f"FAIL {file}: {case.name}")
             for mismatch in mismatches:
                 if mismatch.expected != mismatch.actual:
-                    typer.echo(f"  {mismatch.kind} expected: {mismatch.expected}")
-                typer.echo(f"  {mismatch.kind} actual:   {mismatch.actual}")
+                    expected = scenarios.format_entries(mismatch.expected)
+                    print_line(f"  {mismatch.kind} expected: {expected}")
+                actual = scenarios.format_entries(mismatch.actual)
+                print_line(f"  {mismatch.kind} actual:   {actual}")
     typer.echo(f"{passed} passed, {failed} failed")
     if failed:
         raise typer.Exit(EXIT_FAILURE)

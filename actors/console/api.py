@@ -25,10 +25,10 @@ from actors.console.access import Access
 from actors.console.archive import query
 from actors.console.dead_letters import DeadLetters, Position, Selection
 from actors.console.errors import ApiError
-from actors.console.fields import read_time
 from actors.console.projections.monitor import Monitor
 from actors.console.security import COOKIE, client_address, read_body
 from actors.console.views import Json
+from actors.times import read_time
 from statecharts.base.states import State
 from statecharts.policies.policy import Policy
 
@@ -271,9 +271,9 @@ def _parse_time(request: Request, name: str) -> int | None:
     if not value.strip():
         return None
     try:
-        return read_time(value)
+        return read_time(value).instant
     except ValueError as error:
-        raise _invalid(name, str(error)) from None
+        raise _invalid(name, f"This {error}.") from None
 
 
 def _parse_limit(request: Request, default: int, maximum: int) -> int:

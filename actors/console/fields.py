@@ -1,4 +1,4 @@
-"""Read the values that people type into the console's forms.
+"""Read the numbers that people type into the console's forms.
 
 The pages send each value as it was typed, so this is the only place that interprets it. A value
 that could mean two things is refused. Every `ValueError` here has a message for the person who
@@ -8,23 +8,17 @@ typed the value, which the page shows at the field.
 import math
 import re
 
-from statecharts.base.time import from_rfc3339
-
 _PLAIN = re.compile(r"(?P<whole>\d*)([.,](?P<fraction>\d*))?", re.ASCII)
 _GROUPED = re.compile(
     r"(?P<whole>[1-9]\d{0,2}(?P<separator>[.,' ])\d{3}((?P=separator)\d{3})*)"
     r"((?!(?P=separator))[.,](?P<fraction>\d+))?",
     re.ASCII,
 )
+_LAKHS = re.compile(r"(?P<whole>[1-9]\d?(,\d\d)+,\d{3})(\.(?P<fraction>\d+))?", re.ASCII)
+"""Indian grouping, as in 1,00,000."""
 _AMBIGUOUS = re.compile(r"(?P<before>[1-9]\d{0,2})(?P<separator>[.,])(?P<after>\d{3})", re.ASCII)
 _SCIENTIFIC = re.compile(r"(\d+\.?\d*|\.\d+)[eE][+-]?\d{1,4}", re.ASCII)
 _SEPARATORS = {",": "comma", ".": "point"}
-_TIME = re.compile(
-    r"(?P<date>\d{4}-\d\d-\d\d)"
-    r"([T ](?P<hour>\d\d?):(?P<minute>\d\d)(:(?P<second>\d\d(\.\d+)?))?)?"
-    r" ?(Z|UTC|(?P<offset>[+-]\d\d:\d\d))?",
-    re.ASCII | re.IGNORECASE,
-)
 
 
 def read_number(text: str, maximum: float = math.inf) -> str:
@@ -43,40 +37,46 @@ def read_number(text: str, maximum: float = math.inf) -> str:
     text = " ".join(text.split())  # This also replaces the no-break spaces in a pasted number.
     sign = "-" if text.startswith("-") else ""
     digits = text.removeprefix(sign or "+")
-    match = _AMBIGUOUS.fullmatch(digits)
-    if match and int(match["before"] + match["after"]) <= maximum:
-        before, separator, after = match.groups()
-        raise ValueError(
-            f"The {_SEPARATORS[separator]} in {text} could separate thousands or decimals."
-            f" Enter {sign}{before}{after} or {sign}{before}.{after}0."
-        )
+    if _is_ambiguous(digits, maximum):
+        raise ValueError(_describe_ambiguity(sign, digits, maximum))
     if _SCIENTIFIC.fullmatch(digits):
         return sign + digits
 
-    match = _PLAIN.fullmatch(digits) or _GROUPED.fullmatch(digits)
+    match = _PLAIN.fullmatch(digits) or _GROUPED.fullmatch(digits) or _LAKHS.fullmatch(digits)
     if match is None or not (match["whole"] or match["fraction"]):
-        raise ValueError("Enter one number, such as 20 or 7.5, without a currency sign or a unit.")
+        raise ValueError(_describe_other_text(digits))
     whole = re.sub(r"\D", "", match["whole"]) or "0"
     if match["fraction"]:
         return f"{sign}{whole}.{match['fraction']}"
     return sign + whole
 
 
-def read_time(text: str) -> int:
-    """Return a typed time in microseconds since 1970. It is in UTC unless it has an offset.
-
-    Raises:
-        ValueError: If the text is not a date, optionally followed by a time of day.
-
-    >>> read_time("1970-01-01 0:01"), read_time("1970-01-01T01:00:00.5+01:00")
-    (60000000, 500000)
-    """
-    match = _TIME.fullmatch(" ".join(text.split()))
+def _is_ambiguous(digits: str, maximum: float) -> bool:
+    """Return whether a number's only separator could separate either thousands or decimals."""
+    match = _AMBIGUOUS.fullmatch(digits)
     if match is None:
-        raise ValueError("Enter a date, or a date and a time, such as 2026-03-01 20:15.")
-    parts = match.groupdict("00")
-    time_of_day = f"{parts['hour']:0>2}:{parts['minute']}:{parts['second']}"
-    try:
-        return from_rfc3339(f"{parts['date']}T{time_of_day}{match['offset'] or 'Z'}")
-    except ValueError:
-        raise ValueError("Enter a date and a time that exist, in 1970 or later.") from None
+        return False
+    is_too_large = int(match["before"] + match["after"]) > maximum
+    is_fraction = match["separator"] == "." and match["after"] != "000"
+    return not (is_too_large and is_fraction)
+
+
+def _describe_ambiguity(sign: str, digits: str, maximum: float) -> str:
+    separator = digits[-4]
+    whole = digits.replace(separator, "")
+    decimal = digits.replace(separator, ".").rstrip("0").rstrip(".")
+    choices = f"{sign}{whole} or {sign}{decimal}"
+    if _is_ambiguous(decimal, maximum):
+        choices = f"{sign}{whole}, or add a zero to mark the decimals: {sign}{decimal}0"
+    return (
+        f"The {_SEPARATORS[separator]} in {sign}{digits} could separate thousands or decimals."
+        f" Enter {choices}."
+    )
+
+
+def _describe_other_text(digits: str) -> str:
+    if not digits:
+        return "This field is empty. Enter one number, such as 20 or 7.5."
+    if re.fullmatch(r"[-0-9.,' ]+", digits):
+        return "Enter one number, such as 2100 or 7.5, and check its separators."
+    return "Enter one number, such as 20 or 7.5, without a currency sign or a unit."

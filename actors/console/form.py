@@ -12,12 +12,10 @@ from actors.console.views import Json
 from statecharts.base import money
 from statecharts.base.states import Trigger
 from statecharts.messages.payloads import EVENT_TYPES, MAX_TURN_SECONDS
-from statecharts.policies.policy import Policy
 
 MAX_STEPS = 100
 MAX_POTS = 16
 MAX_SECONDS = 3_600
-MAX_CARD_LENGTH = 8
 CARDS = ("As", "Kd", "7c")
 DISCARD_VARIANT = "Crazy Pineapple"
 CLOSINGS = (Trigger.TURN_ACTED, Trigger.TURN_CANCELLED)
@@ -28,6 +26,9 @@ STEP_DEFAULTS: dict[str, Json] = {
     Trigger.GATEWAY_HEARTBEAT: {"ttl_seconds": 2.5},
 }
 """Event fields that the form implies, or for which the scenario format has no default."""
+_CARD = re.compile(r"(?:10|[2-9TJQKA])[cdhs\u2660-\u2667]|#[0-9]", re.IGNORECASE)
+"""A rank and a suit, or a label that keeps the card secret."""
+_CARD_SEPARATORS = re.compile(r"[\s,;\ufe0f]")  # U+FE0F follows a suit that is an emoji.
 
 
 class FieldError(ValueError):
@@ -71,9 +72,10 @@ def _blank_to_zero(value: object) -> object:
 
 
 def _read_cards(text: object) -> tuple[str, ...]:
-    cards = tuple(re.findall(r"[^\s,;]+", str(text)))
-    is_hand = 2 <= len(cards) <= 5 and len(set(cards)) == len(cards)  # noqa: PLR2004
-    if not is_hand or max(map(len, cards)) > MAX_CARD_LENGTH:
+    joined = _CARD_SEPARATORS.sub("", str(text))
+    cards = tuple(_CARD.findall(joined))
+    is_distinct = len({card.casefold() for card in cards}) == len(cards)
+    if "".join(cards) != joined or not is_distinct or not 2 <= len(cards) <= 5:  # noqa: PLR2004
         raise ValueError(f"Enter 2 to 5 different cards, such as {' '.join(CARDS)}.")
     return cards
 
@@ -125,10 +127,10 @@ class Form(_Model):
     connected: bool | None = None
     steps: list[FormStep] = Field(default_factory=list, max_length=MAX_STEPS)
 
-    def is_covered_by(self, policy: Policy) -> bool:
-        """Return whether a policy has rules for this turn."""
-        variant = self._turn_data().get("variant")
-        return policy.uncovered_reason(self.format, self.kind, variant) is None
+    def selected_card(self, step: FormStep) -> str | None:
+        """Return the card of a `card.chosen` step, as it is spelled in the player's hand."""
+        card: str | None = self._step_data(step, "steps")["card"]
+        return card
 
     def without_closings(self) -> Self:
         """Return the form without the player's actions and the turn's cancellations."""
@@ -198,7 +200,7 @@ class Form(_Model):
 
     def _find_card(self, typed: str, path: str) -> str:
         for card in self.cards:
-            if card.casefold() == typed.casefold():
+            if card.casefold() == _CARD_SEPARATORS.sub("", typed).casefold():
                 return card
         raise FieldError(path, f"Enter one of the player's cards: {' '.join(self.cards)}.")
 

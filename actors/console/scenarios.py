@@ -1,7 +1,8 @@
 """The Simulator page: run a form or a scenario file on a temporary shard, without a broker."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from itertools import pairwise
 from typing import Annotated, cast
 
 import yaml
@@ -14,17 +15,19 @@ from actors.console.views import Json
 from actors.contract.audit import LateRecord, TimelineRecord
 from actors.explain.ending import How
 from actors.policy import PolicyError, documents, scenarios
-from actors.policy.scenarios import Scenario
-from actors.shard.result import ShardStep
+from actors.policy.scenarios import FlowDumper, Scenario, format_entries
+from actors.shard.result import PolicyReplacement, ShardStep
 from actors.shard.shard import Shard
 from actors.timeline.late_reports import LateReport, merge
 from actors.timeline.recorder import AuditRecord, Recorder
 from actors.timeline.timeline import Timeline, entry_count
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
+from statecharts.machine import Outcome
 from statecharts.messages.errors import format_errors
 from statecharts.messages.outputs import DecisionMade, EventRefused, Output
 from statecharts.policies.policy import Policies, Policy
+from statecharts.policies.rules import Rule
 
 MAX_TEXT_LENGTH = 16_000
 MAX_SCENARIOS = 25
@@ -32,12 +35,13 @@ MAX_EVENTS = 300
 """The most events in all the scenarios of a request together."""
 SOURCE_NAME = "the scenario"
 """Stands in for a file name in error messages."""
-CLIENTS_POLICY = "timer-only"
-"""The policy that the client libraries request for a turn that its own policy does not cover."""
-COVERED_FOR_CLIENTS = (
-    f"The client libraries run such a turn under the policy {CLIENTS_POLICY} instead. Choose that"
-    " policy to see the result."
+REPLACED = (
+    "The policy {own} does not cover this turn's {subject}. The turn ran under {other} instead,"
+    " as it does with the client libraries."
 )
+SUBJECTS = {"format": "format", "kind": "type", "variant": "variant"}
+"""What a policy does not cover, by `Policy.uncovered_reason`."""
+FORMAT_LABELS = {"cash": "Cash game", "tournament": "Tournament"}
 NEVER_RESUMED = (
     "The table is paused at {seconds:g} s and never resumed, so the turn's timers stay stopped."
     ' Add a later event "Table is resumed".'
@@ -85,7 +89,7 @@ def _run_form(form: Form, policies: Policies) -> Json:
         raise _invalid("form.policy: This is an unknown policy. Choose one from the list.")
     policies = _with_default(policy, policies)
     definition, run, outputs = _play(form, policies)
-    notes = _explain_form(form, run, policies)
+    notes = [*run["notes"], *_explain_form(form, run, policies.default)]
     if run["decision"] and form != form.without_closings():
         # An engine applies a decision when it arrives, and refuses a later action. Sent as an
         # event, that action would count as the engine's response to the decision.
@@ -112,24 +116,38 @@ def _play(form: Form, policies: Policies) -> tuple[Json, Json, list[Output]]:
     return definition, run, outputs
 
 
-def _explain_form(form: Form, run: Json, policies: Policies) -> list[str]:
-    """Return sentences about the parts of a form that the turn's record does not explain."""
+def _explain_form(form: Form, run: Json, policy: Policy) -> Iterator[str]:
+    """Yield sentences about the parts of a form that the turn's record does not explain."""
+    if form.format not in policy.covers_formats:
+        label = FORMAT_LABELS[policy.covers_formats[0]]
+        yield f'To see the rules of {policy.name}, set the field Format to "{label}".'
     if decision := run["decision"]:
-        return [
-            f"The {'action' if step.type == Trigger.TURN_ACTED else 'cancellation'}"
-            f" at {step.at:g} s came too late. The decision at {decision['at_seconds']:g} s"
-            " had already ended the turn."
-            for step in form.steps
-            if step.type in CLOSINGS
-        ]
+        yield from _explain_late_steps(form, decision)
     pauses = [step.at for step in form.steps if step.type == Trigger.TABLE_PAUSED]
     if run["record"] is None and pauses:
-        return [NEVER_RESUMED.format(seconds=max(pauses))]
-    substitute = policies.by_name.get(CLIENTS_POLICY)
-    is_uncovered = run["ending"] and run["ending"]["uncovered"]
-    if is_uncovered and substitute and form.is_covered_by(substitute):
-        return [COVERED_FOR_CLIENTS]
-    return []
+        yield NEVER_RESUMED.format(seconds=max(pauses))
+
+
+def _explain_late_steps(form: Form, decision: Json) -> Iterator[str]:
+    decided_at = decision["at_seconds"]
+    ended = f"The decision at {decided_at:g} s had already ended the turn."
+    last_selection = None
+    for step in sorted(form.steps, key=lambda step: step.at):
+        if step.type in CLOSINGS:
+            noun = "action" if step.type == Trigger.TURN_ACTED else "cancellation"
+            yield f"The {noun} at {step.at:g} s came too late. {ended}"
+        elif step.type == Trigger.CARD_CHOSEN and step.at > decided_at:
+            yield f"The selection at {step.at:g} s came too late. {ended}"
+        elif step.type == Trigger.CARD_CHOSEN:
+            last_selection = step
+    if last_selection is None or last_selection.at < 0:
+        return
+    is_discarded = form.selected_card(last_selection) == decision.get("card")
+    if not is_discarded or decision["rule"] != Rule.CHOSEN_CARD:
+        yield (
+            f"The selection at {last_selection.at:g} s came too late. For a disconnected player,"
+            " this policy counts only a card that was selected before the timer started."
+        )
 
 
 async def _run_file(text: str, policies: Policies, on_policy: Callable[[Policy], None]) -> Json:
@@ -149,7 +167,7 @@ async def _run_file(text: str, policies: Policies, on_policy: Callable[[Policy],
 
 def _parse_file(text: str, policies: Policies) -> tuple[Policies, tuple[Scenario, ...], Json]:
     try:
-        document = documents.load(text, SOURCE_NAME, max_size=2 * MAX_TEXT_LENGTH)
+        document = documents.load(text, SOURCE_NAME, 2 * MAX_TEXT_LENGTH, scenarios.DIALECT)
         selected, cases = scenarios.read(document, lambda policy: _with_default(policy, policies))
     except PolicyError as error:
         raise _invalid(*str(error).splitlines()) from None
@@ -187,11 +205,12 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
         "name": scenario.name,
         "passed": None,
         "differences": [
-            f"{difference.kind}: expected {difference.expected}, got {difference.actual}"
+            f"{difference.kind}: expected {format_entries(difference.expected)},"
+            f" got {format_entries(difference.actual)}"
             for difference in differences
         ],
         "decision": None,
-        "notes": [],
+        "notes": _explain_replacements(steps),
         "refusals": [
             {"at": _elapsed(output.at), "code": output.code.value, "detail": output.detail}
             for output in outputs
@@ -216,6 +235,18 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
         if run["ending"] and run["ending"]["how"] == How.UNCONFIRMED:
             run["ending"] = None
     return run, outputs
+
+
+def _explain_replacements(steps: list[ShardStep]) -> list[str]:
+    """Return a note for each way in which the shard replaced a turn's own policy."""
+    notes = []
+    for opening, step in pairwise(steps):
+        turn = opening.seat.turn if isinstance(opening, Outcome) else None
+        if turn and isinstance(step, PolicyReplacement):
+            other = turn.policy.name
+            subject = SUBJECTS[step.reason]
+            notes.append(REPLACED.format(own=step.replaced.name, subject=subject, other=other))
+    return list(dict.fromkeys(notes))
 
 
 def _select_record(audit: list[AuditRecord], turn_id: str | None) -> TimelineRecord | None:
@@ -249,19 +280,6 @@ def _invalid(*messages: str) -> ApiError:
     return ApiError(422, "invalid-request", "; ".join(messages), advice, extra=extra)
 
 
-class _Dumper(yaml.SafeDumper):
-    """Writes tuples on one line and never uses anchors."""
-
-    def ignore_aliases(self, _data: object) -> bool:
-        return True
-
-
-_Dumper.add_representer(
-    tuple,
-    lambda dumper, row: dumper.represent_sequence("tag:yaml.org,2002:seq", row, flow_style=True),
-)
-
-
 def _with_rows_as_tuples(scenario: Json) -> Json:
     result = dict(scenario)
     for key, value in scenario.items():
@@ -281,4 +299,4 @@ def _to_yaml(document: Json) -> str:
     """
     cases = [_with_rows_as_tuples(scenario) for scenario in document["scenarios"]]
     document = {**document, "scenarios": cases}
-    return yaml.dump(document, Dumper=_Dumper, sort_keys=False, width=500, allow_unicode=True)
+    return yaml.dump(document, Dumper=FlowDumper, sort_keys=False, width=500, allow_unicode=True)

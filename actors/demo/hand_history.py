@@ -3,7 +3,7 @@
 import re
 import tomllib
 import warnings
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from pathlib import Path
@@ -34,14 +34,8 @@ VARIANTS = {
 INVALID_HAND = (ValueError, TypeError, LookupError, ArithmeticError, AttributeError)
 """What reading or playing an invalid hand raises. PokerKit has no error class of its own."""
 
-_AMOUNT_FIELDS = (
-    "antes",
-    "blinds_or_straddles",
-    "starting_stacks",
-    "min_bet",
-    "small_bet",
-    "big_bet",
-)
+_AMOUNT = re.compile(r"\+?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][-+]?[0-9]+)?")
+"""The amount of a bet. PokerKit would also accept `3,5`, and read it as 35."""
 
 # Each closing quote is optional, so that the search does not start again at every later quote.
 _STRING_OR_COMMENT = re.compile(
@@ -174,8 +168,8 @@ def _check_depth(structure: str) -> None:
 
 
 def _convert(fields: Mapping[str, Any], name: str) -> RecordedHand:
-    if problem := _find_problem(fields):
-        raise ValueError(problem)
+    _check_fields(fields)
+    _check_players(fields)
     history = HandHistory.loads("", **fields)
     if nominal_big_blind(history) <= 0:
         raise ValueError("blinds_or_straddles needs a positive blind")
@@ -201,23 +195,65 @@ def _convert(fields: Mapping[str, Any], name: str) -> RecordedHand:
     return record
 
 
-def _find_problem(fields: Mapping[str, Any]) -> str | None:
-    for name in ("variant", "antes", "starting_stacks", "actions"):
+def _check_fields(fields: Mapping[str, Any]) -> None:
+    """Raise `ValueError` for the first field that is missing or has an unusable value."""
+    if "variant" not in fields:
+        raise ValueError("the field variant is missing")
+    variant = fields["variant"]
+    if not isinstance(variant, str) or variant not in VARIANTS:
+        raise ValueError(f"its variant is {variant}, and the demo plays {', '.join(VARIANTS)}")
+    for name in HandHistory.required_field_names[variant]:
         if name not in fields:
-            return f"the field {name} is missing"
-    for name in _AMOUNT_FIELDS:
-        value = fields.get(name)
-        amounts = value if isinstance(value, list) else [value]
-        if any(isinstance(amount, str) for amount in amounts):
-            return f"{name} must have numbers, without quotes"
-    if fields["variant"] not in VARIANTS:
-        return f"its variant is {fields['variant']}, and the demo plays {', '.join(VARIANTS)}"
+            raise ValueError(f"the field {name} is missing")
+    for name, (is_valid, expected) in _FIELD_TYPES.items():
+        if name in fields and not is_valid(fields[name]):
+            raise ValueError(f"{name} must {expected}")
+
+
+def _check_players(fields: Mapping[str, Any]) -> None:
+    """Raise `ValueError` unless the stacks, antes and blinds fit the number of players."""
     players = len(fields["starting_stacks"])
     if not 1 < players <= MAX_SEATS:
-        return f"it needs 2 to {MAX_SEATS} players, and has {players}"
-    if len(fields.get("blinds_or_straddles", ())) <= 1:
-        return "blinds_or_straddles needs an entry for each player"
-    return None
+        raise ValueError(f"it needs 2 to {MAX_SEATS} players, and has {players}")
+    if len(fields["blinds_or_straddles"]) <= 1:
+        raise ValueError("blinds_or_straddles needs an entry for each player")
+    for name in ("antes", "blinds_or_straddles"):
+        # PokerKit drops the extra entries, which a decimal comma as in [0,5, 1] produces.
+        if isinstance(fields[name], list) and len(fields[name]) > players:
+            raise ValueError(f"{name} has {len(fields[name])} entries for {players} players")
+
+
+def _is_number(value: object) -> bool:
+    return type(value) is int or (isinstance(value, Decimal) and not value.is_nan())
+
+
+def _is_text(value: object) -> bool:
+    return isinstance(value, str)
+
+
+def _is_list_of(is_valid: Callable[[object], bool]) -> Callable[[object], bool]:
+    return lambda value: isinstance(value, list) and all(map(is_valid, value))
+
+
+_are_numbers = _is_list_of(_is_number)
+_NUMBER = (_is_number, "be one number, without quotes")
+_NUMBERS = (_are_numbers, "be a list of numbers, without quotes")
+_TEXTS = (_is_list_of(_is_text), "be a list of texts, each in quotes")
+_FIELD_TYPES: Mapping[str, tuple[Callable[[object], bool], str]] = {
+    "antes": (lambda value: _is_number(value) or _are_numbers(value), _NUMBERS[1]),
+    "blinds_or_straddles": _NUMBERS,
+    "starting_stacks": _NUMBERS,
+    "min_bet": _NUMBER,
+    "small_bet": _NUMBER,
+    "big_bet": _NUMBER,
+    "actions": _TEXTS,
+    "seats": _NUMBERS,
+    "ante_trimming_status": (lambda value: isinstance(value, bool), "be true or false"),
+    "_game": (_is_text, "be a text in quotes"),
+    "_cards": _TEXTS,
+    "_discards": _TEXTS,
+}
+"""The test for each field that the demo uses, and what the test requires."""
 
 
 def _separate_dead_blinds(history: HandHistory) -> HandHistory:
@@ -262,7 +298,8 @@ def _split_cards(text: str) -> tuple[str, ...]:
 def _read_actions(history: HandHistory) -> tuple[tuple[Bet, ...], str]:
     """Apply the actions with PokerKit, and return the bets and the board.
 
-    PokerKit's own iteration is not used, because it invents checks and folds to repair a record.
+    PokerKit's own iteration is not used, because it invents folds to repair a record. A record may
+    leave out a check, which costs its player nothing.
     """
     state = history.create_state()
     bets = []
@@ -272,6 +309,7 @@ def _read_actions(history: HandHistory) -> tuple[tuple[Bet, ...], str]:
             words = _split_action(action)
             if words[:2] == ["d", "db"]:
                 board += "".join(repr(card) for card in Card.parse(words[2]))
+            bets += _apply_omitted_checks(state, words)
             if bet := _apply_action(state, words):
                 bets.append(bet)
         except INVALID_HAND as error:
@@ -288,19 +326,46 @@ def _split_action(action: str) -> list[str]:
             return ["d", "dh", player, "".join(cards)]
         case [player, "sd", *cards] if cards:
             return [player, "sd", "".join(cards)]
+        case [_, "cbr", *amount] if not _AMOUNT.fullmatch(" ".join(amount)):
+            raise ValueError("write its amount as one number without commas, such as 3.5 or 1000")
         case words:
             return words
+
+
+def _apply_omitted_checks(state: State, words: list[str]) -> Iterator[Bet]:
+    """Check for the players who must have checked, if an action is to come next."""
+    is_deal = words[:2] == ["d", "db"]
+    is_play = words[1:2] in (["f"], ["cc"], ["cbr"], ["sd"])
+    if not is_deal and not is_play:
+        return
+    _deal_unseen_cards(state)
+    while (player := state.actor_index) is not None:
+        is_own_bet = words[0] == f"p{player + 1}" and words[1] != "sd"
+        if is_own_bet or has_no_opponent_to_act(state, player):
+            return
+        if state.checking_or_calling_amount:
+            raise ValueError(f"p{player + 1} faces a bet, and must act first")
+        street = state.street_index or 0
+        state.check_or_call()
+        yield Bet(player, street, "cc", Decimal(0))
+
+
+def _deal_unseen_cards(state: State) -> None:
+    """Deal the cards that nobody saw, which a record may leave out."""
+    if state.can_burn_card():
+        state.burn_card("??")
+    while state.can_deal_hole():
+        state.deal_hole("??")
 
 
 def _apply_action(state: State, words: list[str]) -> Bet | None:
     """Apply an action, and return it if it is a bet."""
     if not words or words[1:2] == ["sm"]:  # Showing cards does not affect the betting.
         return None
-    if state.can_burn_card():
-        state.burn_card("??")
     if words[:2] != ["d", "dh"]:
-        while state.can_deal_hole():  # A record may leave out the cards that nobody saw.
-            state.deal_hole("??")
+        _deal_unseen_cards(state)
+    elif state.can_burn_card():
+        state.burn_card("??")
     player = state.actor_index
     if player is not None and has_no_opponent_to_act(state, player):
         state.check_or_call()

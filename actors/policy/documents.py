@@ -3,7 +3,7 @@
 import os
 import re
 import stat
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -31,12 +31,6 @@ _NO_BREAK_SEPARATOR = re.compile(r"(?<![^\s:,-])\xa0|\xa0(?![^\s#])")
 """A no-break space where YAML needs a space. Text that is copied from a web page often has them."""
 _NO_BREAK = "invalid YAML: a no-break space (U+00A0) is not a space; replace it with one"
 
-_DECIMAL = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?|[-+]?\.(inf|nan)", re.IGNORECASE)
-"""A number in plain decimal notation.
-
-Infinity and NaN match too, because the policy model rejects them with a better message.
-"""
-
 
 class Problem(NamedTuple):
     """An error in a file or folder. Lines count from 1; `line` is 0 if it has no position."""
@@ -57,6 +51,18 @@ class PolicyError(Exception):
     def __init__(self, *problems: Problem) -> None:
         super().__init__("\n".join(map(str, problems)))
         self.problems = problems
+
+
+class Dialect(NamedTuple):
+    """The parts of a kind of file in which people may write anything."""
+
+    is_ignored: Callable[[str], bool] = lambda _: False
+    """Whether a top-level key is dropped. Its value is checked only where an alias uses it."""
+    is_prose: Callable[[KeyPath], bool] = lambda _: False
+    """Whether a value is only displayed, so that a no-break space in it is harmless."""
+
+
+_STRICT = Dialect()
 
 
 class Scalar(NamedTuple):
@@ -89,11 +95,11 @@ class Document(NamedTuple):
         return line
 
     def non_decimal_numbers(self, within: KeyPath = ()) -> Iterator[Scalar]:
-        """Yield numbers that are not plain decimals: YAML reads 1:30 as 90 and 010 as 8."""
+        """Yield numbers that YAML does not read as decimals: 1:30 is 90, and 010 is 8."""
         root, _ = self._locate(within)
         for path, node in _walk(root):
             is_number = isinstance(node, yaml.ScalarNode) and node.tag in _NUMBER_TAGS
-            if is_number and not _DECIMAL.fullmatch(node.value):
+            if is_number and not _is_decimal(node):
                 yield Scalar(path, _line(node), node.value, _construct(node))
 
     def non_string_keys(self, within: KeyPath = ()) -> Iterator[Scalar]:
@@ -125,7 +131,7 @@ class Document(NamedTuple):
         return node, line
 
 
-def read(path: Path, max_size: int) -> Document:
+def read(path: Path, max_size: int, dialect: Dialect = _STRICT) -> Document:
     """Read a regular UTF-8 file of at most `max_size` bytes, without blocking on a pipe.
 
     Raises:
@@ -135,7 +141,7 @@ def read(path: Path, max_size: int) -> Document:
         text = files.read_text(path, max_size, _open_regular_file)
     except FileError as error:
         raise _error(path, 0, str(error)) from None
-    return load(text, str(path), max_size)
+    return load(text, str(path), max_size, dialect)
 
 
 def _open_regular_file(name: str, flags: int) -> int:
@@ -154,7 +160,7 @@ def unreadable(path: Path, error: OSError | ValueError) -> PolicyError:
     return _error(path, 0, files.describe_unreadable(error))
 
 
-def load(text: str, file: str, max_size: int) -> Document:
+def load(text: str, file: str, max_size: int, dialect: Dialect = _STRICT) -> Document:
     """Parse a YAML document, which may use anchors, aliases and merge keys.
 
     Args:
@@ -162,15 +168,19 @@ def load(text: str, file: str, max_size: int) -> Document:
         file: The name to use in error messages.
         max_size: The size limit after expanding aliases, counting one for each node and one for
             each character of a scalar.
+        dialect: The parts of the document that are not checked.
 
     Raises:
         PolicyError: If the document is invalid, too large, too deeply nested or circular.
     """
     try:
-        _check_limits(_check_spaces(yaml.parse(text, _LOADER), text, file), file, max_size)
+        _check_limits(yaml.parse(text, _LOADER), file, max_size)
         root = yaml.compose(text, _LOADER)
         if root is None:
             return Document(file, value=None, root=None, duplicate_keys=())
+        if isinstance(root, yaml.MappingNode):
+            root.value = [pair for pair in root.value if not dialect.is_ignored(_key_text(pair[0]))]
+        _check_spaces(root, text, file, dialect)
         # Look for duplicates before `_construct`, which copies the keys of each YAML merge (`<<`)
         # into its mapping. After that, a key that overrides a merged key would look like a
         # duplicate.
@@ -193,16 +203,20 @@ def _error(file: Path | str, line: int, reason: str) -> PolicyError:
     return PolicyError(Problem(str(file), line, "", reason))
 
 
-def _check_spaces(events: Iterable[yaml.Event], text: str, file: str) -> Iterator[yaml.Event]:
-    """Pass events on, unless a no-break space has become part of an unquoted key or value."""
-    for event in events:
-        if isinstance(event, yaml.ScalarEvent) and not event.style:
-            match = _NO_BREAK_SEPARATOR.search(event.value)
-            if match and event.start_mark and event.end_mark:
-                first = event.start_mark.line + 1
-                last = event.end_mark.line + 1
+def _check_spaces(root: yaml.Node, text: str, file: str, dialect: Dialect) -> None:
+    """Raise `PolicyError` if a no-break space has become part of an unquoted key or value."""
+    if "\xa0" not in text:
+        return
+    for path, node in _walk(root):
+        if dialect.is_prose(path):
+            continue
+        items = [key for key, _ in node.value] if isinstance(node, yaml.MappingNode) else [node]
+        for item in items:
+            is_plain = isinstance(item, yaml.ScalarNode) and not item.style
+            if is_plain and _NO_BREAK_SEPARATOR.search(item.value):
+                first = _line(item)
+                last = item.end_mark.line + 1
                 raise _find_wrong_space(text, file, first, last) or _error(file, first, _NO_BREAK)
-        yield event
 
 
 def _find_wrong_space(text: str, file: str, first: int, last: int) -> PolicyError | None:
@@ -312,6 +326,17 @@ def _children(node: yaml.Node) -> list[tuple[str | int, yaml.Node]]:
 
 def _construct(node: yaml.Node) -> object:
     return yaml.SafeLoader("").construct_document(node)
+
+
+def _is_decimal(number: yaml.Node) -> bool:
+    """Return whether YAML gives a number the value that it has in decimal notation."""
+    if number.value.lower().endswith((".inf", ".nan")):
+        return True  # The models refuse these with a better message.
+    value = _construct(number)
+    try:
+        return value == (int(number.value) if isinstance(value, int) else float(number.value))
+    except ValueError:
+        return False
 
 
 def _key_text(node: yaml.Node) -> str:

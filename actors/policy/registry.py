@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import os
+from collections.abc import Iterator, Mapping
 from functools import cache
 from importlib import resources
+from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
@@ -16,7 +18,7 @@ from statecharts.policies.policy import Policies, Policy
 DEFAULT = "adda52"
 MAX_POLICY_SIZE = 256 * 1024
 SUFFIXES = (".yaml", ".yml")
-SKIP_REASON = f"its name does not end in {' or '.join(SUFFIXES)}"
+_MAX_SKIPPED_PER_SUBFOLDER = 10
 
 
 class PolicyFile(NamedTuple):
@@ -31,6 +33,21 @@ class PolicyFile(NamedTuple):
         name = self.policy.name
         reason = f"{name} is already defined in {other.path}; policy names must be unique"
         return Problem(str(self.path), self.line, "name", reason)
+
+
+class SkippedFile(NamedTuple):
+    """A visible file in a policy folder that is not read."""
+
+    path: Path
+    reason: str
+
+    def __str__(self) -> str:
+        return f"{self.path}: skipped, because {self.reason}"
+
+    @property
+    def resembles_policy(self) -> bool:
+        """Whether it is named like `cash/house.yaml` or `house.yaml.txt`, unlike `README.md`."""
+        return any(suffix.lower() in SUFFIXES for suffix in self.path.suffixes)
 
 
 # Read the files only once, because an upgrade may replace them while this process is running.
@@ -136,17 +153,27 @@ def read_folder(folder: Path) -> tuple[list[PolicyFile], list[Problem]]:
     return list(files.values()), problems
 
 
-def find_skipped(folder: Path | None) -> list[Path]:
-    """Return the visible files in a folder that are not read as policies, in name order.
+def find_skipped(folder: Path | None) -> list[SkippedFile]:
+    """Return a folder's unread files, and the first YAML files of each subfolder.
 
     A folder that cannot be read has none. `read_folder` reports that problem.
     """
     if folder is None:
         return []
     try:
-        return [path for path in _list_files(folder) if not _has_policy_suffix(path)]
+        paths = _list_visible(folder)
+        subfolders = {path for path in paths if path.is_dir()}
     except (OSError, ValueError):
         return []
+    skipped = []
+    for path in paths:
+        if path in subfolders:
+            nested = islice(_find_nested_policies(path), _MAX_SKIPPED_PER_SUBFOLDER)
+            reason = f"it is in a subfolder; move it to {folder}"
+            skipped += [SkippedFile(file, reason) for file in nested]
+        elif not _has_policy_suffix(path):
+            skipped.append(SkippedFile(path, f"its name does not end in {' or '.join(SUFFIXES)}"))
+    return skipped
 
 
 def _resolve(
@@ -176,9 +203,20 @@ def _available(custom: Mapping[str, PolicyFile]) -> Mapping[str, Policy]:
     return load_bundled().by_name | overrides
 
 
+def _list_visible(folder: Path) -> list[Path]:
+    """List a folder without its hidden entries, such as the `..data` of a Kubernetes volume."""
+    return sorted(path for path in folder.iterdir() if not path.name.startswith("."))
+
+
 def _list_files(folder: Path) -> list[Path]:
-    visible = [path for path in folder.iterdir() if not path.name.startswith(".")]
-    return sorted(path for path in visible if not path.is_dir())
+    return [path for path in _list_visible(folder) if not path.is_dir()]
+
+
+def _find_nested_policies(subfolder: Path) -> Iterator[Path]:
+    for parent, folders, names in os.walk(subfolder):
+        folders[:] = sorted(name for name in folders if not name.startswith("."))
+        paths = [Path(parent, name) for name in sorted(names) if not name.startswith(".")]
+        yield from filter(_has_policy_suffix, paths)
 
 
 def _has_policy_suffix(path: Path) -> bool:

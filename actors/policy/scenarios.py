@@ -5,11 +5,15 @@ the format (deploy/docs/policies.md, "Test a policy").
 """
 
 import json
+import re
+import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from difflib import get_close_matches
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, get_args
 
+import yaml
 from pydantic import (
     BaseModel,
     ConfigDict,
@@ -17,11 +21,10 @@ from pydantic import (
     TypeAdapter,
     ValidationError,
     field_validator,
-    model_validator,
 )
 
 from actors.policy import documents, registry
-from actors.policy.documents import Document, PolicyError, Problem
+from actors.policy.documents import Dialect, Document, PolicyError, Problem
 from actors.policy.simulate import END_OF_TIME
 from actors.policy.validation import describe_unknown_key, find_misread_numbers, validate
 from actors.shard.result import Result
@@ -40,13 +43,23 @@ from statecharts.messages.outputs import (
     to_cloudevent,
 )
 from statecharts.messages.payloads import EVENT_TYPES, TURN_MODELS, Payload, Scope, full_type
-from statecharts.policies.policy import Policies, Policy
+from statecharts.model.presence import LEFT, SERVER_RESTART
+from statecharts.policies.fields import DisconnectReason
+from statecharts.policies.policy import CLIENTS_POLICY, Policies, Policy
 
 START = from_rfc3339("2026-01-01T00:00:00Z")
 """The virtual time at second 0 of a scenario, in microseconds since the epoch."""
 
 MAX_SCENARIO_FILE_SIZE = 8 * 1024 * 1024
+DIALECT = Dialect(
+    is_ignored=lambda key: key.startswith("x-"),  # These keys exist to hold YAML anchors.
+    is_prose=lambda path: path[:1] == ("scenarios",) and path[2:] == ("name",),
+)
 _MAX_REPORTED_ERRORS = 20
+_REASONS = (*get_args(DisconnectReason), LEFT, SERVER_RESTART)
+"""The reasons for a disconnect that the service knows."""
+_MIN_SIMILARITY = 0.8
+"""An unknown reason that resembles a known one this closely is taken for a typing mistake."""
 _YEAR = 365 * 86_400
 
 Seconds = Annotated[float, Field(allow_inf_nan=False, ge=-_YEAR, le=_YEAR)]
@@ -91,6 +104,15 @@ class Scenario(BaseModel):
         """Whether the scenario checks at least one kind of output."""
         return any(getattr(self, kind) is not None for kind in _KINDS)
 
+    @field_validator(*_KINDS, mode="before")
+    @classmethod
+    def _refuse_blank(cls, entries: object) -> object:
+        if entries is None:
+            raise ValueError(
+                "is blank; write [] to expect none, or remove the key to check nothing"
+            )
+        return entries
+
     @field_validator("events", mode="before")
     @classmethod
     def _add_missing_data(cls, events: object) -> object:
@@ -129,14 +151,6 @@ class _ScenarioFile(BaseModel):
     # Stop at the first invalid scenario: aliases can repeat an error thousands of times.
     scenarios: Annotated[tuple[Scenario, ...], Field(min_length=1, fail_fast=True)]
 
-    @model_validator(mode="before")
-    @classmethod
-    def _drop_extension_keys(cls, keys: object) -> object:
-        """Ignore `x-` keys, which exist to hold YAML anchors."""
-        if not isinstance(keys, dict):
-            return keys
-        return {key: value for key, value in keys.items() if not str(key).startswith("x-")}
-
     @field_validator("policy")
     @classmethod
     def _check_policy_type(cls, policy: object) -> object:
@@ -153,6 +167,41 @@ class Mismatch:
     kind: str
     expected: list[Any]
     actual: list[Any]
+
+
+class FlowDumper(yaml.SafeDumper):
+    """Writes tuples on one line and whole numbers without a fraction, and never uses anchors."""
+
+    def ignore_aliases(self, _data: object) -> bool:
+        """Repeat a value that occurs twice."""
+        return True
+
+
+def _represent_row(dumper: FlowDumper, row: tuple[Any, ...]) -> yaml.Node:
+    return dumper.represent_sequence("tag:yaml.org,2002:seq", row, flow_style=True)
+
+
+def _represent_number(dumper: FlowDumper, number: float) -> yaml.Node:
+    if number.is_integer():
+        return dumper.represent_int(int(number))
+    return dumper.represent_float(number)
+
+
+FlowDumper.add_representer(tuple, _represent_row)
+FlowDumper.add_representer(float, _represent_number)
+
+
+def format_entries(entries: Iterable[Any]) -> str:
+    """Return expected or actual entries on one line, as a scenario file has them.
+
+    >>> format_entries([[43.0, "fold", {"rule": "grace-expired"}], [43.5, "idle", None, {}]])
+    '[[43, fold, {rule: grace-expired}], [43.5, idle, null]]'
+    """
+    rows = tuple(entry[:-1] if entry[-1] == {} else entry for entry in entries)
+    text = yaml.dump(
+        rows, Dumper=FlowDumper, sort_keys=False, width=sys.maxsize, allow_unicode=True
+    )
+    return text.strip()
 
 
 def load(path: Path, folder: Path | None = None) -> tuple[Policies, tuple[Scenario, ...]]:
@@ -174,7 +223,8 @@ def load(path: Path, folder: Path | None = None) -> tuple[Policies, tuple[Scenar
             return registry.find(policy, folder, relative_to=path.parent)
         return registry.with_default(policy, folder)
 
-    policies, scenarios = read(documents.read(path, MAX_SCENARIO_FILE_SIZE), select_policy)
+    document = documents.read(path, MAX_SCENARIO_FILE_SIZE, DIALECT)
+    policies, scenarios = read(document, select_policy)
     for scenario in scenarios:
         if not scenario.has_expectations:
             reason = f"{scenario.name!r} has no expectations; add any of {', '.join(_KINDS)}"
@@ -188,7 +238,7 @@ def read(
     """Validate a parsed scenario file and return the policies and scenarios.
 
     Args:
-        document: The file.
+        document: The file, parsed with `DIALECT`.
         select_policy: Returns the available policies with the given one as the default.
 
     Raises:
@@ -208,7 +258,11 @@ def read(
     policy = file.policy
     if not isinstance(policy, str):
         policy = validate(document, ("policy",))
-    problems = [*find_misread_numbers(document), *_find_unknown_keys(document, file.scenarios)]
+    problems = [
+        *find_misread_numbers(document),
+        *_find_unknown_keys(document, file.scenarios),
+        *_find_mistyped_reasons(document, file.scenarios),
+    ]
     if problems:
         raise PolicyError(*sorted(problems)[:_MAX_REPORTED_ERRORS])
     return select_policy(policy), file.scenarios
@@ -235,6 +289,29 @@ def _find_unknown_keys(document: Document, scenarios: Iterable[Scenario]) -> Ite
                 yield Problem(document.file, line, key, describe_unknown_key(key, valid))
                 if len(reported) == _MAX_REPORTED_ERRORS:
                     return
+
+
+def _find_mistyped_reasons(document: Document, scenarios: Iterable[Scenario]) -> Iterator[Problem]:
+    """Yield the reasons for a disconnect that resemble a known one, each only once.
+
+    The service treats an unknown reason as an ordinary disconnect, so that a room can have its own.
+    A scenario with `server_restart` would therefore pass without the time that a restart gives.
+    """
+    seen = set(_REASONS)
+    for number, scenario in enumerate(scenarios):
+        for index, (_, name, data) in enumerate(scenario.events):
+            reason = data.get("reason")
+            if name != Trigger.PLAYER_DISCONNECTED or not isinstance(reason, str) or reason in seen:
+                continue
+            seen.add(reason)
+            words = re.sub(r"[\W_]+", "-", reason.casefold()).strip("-")
+            if similar := get_close_matches(words, _REASONS, 1, _MIN_SIMILARITY):
+                line = document.line_of(("scenarios", number, "events", index, 2, "reason"))
+                text = (
+                    f"{reason} would count as an ordinary disconnect; did you mean {similar[0]}? "
+                    "If it is your room's own reason, leave it out, which has the same effect"
+                )
+                yield Problem(document.file, line, "reason", text)
 
 
 def _find_payload_model(name: str, data: Mapping[str, Any]) -> type[Payload] | None:
@@ -296,11 +373,15 @@ def run_events(scenario: Scenario, shard: Shard) -> Iterator[Result]:
 
 
 def decode_events(events: Iterable[EventEntry]) -> list[Arrival]:
-    """Pass a scenario's events through the service's decoder, and sort them by arrival."""
+    """Pass a scenario's events through the service's decoder, and sort them by arrival.
+
+    A turn starts as the clients start it, with `if_uncovered`, unless its data sets that field.
+    """
     arrivals: list[Arrival] = []
     for index, (seconds, name, data) in enumerate(events):
         arrival = START + from_seconds(data.get("arrives", seconds))
-        message = encode_event(str(index), START + from_seconds(seconds), name, data)
+        defaults = {"if_uncovered": CLIENTS_POLICY} if name == Trigger.TURN_STARTED else {}
+        message = encode_event(str(index), START + from_seconds(seconds), name, defaults | data)
         try:
             arrivals.append((arrival, decode(message)))
         except EventRefusedError as error:

@@ -14,13 +14,14 @@ from dataclasses import dataclass, replace
 from itertools import pairwise, product
 from typing import Any, NamedTuple
 
+from actors.policy.registry import load_bundled
 from actors.policy.scenarios import START, Arrival, EventEntry, decode_events, run_arrivals
 from actors.shard.shard import Shard
 from statecharts.base.formatting import pluralize
 from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.outputs import DecisionMade, SeatAdvice, TurnUncovered
 from statecharts.messages.payloads import MAX_TURN_SECONDS
-from statecharts.policies.policy import Policies, Policy
+from statecharts.policies.policy import CLIENTS_POLICY, Policies, Policy
 from statecharts.policies.rules import Action, Rule
 
 TURN_SECONDS = 20
@@ -145,6 +146,8 @@ class Outcome(NamedTuple):
     """The time bank that this turn used."""
     is_choice_used: bool = False
     """Whether the discarded card is one that the player selected."""
+    is_covered: bool = False
+    """Whether the turn ran under the compared policy itself."""
 
 
 # -- Deriving situations
@@ -183,7 +186,7 @@ def variations(
     Args:
         basic: The situation.
         policies: The policies whose limits and thresholds the variations must reach.
-        waits: The `seconds` of the situation's outcome under each policy.
+        waits: The `seconds` of the situation's outcome under each compared policy.
     """
     longest = _longest_wait(policies, TURN_SECONDS)
     if basic.turn == "discard":
@@ -292,7 +295,8 @@ def _histories(
 def _longest_run(situation: Situation, policies: Sequence[Policy], waits: Sequence[float]) -> int:
     """Return how many timeouts it takes to exceed every limit of the policies."""
     limits: list[float] = [1]
-    for policy, wait in zip(policies, waits, strict=True):
+    # The last policy is the one for uncovered turns, which may have caused either of the waits.
+    for policy, wait in zip(policies, (*waits, max(waits)), strict=True):
         limits.append(_longest_count(policy))
         grace = wait - policy.buffer_seconds - situation.time_bank
         if policy.budget and grace > 0 and not situation.is_connected:
@@ -327,10 +331,23 @@ def _ordinal(number: int) -> str:
 
 
 class Comparison:
-    """Plays the same events under several policies, and remembers the outcomes."""
+    """Plays the same events under several policies, and remembers the outcomes.
 
-    def __init__(self, policies: Sequence[Policy]) -> None:
-        self.policies = policies
+    Args:
+        compared: The policies to compare.
+        if_uncovered: The policy named `CLIENTS_POLICY`. By default it is the bundled one.
+
+    Attributes:
+        policies: Every policy under which a turn may run. The last one is `if_uncovered`.
+    """
+
+    def __init__(self, compared: Sequence[Policy], if_uncovered: Policy | None = None) -> None:
+        if_uncovered = if_uncovered or load_bundled().by_name[CLIENTS_POLICY]
+        self.policies = (*compared, if_uncovered)
+        self._services = [
+            Policies({CLIENTS_POLICY: if_uncovered, policy.name: policy}, policy.name)
+            for policy in compared
+        ]
         self._outcomes: dict[Situation, tuple[Outcome, ...]] = {}
 
     def outcomes(self, situation: Situation) -> tuple[Outcome, ...]:
@@ -342,7 +359,7 @@ class Comparison:
         if situation not in self._outcomes:
             events = self.events(situation)
             arrivals = decode_events(events)
-            runs = [_play(events, arrivals, policy) for policy in self.policies]
+            runs = [_play(events, arrivals, policies) for policies in self._services]
             for count, outcomes in enumerate(zip(*runs, strict=True), 1):
                 if situation.earlier is None or count == situation.timeouts:
                     self._outcomes[replace(situation, timeouts=count)] = outcomes
@@ -469,10 +486,10 @@ def _break_events(situation: Situation, at: float) -> Iterator[EventEntry]:
 
 
 def _play(
-    events: Sequence[EventEntry], arrivals: Sequence[Arrival], policy: Policy
+    events: Sequence[EventEntry], arrivals: Sequence[Arrival], policies: Policies
 ) -> list[Outcome]:
     """Return the outcome of each turn. `arrivals` are the same events, decoded."""
-    shard = Shard(Policies({policy.name: policy}, policy.name), all_changes=False)
+    shard = Shard(policies, all_changes=False)
     timer_ends = {
         data["turn_id"]: START + from_seconds(at + data["turn_seconds"])
         for at, name, data in events
@@ -498,7 +515,9 @@ def _play(
             seconds = (ending.at - timer_end) / SECOND
             bank_used = ending.time_bank_used_ms / 1000
             is_choice_used = ending.rule is Rule.CHOSEN_CARD
-            outcomes.append(Outcome(ending.action, seconds, given, bank_used, is_choice_used))
+            is_covered = ending.policy.name == policies.default.name
+            outcome = Outcome(ending.action, seconds, given, bank_used, is_choice_used, is_covered)
+            outcomes.append(outcome)
         else:
             outcomes.append(Outcome(None, 0, ()))
     return outcomes

@@ -19,9 +19,9 @@ export function navigate(query, fragment = {}) {
 }
 
 /** Put a form that has not been submitted into the address. The next change replaces this entry in
-    the history, so Back does not step through every edit. */
+    the history, so Back does not step through every edit. The fragment is kept. */
 export function saveDraft(query) {
-  writeAddress(query, {}, { isDraft: true });
+  writeAddress(query, location.hash.slice(1), { isDraft: true });
 }
 
 /** Write the parameters that the page has chosen by default into the current address. */

@@ -73,6 +73,20 @@ function showBadges({ states, transitions }) {
     else diagram.setBadge(edge, taken > 0 ? String(taken) : "", "badge-edge");
     edge.classList.toggle("late", late > 0);
   }
+  showUndrawn(transitions);
+}
+
+/** Name the transitions that no arrow counts, such as those of turns under another policy. */
+function showUndrawn(transitions) {
+  const drawn = new Set(diagram.edges.flatMap(({ ids }) => ids));
+  const undrawn = Object.entries(transitions).filter(([id]) => !drawn.has(id));
+  const total = pluralize(sum(undrawn.map(([, { taken }]) => taken)), "transition");
+  const names = undrawn.map(([id, { taken }]) => `${printable(id)} (${formatNumber(taken)})`);
+  byId("undrawn").hidden = undrawn.length === 0;
+  setText(
+    byId("undrawn"),
+    `The arrows' counts leave out ${total} that this diagram does not show: ${names.join(", ")}`,
+  );
 }
 
 function showStateButtons(states) {
@@ -121,6 +135,7 @@ function showDiagram(drawn) {
 function showPolicy(name) {
   shownPolicy = name;
   diagram = null;
+  byId("undrawn").hidden = true;
   setValue(byId("policy"), name);
   const isKnown = digests.has(name);
   const warning = !isKnown && renderNotice("warning", `Unknown policy: ${name}`);

@@ -46,6 +46,7 @@ export function toRequest(values) {
   const request = Object.fromEntries(values);
   for (const name of ["at", "type", "card"]) delete request[name];
   if (values.has("pots")) request.pots = values.getAll("pots");
+  for (const { name } of form.querySelectorAll("[data-kinds][hidden] input")) delete request[name];
   request.steps = values.getAll("type").map((type, index) => ({
     at: values.getAll("at")[index],
     type,
@@ -54,11 +55,10 @@ export function toRequest(values) {
   return request;
 }
 
-/** Hide and disable the fields that have no effect on this kind of turn. */
+/** Hide the fields that have no effect on this kind of turn. The address keeps their values. */
 function showRelevantFields() {
   for (const group of form.querySelectorAll("[data-kinds]")) {
     group.hidden = !group.dataset.kinds.split(" ").includes(byId("kind").value);
-    for (const field of group.querySelectorAll("input")) field.disabled = group.hidden;
   }
   for (const row of stepList.children) {
     row.querySelector("[name=card]").hidden = row.querySelector("select").value !== "card.chosen";

@@ -76,6 +76,7 @@ function chooseRange({ events, transitions, outages, decision }) {
     ...transitions.filter(({ from }) => from !== "auto_action").map(({ at }) => at),
     ...events.filter(({ type }) => type === "turn.acted").map(({ eventTime }) => eventTime),
     ...outages.flatMap(({ start, end }) => [start, end]),
+    ...transitions.map(({ until }) => until ?? 0), // Also the deadlines that were not reached.
     decision ? decision.at + decision.late_ms : 0,
   ];
   const allTimes = [

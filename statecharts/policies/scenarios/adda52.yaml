@@ -275,15 +275,15 @@ scenarios:
   # Turns that the policy does not cover.
   - name: a tournament turn is not covered
     events:
-      - [0, turn.started, {format: tournament, to_call: 100, contributed: 50, pots: [150]}]
+      - [0, turn.started, {format: tournament, to_call: 100, contributed: 50, pots: [150], if_uncovered: null}]
       - [5, player.disconnected, {}]
     states: []
     decisions: []
     uncovered: [[0, h1-1]]
   - name: bring-ins and draws are not covered
     events:
-      - [0, turn.started, {kind: bring_in}]
-      - [5, turn.started, {seat: 2, kind: draw}]
+      - [0, turn.started, {kind: bring_in, if_uncovered: null}]
+      - [5, turn.started, {seat: 2, kind: draw, if_uncovered: null}]
     states: []
     decisions: []
     uncovered: [[0, h1-1], [5, h1-1]]

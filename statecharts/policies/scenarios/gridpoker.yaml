@@ -14,7 +14,7 @@ scenarios:
       - [5, player.disconnected, {}]
     decisions: [[20, check, {rule: check-available}]]
   - name: a cash game is not covered
-    events: [[0, turn.started, {to_call: 100}]]
+    events: [[0, turn.started, {to_call: 100, if_uncovered: null}]]
     uncovered: [[0, h1-1]]
     decisions: []
   - name: engine is advised to sit the player out

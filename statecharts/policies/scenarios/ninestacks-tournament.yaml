@@ -36,7 +36,7 @@ scenarios:
       - [60, turn.started, {format: tournament, hand_id: h2, to_call: 0, pots: [150]}]
     decisions: [[20, fold, {rule: no-grace}], [80, check, {rule: check-available}]]
   - name: a cash game is not covered by this policy
-    events: [[0, turn.started, {to_call: 100}]]
+    events: [[0, turn.started, {to_call: 100, if_uncovered: null}]]
     uncovered: [[0, h1-1]]
     decisions: []
   - name: disconnected player is never removed from the table

@@ -48,7 +48,7 @@ scenarios:
     events: [[0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]]
     decisions: [[23, check, {rule: turn-timeout}]]
   - name: a tournament is not covered by this policy
-    events: [[0, turn.started, {to_call: 100, format: tournament}]]
+    events: [[0, turn.started, {to_call: 100, format: tournament, if_uncovered: null}]]
     uncovered: [[0, h1-1]]
     decisions: []
   - name: engine is advised to vacate a disconnected player's seat

@@ -52,7 +52,7 @@ scenarios:
       - [65, player.connected, {session_id: s3}]
     decisions: [[68, fold, {rule: turn-timeout}]]
   - name: a tournament is not covered
-    events: [[0, turn.started, {to_call: 100, format: tournament}]]
+    events: [[0, turn.started, {to_call: 100, format: tournament, if_uncovered: null}]]
     uncovered: [[0, h1-1]]
     decisions: []
   - name: advice to vacate the seat counts hands, not turns

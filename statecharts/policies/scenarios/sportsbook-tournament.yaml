@@ -40,6 +40,6 @@ scenarios:
       - [130, fold, {turn_id: h3-1, rule: no-grace}]
     advice: []
   - name: a cash game is not covered by this policy
-    events: [[0, turn.started, {to_call: 100}]]
+    events: [[0, turn.started, {to_call: 100, if_uncovered: null}]]
     uncovered: [[0, h1-1]]
     decisions: []

@@ -38,7 +38,7 @@ scenarios:
       - [5, player.disconnected, {}]
     decisions: [[50, fold, {rule: no-free-check}]]
   - name: a tournament is not covered by this policy
-    events: [[0, turn.started, {to_call: 100, format: tournament}]]
+    events: [[0, turn.started, {to_call: 100, format: tournament, if_uncovered: null}]]
     uncovered: [[0, h1-1]]
     decisions: []
   - name: engine is advised to sit the player out
