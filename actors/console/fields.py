@@ -57,8 +57,9 @@ def _is_ambiguous(digits: str, maximum: float) -> bool:
     if match is None:
         return False
     is_too_large = int(match["before"] + match["after"]) > maximum
-    is_fraction = match["separator"] == "." and match["after"] != "000"
-    return not (is_too_large and is_fraction)
+    # Nobody writes 1 as 1,000. Such a number is rather a duration in milliseconds.
+    is_round = match["after"].endswith("00")
+    return is_round or not is_too_large
 
 
 def _describe_ambiguity(sign: str, digits: str, maximum: float) -> str:

@@ -66,10 +66,12 @@ scenarios:
     decisions: []
     refused: [[12, out-of-order], [22, out-of-order]]
   - name: a repeated start of an uncovered turn is announced once
-    events: [[0, turn.started, {format: tournament, if_uncovered: null}], [0, turn.started, {format: tournament, arrives: 1, if_uncovered: null}]]
+    events:
+      - [0, turn.started, {format: tournament, if_uncovered: null}]
+      - [0, turn.started, {format: tournament, if_uncovered: null, arrives: 1}]
     uncovered: [[0, h1-1]]
   - name: a start that is dated before an uncovered turn is out of order
-    events: [[1, turn.started, {format: tournament, if_uncovered: null}], [0, turn.started, {turn_id: h1-0, arrives: 2, if_uncovered: null}]]
+    events: [[1, turn.started, {format: tournament, if_uncovered: null}], [0, turn.started, {turn_id: h1-0, arrives: 2}]]
     refused: [[2, out-of-order]]
   - name: a start that is dated before another engine's turn replaces it
     events: [[1, turn.started, {source: /other}], [0, turn.started, {turn_id: h1-2, arrives: 2}]]

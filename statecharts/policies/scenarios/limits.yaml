@@ -77,11 +77,11 @@ scenarios:
       - [120, vacate]
   - name: an action in an uncovered turn resets the counts for advice
     events:
-      - [0, turn.started, {connected: false, if_uncovered: null}]
+      - [0, turn.started, {connected: false}]
       - [21, turn.acted, {by: decision}]
       - [22, turn.started, {turn_id: h1-2, format: tournament, if_uncovered: null}]
       - [23, turn.acted, {turn_id: h1-2}]
-      - [30, turn.started, {turn_id: h1-3, connected: false, if_uncovered: null}]
+      - [30, turn.started, {turn_id: h1-3, connected: false}]
     decisions: [[20, check], [50, check]]
     advice: []
   - name: a decision that a fallback superseded uses no budget or protection

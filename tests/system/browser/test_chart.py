@@ -167,3 +167,13 @@ async def test_zoom_on_a_phone(tab: Tab) -> None:
     assert await page.locator("#diagram").evaluate("item => item.scrollWidth > item.clientWidth")
     await page.get_by_role("button", name="Fit").click()
     assert await diagram.evaluate("item => item.getBoundingClientRect().width") == before
+
+
+async def test_transitions_without_an_arrow_are_named(tab: Tab) -> None:
+    run_tool("dot", "-V")
+    page = await tab.open("/chart?policy=gridpoker")
+    await tab.expect_text("#undrawn", "grace-begins")
+    await tab.check_layout("chart-undrawn")
+    await page.locator("#policy").select_option(label="adda52")
+    await tab.expect_text("#diagram", "Policy adda52")
+    await expect(page.locator("#undrawn")).not_to_contain_text("grace-begins")

@@ -44,6 +44,8 @@ async def test_numbers_are_read_as_typed_in_any_locale(
     ("label", "text", "message"),
     [
         ("Side pot 1", "2,100", "comma"),
+        ("Side pot 1", "", "empty"),
+        ("Turn time", "1,000", "1000 or 1"),
         ("To call", "$5", "without a currency sign"),
         ("Player's pot contribution", "571", "their sum, 570"),
         ("At (s)", "soon", "one number"),
@@ -84,8 +86,8 @@ async def test_discard(tab: Tab) -> None:
     await page.get_by_label("Turn type").select_option("discard")
     await page.get_by_label("Policy", exact=True).select_option("ggpoker")
     await simulate(page)
-    await tab.expect_text(".outcome", "left to the engine")
-    await tab.expect_text("#result", "timer-only")
+    await tab.expect_text(".outcome", "discard 7c")
+    await tab.expect_text("#result", "ran under timer-only")
     await expect(page.get_by_label("Time bank")).to_be_hidden()
 
     await page.get_by_label("Policy", exact=True).select_option("adda52")
@@ -95,6 +97,7 @@ async def test_discard(tab: Tab) -> None:
     await simulate(page)
     await tab.expect_text(".outcome", "discard Kd")
     await tab.expect_text("#result", "D6a")
+    await tab.expect_text("#result", "The selection at 2 s came too late")
     await tab.check_layout("simulator-discard")
 
 
@@ -180,3 +183,54 @@ async def test_slow_reply_does_not_replace_a_newer_one(tab: Tab) -> None:
         await older.continue_()
     await page.evaluate("fetch('/api/info')")  # By its end, the page has handled the older reply.
     assert "00:00:58.000" in await page.locator(".outcome").inner_text()
+
+
+async def test_tournament_policy_in_a_cash_game_points_to_the_format(tab: Tab) -> None:
+    page = await open_form(tab)
+    await page.get_by_label("Policy", exact=True).select_option("gridpoker")
+    await simulate(page)
+    await tab.expect_text(".outcome", "fold")
+    await tab.expect_text("#result", "ran under timer-only")
+    await tab.expect_text("#result", 'Format to "Tournament"')
+    await tab.check_layout("simulator-uncovered")
+
+
+async def test_values_survive_a_simulation_of_another_type_of_turn(tab: Tab) -> None:
+    page = await open_form(tab)
+    await page.get_by_label("Side pot 1").fill("77")
+    await page.get_by_label("Time bank").fill("not yet")
+    await page.get_by_label("Turn type").select_option("discard")
+    await page.get_by_label("Cards, from").fill("2 h 3 d")
+    await simulate(page)
+    await tab.expect_text(".outcome", "discard 3d")
+    await page.get_by_label("Turn type").select_option("betting")
+    await expect(page.get_by_label("Side pot 1")).to_have_value("77")
+    await expect(page.get_by_label("Time bank")).to_have_value("not yet")
+    await page.get_by_label("Time bank").fill("0")
+    await simulate(page)
+    await tab.expect_text(".outcome", "fold")
+    await expect(page.get_by_label("Cards, from")).to_have_value("2 h 3 d")
+
+
+async def test_edit_of_the_form_keeps_the_scenario_file(tab: Tab) -> None:
+    page = await open_form(tab)
+    text = "scenarios: [{name: a & b + c, events: [[0, turn.started]]}]"
+    await page.get_by_text("Use a scenario file").click()
+    await page.get_by_label("Scenario YAML").fill(text)
+    await page.get_by_role("button", name="Run scenarios").click()
+    await tab.expect_text(".outcome", "check")
+    await page.get_by_label("Format").select_option("tournament")
+    await page.reload()
+    await expect(page.get_by_label("Scenario YAML")).to_have_value(text)
+    await expect(page.get_by_label("Format")).to_have_value("tournament")
+
+
+async def test_deadline_that_was_not_reached_stands_at_its_time(tab: Tab) -> None:
+    page = await open_form(tab)
+    await page.get_by_label("Event type").select_option("Player acts")
+    await simulate(page)
+    await tab.expect_text(".timeline", "until 20 s")
+    deadline = await page.locator(".timeline .deadline line").get_attribute("x1")
+    ticks = page.locator(".timeline svg > text", has_text=re.compile("^20 s$"))
+    assert float(deadline) == pytest.approx(float(await ticks.get_attribute("x")), abs=10)
+    await tab.check_layout("simulator-acted")

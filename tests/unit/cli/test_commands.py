@@ -52,8 +52,8 @@ def test_policy_test_reports_a_mismatch(
     )
     result = invoke("policy", "test", str(file))
     assert result.exit_code == 1
-    assert "decisions expected: [[20, 'fold']]" in result.stdout
-    assert "decisions actual:   [[23.0, 'check'" in result.stdout
+    assert "decisions expected: [[20, fold]]" in result.stdout
+    assert "decisions actual:   [[23, check" in result.stdout
 
 
 @pytest.mark.parametrize("text", [None, "scenarios: ["])

@@ -18,6 +18,8 @@ from tests.support.cli import invoke
         ("2027-01-05 04:00:00 UTC", "04:00:00", True),
         ("2027-01-05T09:30+0530", "04:00:00", True),
         ("2027-01-05 09:30:00 +0530", "04:00:00", True),
+        ("20270105T040000Z", "04:00:00", True),
+        ("2027-01-05T04:00:00,5+00:00", "04:00:00.5", True),
         ("2027-01-04T23:00:00-05", "04:00:00", True),
     ],
 )
@@ -29,8 +31,10 @@ def test_ordinary_forms(
 
 
 @pytest.mark.parametrize(
-    "text", ["01/05/2027", "yesterday", "2027-02-30", "0001-01-01T00:00+05", ""]
-)
+    "text",
+    ["01/05/2027", "yesterday", "2027-02-30", "0001-01-01T00:00+05", "", "2027-01-05 19.30+00:00",
+     "2027-01-05T19:30.5", "2027-01-05+05:30", "2027-01-05-06", "2027-01-05 19:30+05:75"],
+)  # fmt: skip
 def test_other_forms_are_refused(text: str) -> None:
     result = invoke("explain", "--since", text)
     assert result.exit_code == 2

@@ -1,5 +1,7 @@
 """Settings and YAML as people type them: accepted, or refused with the cause."""
 
+from pathlib import Path
+
 import pytest
 
 from actors.cli.console import ConsoleSettings
@@ -46,6 +48,7 @@ def test_carriage_return_is_named(command: str, name: str, value: str) -> None:
     ("url", "cause"),
     [
         *((f"amqp://worker:s3{character}cret@one/room", "in its password") for character in "#?/"),
+        *((f"amqp://worker:s3{text}cret@one/room", "%5B") for text in ("[", "]", "[a]")),
         ("amqp://worker:s3cret@one/room amqp://worker:s3cret@two/room", "commas"),
         ("amqp://one:5672;amqp://two:5672", "commas"),
         ("amqp://one/room amqp://two/room", "commas"),
@@ -76,3 +79,59 @@ def test_wrong_space_in_yaml_is_named(text: str, line: int, cause: str) -> None:
 
 def test_no_break_space_in_a_comment_is_accepted() -> None:
     assert parse("name: house #\xa0ours\ngrace: []\n", "house.yaml").name == "house"
+
+
+@pytest.mark.parametrize("form", ['"{}"', "'{}'", "\u201c{}\u201d", "{}\n", " {}", "{} "])
+@pytest.mark.parametrize(
+    ("command", "name", "value"),
+    [
+        ("config", "POLICY", "adda52"),
+        ("config", "AMQP_USER", "worker"),
+        ("config", "READY_FILE", "ready"),
+        ("archive migrate", "ARCHIVE_URL", "archive.db"),
+        ("console", "CONSOLE_VIEWERS", "support"),
+        ("policy list", "POLICIES", "."),
+    ],
+)
+def test_stray_characters_are_refused_in_every_setting(
+    form: str, command: str, name: str, value: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    result = invoke(*command.split(), stdin=None, **{f"SEATWARDEN_{name}": form.format(value)})
+    assert result.exit_code == 2
+    assert f"SEATWARDEN_{name}" in result.stderr
+    assert "begins" in result.stderr
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize(
+    "value",
+    ["$(DATABASE_URL)", "${URL}", "$URL", "%URL%", "{{ url }}", "<url>", "host:5432", "host:5432/db",
+     "sqlite:a.db", "user@host/db", "~/a.db", ":memory:", "sqlite:///:memory:", "./$(NAME).db",
+     "Server=db;Database=a", "a\nb.db"],
+)  # fmt: skip
+def test_archive_that_is_neither_url_nor_path_is_refused(
+    value: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    result = invoke("archive", "migrate", SEATWARDEN_ARCHIVE_URL=value)
+    assert result.exit_code == 2
+    assert "SEATWARDEN_ARCHIVE_URL" in result.stderr
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize(
+    ("value", "name"),
+    [
+        ("archive", "archive"),
+        ("März (copy).db", "März (copy).db"),
+        ("./2026-01-05T20:15.db", "2026-01-05T20:15.db"),
+        ("sqlite:///$odd.db", "$odd.db"),
+    ],
+)
+def test_archive_path_is_used(
+    value: str, name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    assert invoke("archive", "migrate", SEATWARDEN_ARCHIVE_URL=value).exit_code == 0
+    assert (tmp_path / name).is_file()

@@ -146,9 +146,7 @@ async def test_failed_expectation_is_reported() -> None:
     [run] = (await run_request({"scenario": text}))["runs"]
     assert run["passed"] is False
     [difference] = run["differences"]
-    assert difference.startswith(
-        "decisions: expected [[20, 'fold']], got [[23.0, 'check', {'rule': "
-    )
+    assert difference.startswith("decisions: expected [[20, fold]], got [[23, check, {rule: ")
 
 
 async def test_missing_expectations_are_filled_in(tmp_path: Path) -> None:
@@ -235,3 +233,26 @@ scenarios:
     assert "contributed is above the sum of pots" in run["refusals"][0]["detail"]
     [run] = (await run_request({"form": FORM}))["runs"]
     assert run["refusals"] == []
+
+
+@pytest.mark.parametrize(
+    ("policy", "seconds", "is_late"),
+    [
+        ("adda52", -2, False),
+        ("adda52", 2, True),
+        ("timer-only", 2, False),
+        ("timer-only", 50, True),
+    ],
+)
+async def test_late_selection_gets_a_note(policy: str, seconds: float, is_late: bool) -> None:
+    steps = [*FORM["steps"], {"at": seconds, "type": "card.chosen", "card": "kd"}]
+    form = FORM | {"policy": policy, "kind": "discard", "steps": steps}
+    [run] = (await run_request({"form": form}))["runs"]
+    assert run["decision"]["card"] == ("7c" if is_late else "Kd")
+    assert len(run["notes"]) == is_late
+
+
+@pytest.mark.parametrize("cards", ["A s K d", "AsKd", "As, Kd"])
+async def test_card_is_a_rank_and_a_suit(cards: str) -> None:
+    [run] = (await run_request({"form": FORM | {"kind": "discard", "cards": cards}}))["runs"]
+    assert run["decision"]["card"] == "Kd"

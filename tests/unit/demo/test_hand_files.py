@@ -56,7 +56,7 @@ def test_byte_order_mark_and_crlf(tmp_path: Path) -> None:
         (hand(["p2 cc", "p1 cc", "p1 cc"]), "'p1 cc'"),
         (hand([], starting_stacks=[5], antes=[0], blinds_or_straddles=[2]), "2 to 10 players"),
         (hand(variant="F7S"), "F7S"),
-        (hand(min_bet="2"), "min_bet must have numbers"),
+        (hand(min_bet="2"), "min_bet must be one number"),
         (hand(starting_stacks=[1e60, 1e60]), "would refuse a turn"),
     ],
 )
@@ -105,3 +105,34 @@ def test_text_does_not_count_as_nesting() -> None:
     noise = "[{." * 20 + "." * 20
     hands, _ = parse_hands(f'{hand(event=noise)}# {noise}\nvenue = """\n{noise}"""', "mine")
     assert len(hands) == 1
+
+
+@pytest.mark.parametrize(
+    ("bad", "reason"),
+    [
+        (hand(["p2 cbr 4,5", "p1 f"]), "without commas"),
+        (hand(["p2 cbr 1 0", "p1 f"]), "one number"),
+        (hand(blinds_or_straddles=[0, 5, 1]), "blinds_or_straddles has 3 entries for 2 players"),
+        (hand(antes=[0, 5, 0, 5]), "antes has 4 entries"),
+        (hand().replace("min_bet", "minbet"), "the field min_bet is missing"),
+        (hand(variant="FT"), "the field small_bet is missing"),
+        (hand(min_bet=[2]), "min_bet must be one number"),
+        (hand(starting_stacks=90), "starting_stacks must be a list"),
+        (hand([1, 2]), "actions must be a list of texts"),
+        (hand(ante_trimming_status="false"), "ante_trimming_status must be true or false"),
+        (hand(["p2 cbr 6", "d db Qs7d2c"]), "p1 faces a bet"),
+    ],
+)
+def test_reason_names_the_cause(bad: str, reason: str) -> None:
+    hands, [skipped] = parse_hands(bad, "mine")
+    assert not hands
+    assert reason in skipped.reason
+
+
+@pytest.mark.parametrize("omitted", [1, 3, 4])
+def test_omitted_check_is_played(omitted: int) -> None:
+    actions = ["p2 cc", "p1 cc", "d db Qs7d2c", "p1 cc", "p2 cc", "d db 3h", "p1 cbr 8", "p2 f"]
+    [complete], _ = parse_hands(hand(actions), "mine")
+    del actions[omitted]
+    [loose], _ = parse_hands(hand(actions), "mine")
+    assert loose.bets == complete.bets

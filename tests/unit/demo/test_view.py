@@ -188,7 +188,7 @@ def test_custom_hand_file(tmp_path: Path) -> None:
     [
         ("", "no hand can be played"),
         ("Dear diary", "not a valid PHH file"),
-        ('variant = "NT"\nantes = [0]', "starting_stacks is missing"),
+        ('variant = "NT"\nantes = [0]', "blinds_or_straddles is missing"),
         (
             'variant="NT"\nantes=[0]\nblinds_or_straddles=[1,2]\nmin_bet=2\nstarting_stacks=[5]',
             "actions is missing",

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from actors.policy import find, with_default
+from actors.policy import find, load_bundled, with_default
 from actors.policy.diff import Impact, Verdict, find_impacts
 from statecharts.diagrams.drawing import to_dot
 from statecharts.diagrams.graph import build_diff, tabulate_keys
@@ -68,12 +68,14 @@ def test_losses_come_first_and_rows_are_merged() -> None:
 
 
 @pytest.mark.extended
-def test_text_and_picture_carry_the_same_rows(tmp_path: Path) -> None:
+def test_text_has_every_row_and_the_picture_the_first(tmp_path: Path) -> None:
     file = write(tmp_path / "house.yaml", HOUSE)
     text = invoke("policy", "diff", "adda52", file).stdout
     picture = invoke("diagram", "--diff", file, "--format", "dot").stdout
-    for row in impacts({}, HOUSE):
-        for output in (text, picture):
+    rows = impacts({}, HOUSE)
+    assert rows[-1].text.lower() not in words(picture).lower()
+    for index, row in enumerate(rows):
+        for output in (text, picture) if index < 3 else (text,):
             assert row.text.lower() in words(output).lower()
             assert row.effect.after in words(output)
     assert "(assumed)" not in text
@@ -101,7 +103,7 @@ def test_text_and_picture_carry_the_same_rows(tmp_path: Path) -> None:
             {"budget": BUDGET, "grace": [{"seconds": 60}]},
             "is_cut_off",
         ),
-        ({}, {"covers_discards": ["Crazy Pineapple"]}, "variant"),
+        ({"covers_discards": ["Irish"]}, {}, "variant"),
         ({"discard_choice": "latest"}, {}, "chooses_card"),
     ],
 )
@@ -173,7 +175,7 @@ def test_a_key_that_nothing_describes_is_shown(monkeypatch: pytest.MonkeyPatch) 
 
     old, new = (Extended.model_validate(policy_file({"new_key": value})) for value in (1, 77))
     assert "new_key 1 77" in words(to_dot(build_diff(old, new)))
-    found = {"old": old, "new": new}
+    found = {"old": old, "new": new, "timer-only": load_bundled().by_name["timer-only"]}
     monkeypatch.setattr("actors.policy.find", lambda name, _: with_default(found[name]))
     assert "new_key 1 -> 77" in words(invoke("policy", "diff", "old", "new").stdout)
 

@@ -104,7 +104,8 @@ def test_reported_errors_are_capped() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "value"), [("1:30", "90"), ("010", "8"), ("0x10", "16"), ("1_0", "10"), ("+5", "5")]
+    ("text", "value"),
+    [("1:30", "90"), ("010", "8"), ("0x10", "16"), ("0b11", "3"), ("1:00.5", "60.5")],
 )
 def test_non_decimal_number_is_rejected(text: str, value: str) -> None:
     assert find_problems(f"name: x\ngrace:\n  - {{seconds: {text}}}\n") == [

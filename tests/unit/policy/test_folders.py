@@ -31,3 +31,29 @@ async def test_worker_logs_files_that_it_skips(tmp_path: Path) -> None:
     file.touch()
     async with Service("amqp://127.0.0.1:1/", {"SEATWARDEN_POLICIES": str(tmp_path)}) as worker:
         assert (await worker.wait_for("policy_file_skipped"))["file"] == str(file)
+
+
+@pytest.mark.parametrize(
+    "command",
+    [("policy", "list"), ("policy", "show", "adda52"), ("policy", "explain", "adda52"),
+     ("policy", "diff", "relax", "relax"), ("diagram",), ("simulate",), ("config",)],
+)  # fmt: skip
+def test_policy_in_a_subfolder_is_named(tmp_path: Path, command: tuple[str, ...]) -> None:
+    nested = tmp_path / "cash" / "india" / "adda52.yaml"
+    nested.parent.mkdir(parents=True)
+    nested.touch()
+    (tmp_path / "README.md").touch()
+    result = invoke(*command, stdin="", SEATWARDEN_POLICIES=str(tmp_path))
+    assert result.exit_code == 0
+    [warning] = result.stderr.splitlines()
+    assert warning.startswith(f"{nested}: skipped")
+
+
+def test_kubernetes_volume_has_no_skipped_files(tmp_path: Path) -> None:
+    version = tmp_path / "..2026_01_05_04_00_00.123"
+    version.mkdir()
+    (version / "house.yaml").write_text("name: house\ngrace: []\n")
+    (tmp_path / "..data").symlink_to(version.name)
+    (tmp_path / "house.yaml").symlink_to("..data/house.yaml")
+    [line] = invoke("policy", "check", str(tmp_path)).output.splitlines()
+    assert "valid" in line
