@@ -252,6 +252,8 @@ class MemoryBroker:
         """The consumers of each open connection."""
         self._exchanges: set[str] = set()
         self._bindings: dict[Binding, re.Pattern[str]] = {}
+        self._routes: dict[tuple[str, str], list[str]] = {}
+        """The bound queues by exchange and routing key, until a binding changes."""
 
     def connect(self, user: str) -> MemoryConnection:
         """Open a connection."""
@@ -287,6 +289,7 @@ class MemoryBroker:
             words = binding.key.split(".") if binding.key else []
             pattern = "".join(_WILDCARDS.get(word) or re.escape(f".{word}") for word in words)
             self._bindings[binding] = re.compile(pattern)
+            self._routes.clear()
 
     def differences(self, connection: MemoryConnection, topology: Topology) -> list[str]:
         differences = [
@@ -319,6 +322,7 @@ class MemoryBroker:
         """Delete a queue and its bindings, if it exists."""
         self.stores.pop(name, None)
         self._bindings = {key: value for key, value in self._bindings.items() if key.queue != name}
+        self._routes.clear()
 
     def publish(
         self,
@@ -350,14 +354,19 @@ class MemoryBroker:
         """Return the distinct queues and streams that receive a message."""
         names = [message.routing_key]
         if message.exchange:
-            keys = [f".{key}" if key else "" for key in (message.routing_key, *message.bcc)]
-            names = [
-                binding.queue
-                for key in keys
-                for binding, pattern in self._bindings.items()
-                if binding.exchange == message.exchange and pattern.fullmatch(key)
-            ]
+            keys = (message.routing_key, *message.bcc)
+            names = [name for key in keys for name in self._find_bound(message.exchange, key)]
         return [self.stores[name] for name in dict.fromkeys(names) if name in self.stores]
+
+    def _find_bound(self, exchange: str, key: str) -> list[str]:
+        if (exchange, key) not in self._routes:
+            words = f".{key}" if key else ""
+            self._routes[exchange, key] = [
+                binding.queue
+                for binding, pattern in self._bindings.items()
+                if binding.exchange == exchange and pattern.fullmatch(words)
+            ]
+        return self._routes[exchange, key]
 
     def subscribe(
         self,

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Callable, Iterator
-from itertools import pairwise
 from typing import Annotated, cast
 
 import yaml
@@ -16,14 +15,13 @@ from actors.contract.audit import LateRecord, TimelineRecord
 from actors.explain.ending import How
 from actors.policy import PolicyError, documents, scenarios
 from actors.policy.scenarios import FlowDumper, Scenario, format_entries
-from actors.shard.result import PolicyReplacement, ShardStep
+from actors.shard.result import ShardStep
 from actors.shard.shard import Shard
 from actors.timeline.late_reports import LateReport, merge
 from actors.timeline.recorder import AuditRecord, Recorder
 from actors.timeline.timeline import Timeline, entry_count
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
-from statecharts.machine import Outcome
 from statecharts.messages.errors import format_errors
 from statecharts.messages.outputs import DecisionMade, EventRefused, Output
 from statecharts.policies.policy import Policies, Policy
@@ -35,12 +33,6 @@ MAX_EVENTS = 300
 """The most events in all the scenarios of a request together."""
 SOURCE_NAME = "the scenario"
 """Stands in for a file name in error messages."""
-REPLACED = (
-    "The policy {own} does not cover this turn's {subject}. The turn ran under {other} instead,"
-    " as it does with the client libraries."
-)
-SUBJECTS = {"format": "format", "kind": "type", "variant": "variant"}
-"""What a policy does not cover, by `Policy.uncovered_reason`."""
 FORMAT_LABELS = {"cash": "Cash game", "tournament": "Tournament"}
 NEVER_RESUMED = (
     "The table is paused at {seconds:g} s and never resumed, so the turn's timers stay stopped."
@@ -89,7 +81,7 @@ def _run_form(form: Form, policies: Policies) -> Json:
         raise _invalid("form.policy: This is an unknown policy. Choose one from the list.")
     policies = _with_default(policy, policies)
     definition, run, outputs = _play(form, policies)
-    notes = [*run["notes"], *_explain_form(form, run, policies.default)]
+    notes = list(_explain_form(form, run, policies.default))
     if run["decision"] and form != form.without_closings():
         # An engine applies a decision when it arrives, and refuses a later action. Sent as an
         # event, that action would count as the engine's response to the decision.
@@ -210,7 +202,7 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
             for difference in differences
         ],
         "decision": None,
-        "notes": _explain_replacements(steps),
+        "notes": [],
         "refusals": [
             {"at": _elapsed(output.at), "code": output.code.value, "detail": output.detail}
             for output in outputs
@@ -235,18 +227,6 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
         if run["ending"] and run["ending"]["how"] == How.UNCONFIRMED:
             run["ending"] = None
     return run, outputs
-
-
-def _explain_replacements(steps: list[ShardStep]) -> list[str]:
-    """Return a note for each way in which the shard replaced a turn's own policy."""
-    notes = []
-    for opening, step in pairwise(steps):
-        turn = opening.seat.turn if isinstance(opening, Outcome) else None
-        if turn and isinstance(step, PolicyReplacement):
-            other = turn.policy.name
-            subject = SUBJECTS[step.reason]
-            notes.append(REPLACED.format(own=step.replaced.name, subject=subject, other=other))
-    return list(dict.fromkeys(notes))
 
 
 def _select_record(audit: list[AuditRecord], turn_id: str | None) -> TimelineRecord | None:

@@ -10,8 +10,10 @@ decisions' deadlines, so a seed always produces the same events.
 
 import random
 from collections.abc import Generator, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from fractions import Fraction
+from heapq import heappop, heappush
 from itertools import accumulate, count, pairwise
 from typing import Any, NamedTuple
 
@@ -103,7 +105,7 @@ class Table:
             yield from self._connect_players(self._participants(), is_first=number == 1)
             while turns := self._game.next_turns():
                 yield from self._play_turns(turns)
-                if deal.only_turn is not None:
+                if deal.only_turn:
                     break
             self._pause()
             yield self._event(Trigger.HAND_ENDED, {"hand_id": self._hand_id})
@@ -112,7 +114,7 @@ class Table:
     def _participants(self) -> list[Player]:
         """Return the players in the hand or, if only one turn is played, those who act in it."""
         seats = self._game.record.seats
-        if self._deal.only_turn is not None:
+        if self._deal.only_turn:
             seats = tuple(seats[turn.player] for turn in self._game.next_turns())
         return [self._players[seat] for seat in seats]
 
@@ -368,8 +370,13 @@ class Engine:
             last_start: No hand starts after this time. By default all hands are played.
         """
         self.table_ids: set[str] = set()
-        self._pending: dict[TableRun, InputEvent | DecisionWait] = {}
-        """What each unfinished table does next."""
+        self._tables: list[TableRun] = []
+        self._pending: dict[int, InputEvent | DecisionWait] = {}
+        """What each unfinished table does next, by the table's index."""
+        self._schedule: list[tuple[int, int]] = []
+        """A heap of times and table indexes. A wait that a decision has ended stays in it."""
+        self._waiting: dict[str, int] = {}
+        """The index of the table that waits for a turn's decision, by turn id."""
         self._decisions: dict[str, Decision] = {}
         for number, hands in enumerate(deals, 1):
             table_id = f"demo-{run}-{number}"
@@ -379,34 +386,51 @@ class Engine:
             # Give the table a placeholder wait, which names no turn and times out at `at`. The
             # table's generator first runs then, which keeps start-up fast with hundreds of tables.
             table = Table(table_id, timing, policy, rng, at)
-            self._pending[table.play(hands, last_start)] = DecisionWait("", at)
+            self._tables.append(table.play(hands, last_start))
+            self._set_pending(number - 1, DecisionWait("", at))
 
     def next_time(self) -> int | None:
         """Return the time of the next event, table start or timeout; None when finished."""
-        return min((pending.arrival for pending in self._pending.values()), default=None)
+        while self._schedule:
+            at, index = self._schedule[0]
+            pending = self._pending.get(index)
+            if pending and pending.arrival == at:
+                return at
+            heappop(self._schedule)
+        return None
 
     def advance(self) -> InputEvent | None:
         """Advance to `next_time` and return the event that is due then, if there is one."""
-        table, pending = min(self._pending.items(), key=lambda item: item[1].arrival)
-        self._resume(table, None)
+        self.next_time()  # This drops the ended waits from the top of the heap.
+        _, index = heappop(self._schedule)
+        pending = self._pending[index]
+        self._resume(index, None)
         return pending if isinstance(pending, InputEvent) else None
 
     def receive_decision(self, decision: Decision) -> None:
         """Accept the data of a `decision.made` event. Duplicates are ignored."""
         self._decisions.setdefault(decision["turn_id"], decision)
-        for table, pending in tuple(self._pending.items()):
-            if isinstance(pending, DecisionWait) and pending.turn_id == decision["turn_id"]:
-                self._resume(table, decision)
+        index = self._waiting.get(decision["turn_id"])
+        if index is not None:
+            self._resume(index, decision)
 
-    def _resume(self, table: TableRun, decision: Decision | None) -> None:
+    def _resume(self, index: int, decision: Decision | None) -> None:
         """Run a table until its next event, or until it waits for a decision."""
-        try:
+        table = self._tables[index]
+        previous = self._pending.pop(index)
+        if isinstance(previous, DecisionWait):
+            self._waiting.pop(previous.turn_id, None)
+        with suppress(StopIteration):  # The table has closed.
             pending = table.send(decision)
             while isinstance(pending, DecisionWait) and pending.turn_id in self._decisions:
                 pending = table.send(self._decisions[pending.turn_id])
-            self._pending[table] = pending
-        except StopIteration:
-            del self._pending[table]
+            self._set_pending(index, pending)
+
+    def _set_pending(self, index: int, pending: InputEvent | DecisionWait) -> None:
+        self._pending[index] = pending
+        heappush(self._schedule, (pending.arrival, index))
+        if isinstance(pending, DecisionWait):
+            self._waiting[pending.turn_id] = index
 
 
 def run_in_virtual_time(engine: Engine, shard: Shard) -> Iterator[InputEvent | Output]:

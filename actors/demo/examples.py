@@ -14,6 +14,9 @@ from statecharts.messages.events import decode
 from statecharts.policies.policy import Policies
 from statecharts.policies.rules import Basis, Rule
 
+MAX_EVENTS = 1500
+"""How many of a run's first events are searched. The default run has fewer."""
+
 
 class Example(NamedTuple):
     """A turn's timeline, and what it shows."""
@@ -45,7 +48,7 @@ def _replay(events: Iterable[InputEvent], policies: Policies) -> Iterator[TurnDa
     """
     shard = Shard(policies)
     recorder = Recorder(all_turns=False)
-    for event in sorted(events, key=lambda event: event.arrival):
+    for event in sorted(events, key=lambda event: event.arrival)[:MAX_EVENTS]:
         fired = shard.fire(event.arrival)
         applied = shard.apply(decode(event.message.body), event.arrival)
         recorded = recorder.record([*fired.steps, *applied.steps])

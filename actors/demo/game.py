@@ -12,12 +12,13 @@ PokerKit differs from card room rules in two ways, which this module corrects:
 import random
 import warnings
 from collections import defaultdict, deque
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from copy import copy
 from dataclasses import dataclass
 from decimal import Decimal
 from itertools import pairwise
 from operator import itemgetter
-from typing import cast
+from typing import Self, cast
 
 from actors.demo.hand_history import (
     CRAZY_PINEAPPLE,
@@ -81,6 +82,18 @@ class Game:
             self._recorded_actions[bet.player, bet.street].append(bet)
         self._has_diverged = False
         self._has_discarded = record.variant != CRAZY_PINEAPPLE
+
+    def copy(self) -> Self:
+        """Return a game that continues independently from the same point."""
+        game = copy(self)
+        game._recorded_actions = {
+            key: actions.copy() for key, actions in self._recorded_actions.items()
+        }
+        # `deepcopy` would also copy every card, which takes longer than replaying the hand.
+        game._state = copy(self._state)
+        for name, value in vars(self._state).items():
+            setattr(game._state, name, _copy_containers(value))
+        return game
 
     def next_turns(self) -> list[Turn]:
         """Advance the hand, and return the next betting turn, or all players' discard turns.
@@ -244,6 +257,15 @@ class Game:
         return recorded or _UNKNOWN * count
 
 
+def _copy_containers(value: object) -> object:
+    """Copy a mutable collection, and any lists in a list. Their items are immutable."""
+    if isinstance(value, list) and value and isinstance(value[0], list):
+        return [item.copy() for item in value]
+    if isinstance(value, list | deque | set | dict):
+        return value.copy()
+    return value
+
+
 def _to_pokerkit(amount: Decimal) -> int:
     """Cast an amount for PokerKit, which is typed for integers but accepts decimals."""
     return cast("int", amount)
@@ -254,16 +276,12 @@ class Deal:
     """A hand to play."""
 
     record: RecordedHand
-    only_turn: int | None = None
-    """The index of the only turn to play. By default the whole hand is played."""
+    only_turn: Game | None = None
+    """The hand as it stands at the only turn to play. By default the whole hand is played."""
 
     def start_game(self) -> Game:
-        """Start the hand, and apply the turns before `only_turn` without producing events."""
-        game = Game(self.record)
-        for _ in range(self.only_turn or 0):
-            for turn in game.next_turns():
-                game.play_recorded_action(turn)
-        return game
+        """Return the hand at its start, or at `only_turn`."""
+        return self.only_turn.copy() if self.only_turn else Game(self.record)
 
 
 Deals = list[list[Deal]]
@@ -283,7 +301,7 @@ def deal_shuffled(records: Sequence[RecordedHand], tables: int, rng: random.Rand
 
 def deal_single_turns(records: Sequence[RecordedHand]) -> Deals:
     """Give every turn its own table, so that no earlier decision can affect it."""
-    return [[Deal(record, turn)] for record in records for turn in range(count_turns(record))]
+    return [[Deal(record, game.copy())] for record in records for game in _replay(record)]
 
 
 def deal_balanced(records: Sequence[RecordedHand], tables: int) -> Deals:
@@ -300,10 +318,13 @@ def deal_balanced(records: Sequence[RecordedHand], tables: int) -> Deals:
 
 def count_turns(record: RecordedHand) -> int:
     """Replay a hand and return its number of turns. Simultaneous discards count as one."""
+    return sum(1 for _ in _replay(record))
+
+
+def _replay(record: RecordedHand) -> Iterator[Game]:
+    """Play a hand as recorded, and yield the game before each turn."""
     game = Game(record)
-    length = 0
     while turns := game.next_turns():
+        yield game
         for turn in turns:
             game.play_recorded_action(turn)
-        length += 1
-    return length

@@ -2,12 +2,14 @@
 
 import asyncio
 import json
+import math
 import random
 import sys
 import time
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from itertools import count
 from pathlib import Path
 from typing import BinaryIO
 
@@ -52,6 +54,11 @@ LAST_START = 260 * SECOND
 TARGET_SECONDS = 28
 """How long an accelerated run takes unless a speed is given."""
 FRAMES_PER_SECOND = 12
+PROGRESS_HANDS = 250
+"""A line of progress is printed each time that this many hands have been read."""
+SAMPLE_TABLES = 50
+SAMPLE_HANDS = 5
+"""The most tables, and hands at each, from which the length of a run is estimated."""
 _START_DELAY = SECOND
 """The delay before the first event of a real-time run."""
 
@@ -89,7 +96,7 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
     """
     is_terminal = console.is_terminal and not console.is_dumb_terminal
     policies = load_bundled()
-    deals = _deal(options, _load_hands(options.hands))
+    deals = _deal(options, _load_hands(options.hands, console))
     console.out(f"Preparing the demo (seed {options.seed}, tables: {len(deals)})")
     event_count, seconds = _measure(options, deals, policies)
 
@@ -101,7 +108,7 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
     else:
         speed = max(1.0, seconds / TARGET_SECONDS)
     pace = "real time" if speed == 1 else f"{speed:.1f}x speed"
-    console.out(f"Playing {event_count} events, about {seconds / speed:.0f} s ({pace})")
+    console.out(f"Playing about {event_count} events in about {seconds / speed:.0f} s ({pace})")
 
     start = _real_start_time() if is_real_time else START
     clock = SystemClock() if options.amqp else ScaledClock(start, speed)
@@ -143,14 +150,22 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
     return succeeded
 
 
-def _load_hands(paths: Sequence[Path]) -> list[RecordedHand]:
+def _load_hands(paths: Sequence[Path], console: Console) -> list[RecordedHand]:
     """Return the hands to play, and name the skipped ones on standard error."""
     if not paths:
         return hand_history.load_bundled_hands()
     hands = []
     skipped = []
+    checked = count(1)
+
+    def check(record: RecordedHand) -> None:
+        number = next(checked)
+        if number % PROGRESS_HANDS == 0:
+            console.out(f"Reading hand {number}")
+        _check_playable(record)
+
     for path in paths:
-        playable, unplayable = hand_history.read_hands(path, _check_playable)
+        playable, unplayable = hand_history.read_hands(path, check)
         hands += playable
         skipped += unplayable
     for hand in skipped:
@@ -199,19 +214,18 @@ def _deal(options: DemoOptions, hands: Sequence[RecordedHand]) -> Deals:
     return game.deal_shuffled(hands, options.tables or TABLES, rng)
 
 
+def _choose_timing(options: DemoOptions) -> script.Timing:
+    return script.REAL_TIME if options.amqp else script.ACCELERATED
+
+
 def _create_engine(options: DemoOptions, deals: Deals, policies: Policies, start: int) -> Engine:
-    if options.amqp:
-        run_id = f"{start // MILLISECOND:x}"
-        timing = script.REAL_TIME
-    else:
-        run_id = str(options.seed)
-        timing = script.ACCELERATED
+    run_id = f"{start // MILLISECOND:x}" if options.amqp else str(options.seed)
     plays_all_hands = options.hands or options.amqp or options.every_turn
     return Engine(
         deals,
         run=run_id,
         seed=options.seed,
-        timing=timing,
+        timing=_choose_timing(options),
         policy=policies.default,
         start=start,
         last_start=None if plays_all_hands else start + LAST_START,
@@ -219,10 +233,22 @@ def _create_engine(options: DemoOptions, deals: Deals, policies: Policies, start
 
 
 def _measure(options: DemoOptions, deals: Deals, policies: Policies) -> tuple[int, float]:
-    """Return the run's number of events and duration in seconds, using virtual time."""
-    events = run_in_virtual_time(_create_engine(options, deals, policies, START), Shard(policies))
+    """Return the run's number of events and duration in seconds, using virtual time.
+
+    Both are estimates if the user's own hands make a large run, because only a sample is played.
+    """
+    sample = deals
+    if options.hands:
+        tables = deals[:: math.ceil(len(deals) / SAMPLE_TABLES)]
+        sample = [hands[:: math.ceil(len(hands) / SAMPLE_HANDS)] for hands in tables]
+    events = run_in_virtual_time(_create_engine(options, sample, policies, START), Shard(policies))
     arrivals = [event.arrival for event in events if isinstance(event, InputEvent)]
-    return len(arrivals), (max(arrivals) - START) / SECOND
+
+    total = len(arrivals) * sum(map(len, deals)) // sum(map(len, sample))
+    stagger = _choose_timing(options).stagger
+    playing = (max(arrivals) - START) / SECOND - stagger * (len(sample) - 1)
+    playing *= max(map(len, deals)) / max(map(len, sample))
+    return total, playing + stagger * (len(deals) - 1)
 
 
 @asynccontextmanager

@@ -214,12 +214,13 @@ class LiveView:
         grid = Table.grid(expand=True, padding=(0, 1))
         grid.add_column(ratio=1)
         grid.add_column(justify="right")
-        bar = ProgressBar(self.total, self._count)
+        total = max(self.total, self._count)  # The expected number may be an estimate.
+        bar = ProgressBar(total, self._count)
         legend = Text(" ").join(
             Text.assemble((glyph, colour), f" {status}")
             for status, (glyph, colour) in _SEAT_SYMBOLS.items()
         )
-        grid.add_row(bar, Text.assemble(f"{self._count} of {self.total} events   ", legend))
+        grid.add_row(bar, Text.assemble(f"{self._count} of {total} events   ", legend))
         return grid
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from playwright.async_api import expect
+from playwright.async_api import Route, expect
 
 from tests.support.tools import run_tool
 from tests.system.browser import samples
@@ -170,10 +170,16 @@ async def test_zoom_on_a_phone(tab: Tab) -> None:
 
 
 async def test_transitions_without_an_arrow_are_named(tab: Tab) -> None:
-    run_tool("dot", "-V")
-    page = await tab.open("/chart?policy=gridpoker")
-    await tab.expect_text("#undrawn", "grace-begins")
+    async def add_transition(route: Route) -> None:
+        counts = await (await route.fetch()).json()
+        counts["transitions"]["of-another-policy"] = {"taken": 7, "late": 0}
+        await route.fulfill(json=counts)
+
+    page = await tab.open("/chart")
+    await expect(page.locator(".badge-edge text", has_text="1893")).to_be_visible()
+    await expect(page.locator("#undrawn")).to_be_hidden()
+    await page.route("**/api/overview", add_transition)
+    await tab.expect_text("#undrawn", "7 transitions")
+    await tab.expect_text("#undrawn", "of-another-policy")
     await tab.check_layout("chart-undrawn")
-    await page.locator("#policy").select_option(label="adda52")
-    await tab.expect_text("#diagram", "Policy adda52")
-    await expect(page.locator("#undrawn")).not_to_contain_text("grace-begins")
+    await page.unroute_all(behavior="wait")

@@ -106,9 +106,9 @@ def test_stray_characters_are_refused_in_every_setting(
 
 @pytest.mark.parametrize(
     "value",
-    ["$(DATABASE_URL)", "${URL}", "$URL", "%URL%", "{{ url }}", "<url>", "host:5432", "host:5432/db",
+    ["$(DATABASE_URL)", "${URL}", "$URL", "%URL%", "{{ url }}", "<url>", "host:5432",
      "sqlite:a.db", "user@host/db", "~/a.db", ":memory:", "sqlite:///:memory:", "./$(NAME).db",
-     "Server=db;Database=a", "a\nb.db"],
+     "host:5432/db", "Server=db;Database=a", "a\nb.db"],
 )  # fmt: skip
 def test_archive_that_is_neither_url_nor_path_is_refused(
     value: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
