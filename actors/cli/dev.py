@@ -25,12 +25,12 @@ from actors.broker.node import LOCALHOST, Node, find_installation
 from actors.broker.transport import Connection
 from actors.cli.common import (
     EXIT_FAILURE,
-    PolicyDirectoryOption,
     PolicyOption,
+    WorkerPolicyDirectoryOption,
     exit_with_error,
     flag,
 )
-from actors.cli.connection import JsonOption, create_transport, require_policies
+from actors.cli.connection import JsonOption, create_transport, require_policies, warn_skipped
 from actors.cli.console import (
     ConsolePortOption,
     listen_locally,
@@ -38,7 +38,6 @@ from actors.cli.console import (
     temporary_console,
 )
 from actors.cli.errors import FAILURES, INVALID_INPUT
-from actors.cli.run import warn_skipped
 from actors.cli.settings import Settings, SettingsError, load_settings
 from actors.files import MAX_LINE_SIZE, describe_limit
 from actors.policy import PolicyError, load_for_service
@@ -99,7 +98,7 @@ def dev(
         ),
     ] = 1,
     policy: PolicyOption = None,
-    policy_directory: PolicyDirectoryOption = None,
+    policy_directory: WorkerPolicyDirectoryOption = None,
     as_json: JsonOption = False,
     stdin: Annotated[
         bool,

@@ -85,14 +85,13 @@ class Game:
 
     def copy(self) -> Self:
         """Return a game that continues independently from the same point."""
-        game = copy(self)
-        game._recorded_actions = {
-            key: actions.copy() for key, actions in self._recorded_actions.items()
-        }
+        recorded = {key: actions.copy() for key, actions in self._recorded_actions.items()}
         # `deepcopy` would also copy every card, which takes longer than replaying the hand.
-        game._state = copy(self._state)
+        state = copy(self._state)
         for name, value in vars(self._state).items():
-            setattr(game._state, name, _copy_containers(value))
+            setattr(state, name, _copy_containers(value))
+        game = copy(self)
+        vars(game).update(_recorded_actions=recorded, _state=state)
         return game
 
     def next_turns(self) -> list[Turn]:

@@ -302,7 +302,7 @@ def _read_actions(history: HandHistory) -> tuple[tuple[Bet, ...], str]:
     leave out a check, which costs its player nothing.
     """
     state = history.create_state()
-    bets = []
+    bets: list[Bet] = []
     board = ""
     for action in history.actions:
         try:
