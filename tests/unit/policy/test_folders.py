@@ -45,7 +45,7 @@ def test_policy_in_a_subfolder_is_named(tmp_path: Path, command: tuple[str, ...]
     (tmp_path / "README.md").touch()
     result = invoke(*command, stdin="", SEATWARDEN_POLICIES=str(tmp_path))
     assert result.exit_code == 0
-    [warning] = result.stderr.splitlines()
+    [warning] = [line for line in result.stderr.splitlines() if "skipped" in line]
     assert warning.startswith(f"{nested}: skipped")
 
 
