@@ -53,11 +53,12 @@ def random_pair(rng: random.Random) -> tuple[Policy, Policy]:
 
 
 def encode(events: list[Any]) -> Iterator[bytes]:
-    """Yield scenario events as the input of `simulate`."""
+    """Yield scenario events as the input of `simulate`, with turns as the clients start them."""
     for index, (at, name, data) in sorted(
         enumerate(events), key=lambda item: item[1][2].get("arrives", item[1][0])
     ):
-        event = scenarios.encode_event(str(index), scenarios.START + from_seconds(at), name, data)
+        sent = {**data, "if_uncovered": "timer-only"} if name == "turn.started" else data
+        event = scenarios.encode_event(str(index), scenarios.START + from_seconds(at), name, sent)
         arrival = scenarios.START + from_seconds(data.get("arrives", at))
         yield json.dumps(json.loads(event) | {"arrival": to_rfc3339(arrival)}).encode()
 
