@@ -79,7 +79,7 @@ scenarios:
     events:
       - [0, turn.started, {connected: false}]
       - [21, turn.acted, {by: decision}]
-      - [22, turn.started, {turn_id: h1-2, format: tournament}]
+      - [22, turn.started, {turn_id: h1-2, format: tournament, if_uncovered: null}]
       - [23, turn.acted, {turn_id: h1-2}]
       - [30, turn.started, {turn_id: h1-3, connected: false}]
     decisions: [[20, check], [50, check]]
