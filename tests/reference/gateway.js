@@ -33,24 +33,14 @@ function connectEngine(address) {
   });
 }
 
-/** Drop a connection above 16 KiB per second. A flood can stall the gateway, even with pongs that no handler sees. */
-function limitRate(tcp) {
-  let [second, bytes] = [0, 0];
-  tcp.on('data', ({ length }) => {
-    const now = Math.floor(performance.now() / 1000);
-    [second, bytes] = [now, length + (now === second ? bytes : 0)];
-    if (bytes > 16_384) tcp.destroy();
-  });
-}
-
 async function accept(socket, request) {
-  limitRate(request.socket);
   const [, table_id, seatName] = request.url.split('/');
   viewers.set(socket, table_id);
   socket.on('close', () => viewers.delete(socket));
   socket.on('error', logError);
   if (tables.has(table_id)) send(socket, tables.get(table_id).turn);
-  if (!seatName) return; // Observers have no session.
+  // Observers have no seat, but watch() also drops a socket that floods the gateway.
+  if (!seatName) return void seatwarden.watch('observer', socket);
 
   // A real gateway authenticates the player here. watch() pings the socket and reports its end.
   const seat = Number(seatName);

@@ -13,7 +13,17 @@ from collections.abc import Iterator
 from types import ModuleType
 
 import seatwarden_client
-from seatwarden_client import client, engine, errors, events, gateway, outputs, sync, testing
+from seatwarden_client import (
+    client,
+    engine,
+    errors,
+    events,
+    gateway,
+    limits,
+    outputs,
+    sync,
+    testing,
+)
 
 OUTCOME = sys.modules[seatwarden_client.Outcome.__module__]
 HEADER = """\
@@ -26,7 +36,7 @@ Start with the [tutorial](../../docs/tutorial.md). Import these classes from
 classes. For Node.js, see
 [`index.d.ts`](../node/src/index.d.ts) and [`events.d.ts`](../node/src/events.d.ts).
 """
-BLOCKING_TYPES = "In this section, `Turn` and `Session` mean the blocking classes."
+BLOCKING_TYPES = "In this section, `Turn`, `TableRun` and `Session` mean the blocking classes."
 SECTIONS: dict[str, tuple[str, list[ModuleType]]] = {
     "Asynchronous clients": (
         "These belong to one event loop, and their callbacks must not block.",
@@ -42,6 +52,10 @@ SECTIONS: dict[str, tuple[str, list[ModuleType]]] = {
             " See the [protocol](../../docs/protocol.md#output-events)."
         ),
         [outputs],
+    ),
+    "Flood limits": (
+        f"{limits.__doc__}\nImport the class from `seatwarden_client.limits`.",
+        [limits],
     ),
     "Errors": ("A wrong argument raises `TypeError` or `ValueError` instead.", [errors]),
     "Blocking clients": (
@@ -61,7 +75,7 @@ ALIASES = {
     gateway: ("Ping",),
     OUTCOME: ("Reason",),
 }
-RETURNED = ("Turn", "Session")
+RETURNED = ("Turn", "TableRun", "Session")
 """The classes whose constructors only the client calls."""
 LINE_LENGTH = 100
 
@@ -88,6 +102,7 @@ def _public_classes() -> set[type]:
     """Return the exported classes, two that their signatures name, and their public bases."""
     classes = [getattr(seatwarden_client, name) for name in seatwarden_client.__all__]
     classes += [*_classes_of(sync), *_classes_of(testing), outputs.Allowance, gateway.WebSocket]
+    classes.append(limits.FloodLimit)
     return {base for cls in classes for base in _lineage(cls) if _is_public(base.__name__)}
 
 

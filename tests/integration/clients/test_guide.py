@@ -1,6 +1,7 @@
 """The integration guide's complete examples and its answers, against the real service."""
 
 import asyncio
+import signal
 import sys
 from collections.abc import AsyncIterator
 from functools import partial
@@ -104,9 +105,26 @@ async def site(seatwarden: Seatwarden) -> AsyncIterator[Site]:
 
 
 def test_discard_example(seatwarden: Seatwarden) -> None:
-    _, transcript = guide_section("docs/game-features.md", "Discards")
+    *_, transcript = guide_section("docs/game-features.md", "Discards")
     _, _, shown = transcript.partition("\n")
     assert run(sys.executable, "discard.py", seatwarden.amqp_url, cwd=PYTHON_EXAMPLES) == shown
+
+
+async def test_discard_example_saves_an_accepted_discard_at_a_stop(seatwarden: Seatwarden) -> None:
+    async def has_discarded() -> bool:
+        seats = (await observer.query("pineapple")).seats
+        return [seat.turn_id is None for seat in seats] == [False, False, True]
+
+    code = (PYTHON_EXAMPLES / "discard.py").read_text().replace("seconds=5", "seconds=600")
+    process = await asyncio.create_subprocess_exec(
+        sys.executable, "-c", code, seatwarden.amqp_url, stdout=asyncio.subprocess.PIPE
+    )
+    async with Engine(seatwarden.amqp_url) as observer, asyncio.timeout(60):
+        while not await has_discarded():  # noqa: ASYNC110 - another process
+            await asyncio.sleep(0.05)
+        process.send_signal(signal.SIGINT)
+        output, _ = await process.communicate()
+    assert output == b"2 discard Kd player\n"
 
 
 async def test_callbacks_play_turns_until_the_server_stops(

@@ -22,14 +22,6 @@ async def save(turn):
     pathlib.Path("FOLDER/saved").write_text(outcome.action)
     return outcome
 """
-NODE_LIMIT = """
-import { TableLoops } from './src/table-loops.js';
-
-const { close } = TableLoops.prototype;
-TableLoops.prototype.close = function () {
-  return close.call(this, SECONDS * 1000);
-};
-"""
 NODE_SAVE = """
 import fs from 'node:fs';
 
@@ -56,7 +48,7 @@ def write_saving_server(server: str, wait_seconds: int, package: Path, folder: P
     else:
         script = package / "saving.js"
         code = (package / "socket.io.js").read_text()
-        limit = NODE_LIMIT.replace("SECONDS", str(wait_seconds))
+        limit = f"globalThis.loopsMs = {1000 * wait_seconds};\n"  # The copy of the client reads it.
         # A test withholds pongs for a while, which must not make socket.io close the socket.
         code = code.replace("pingTimeout: 3000", "pingTimeout: 600_000")
         code = limit + NODE_SAVE + code.replace("await turn.outcome", "await save(turn)")

@@ -1,9 +1,8 @@
 // A socket.io server that is both an engine and a gateway. Usage: node server.mjs AMQP_URL PORT.
 // At each table, it gives turns to seats 0 and 1 alternately.
 import { createServer } from 'node:http';
-import { Engine, Gateway } from 'seatwarden-client';
+import { Engine, Gateway, limitFloods } from 'seatwarden-client';
 import { Server } from 'socket.io';
-import { limitFloods } from './limits.mjs';
 
 const [url, port] = process.argv.slice(2);
 const engine = await new Engine(url).start();
@@ -53,10 +52,15 @@ io.on('connection', (socket) => {
   });
 });
 
+function fail(error) {
+  console.error(error.message);
+  process.exitCode = 1;
+}
+
 async function stop() {
-  await engine.close().catch(console.error); // This waits for each table's `play`.
+  await engine.close().catch(fail); // This waits for each table's `play`, and fails if an action may be unsaved.
   http.close();
-  await gateway.close().catch(console.error);
+  await gateway.close().catch(fail);
   process.exit();
 }
 process.on('SIGTERM', stop).on('SIGINT', stop); // Not `once`, because npm can repeat a signal.

@@ -40,10 +40,10 @@ export class Gateway extends Client {
     return INTERVAL_MS / this._options.timeScale;
   }
 
-  watch(player_id, pingOrSocket) {
+  watch(player_id, pingOrSocket, options) {
     this._checkOpen();
-    checkCall('watch', { player_id });
-    const session = new Session(player_id, pingOrSocket, this, this.#intervalMs);
+    const { maxBytesPerSecond } = checkCall('watch', { player_id }, options);
+    const session = new Session(player_id, pingOrSocket, this, { intervalMs: this.#intervalMs, maxBytesPerSecond });
     this.#sessions.add(session);
     if (session.isAlive) this._isReachable = true;
     return session;

@@ -95,6 +95,7 @@ const client = {
   socketOptions: z.custom((options) => z.object({}).safeParse(options).success, 'must be an object'),
   logger: z.custom((logger) => logger.warn && logger.error, 'must have the methods warn and error'),
 };
+const maxBytesPerSecond = z.custom((value) => typeof value === 'number' && value > 0, 'must be positive, or Infinity');
 const timeScale = z.number(TIME_SCALE).min(1).max(1000);
 const service = { policy: z.string(), timeScale };
 /** The arguments and options of each constructor and method. */
@@ -108,7 +109,8 @@ const CALLS = {
   releaseTable: fields(table),
   startTurn: fields({}, { onDeadline: callback, traceparent: z.string().regex(TRACEPARENT) }),
   act: fields({ action: id }, { by: z.enum(['player', 'engine']), data: z.unknown(), card }),
-  watch: fields({ player_id: id }),
+  watch: fields({ player_id: id }, { maxBytesPerSecond }),
+  limitFloods: fields({}, { maxBytesPerSecond }),
   join: fields(seat, { sole: flag }),
   leave: fields(table),
   // A long reason is shortened, because a refusal would leave the session open.

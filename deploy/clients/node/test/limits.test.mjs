@@ -1,4 +1,4 @@
-// The guide's flood limits on servers unlike its own, which server.test.mjs floods.
+// The flood limits on servers unlike the guide's, which server.test.mjs floods.
 // tests/system/clients/test_node.py runs this.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -7,11 +7,11 @@ import http2 from 'node:http2';
 import net from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
+import { Gateway, limitFloods } from 'seatwarden-client';
 import { Server } from 'socket.io';
 import { io } from 'socket.io-client';
-import { WebSocket } from 'ws';
+import { WebSocket, WebSocketServer } from 'ws';
 
-const { limitFloods } = await import(`${process.env.PROJECT}/limits.mjs`);
 const MISSED = 1100;
 // Only the limits may close a connection, even on a busy machine.
 const OPTIONS = { connectionStateRecovery: {}, pingInterval: 600_000, pingTimeout: 600_000 };
@@ -153,4 +153,28 @@ test('a recovered session counts as a second one', async (t) => {
   cheat.send(`40${JSON.stringify(auth)}`);
   const [second] = await once(server, 'connection');
   assert.deepEqual([second.recovered, second.connected], [true, false]);
+});
+
+test('watch drops a ws socket that floods, but not one that resends its actions at many tables', async (t) => {
+  const gateway = await new Gateway('amqp://127.0.0.1:1', { logger: { warn() {}, error() {} } }).start();
+  gateway._connected = async () => ({ send() {} });
+  const queue = t.mock.method(gateway, '_queue');
+  const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
+  t.after(async () => {
+    server.close();
+    await gateway.close();
+    delete gateway._connected;
+  });
+  await once(server, 'listening');
+  const player = new WebSocket(`ws://127.0.0.1:${server.address().port}`).on('error', () => {});
+  const [[socket]] = await Promise.all([once(server, 'connection'), once(player, 'open')]);
+  gateway.watch('p1', socket).join('t1', 1);
+
+  for (let click = 0; click < 100; click++) player.send('x'.repeat(400));
+  player.ping();
+  await once(player, 'pong');
+  for (let pong = 0; pong < 5000; pong++) player.pong(Buffer.alloc(100));
+  await once(socket, 'close');
+  const disconnect = queue.mock.calls.findLast(({ arguments: [type] }) => type === 'player.disconnected');
+  assert.equal(disconnect.arguments[1].reason, 'kicked');
 });

@@ -17,13 +17,14 @@ from threading import Event, Lock, RLock, Thread
 from typing import TextIO
 from uuid import uuid4
 
-from seatwarden_client import BettingTurn, ClientClosedError, HandEnded, sync
+from seatwarden_client import BettingTurn, ClientClosedError, HandEnded, UnsavedActionsError, sync
 
 TURN_SECONDS = float(os.environ.get("TURN_SECONDS", "6"))
 BIG_BLIND = 100
 MAX_LINE_LENGTH = 4096
 MAX_LINES_PER_SECOND = 100
 MAX_QUEUED_LINES = 1000
+STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
 
 class Outbox:
@@ -194,9 +195,19 @@ def serve(url: str, listener: socket.socket) -> None:
             Thread(target=handle, args=[connection], daemon=True).start()
 
 
+def interrupt(*_: object) -> None:
+    """End the `with` block in `serve`. A second signal must not cut the engine's wait short."""
+    for number in STOP_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
+    raise KeyboardInterrupt
+
+
 if __name__ == "__main__":
-    # Treat SIGTERM like Ctrl-C, so that the `with` block in `serve` closes the clients.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    for number in STOP_SIGNALS:
+        signal.signal(number, interrupt)
     address = ("127.0.0.1", int(sys.argv[2]))
-    with suppress(KeyboardInterrupt):
-        serve(sys.argv[1], socket.create_server(address))
+    try:
+        with suppress(KeyboardInterrupt):
+            serve(sys.argv[1], socket.create_server(address))
+    except UnsavedActionsError as error:
+        sys.exit(str(error))

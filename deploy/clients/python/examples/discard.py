@@ -1,29 +1,43 @@
 """Let three players discard at the same time. Usage: python discard.py AMQP_URL."""
 
 import sys
+from contextlib import suppress
+from threading import Event
 from uuid import uuid4
 
-from seatwarden_client import DiscardTurn, HandEnded, sync
+from seatwarden_client import ClientClosedError, DiscardTurn, HandEnded, Outcome, sync
 
-hand_id = uuid4().hex
-hole_cards = {0: ["As", "Kd", "2c"], 1: ["Qh", "7s", "Qd"], 2: ["9c", "9d", "4h"]}
+HOLE_CARDS = {0: ["9c", "9d", "4h"], 1: ["Qh", "7s", "Qd"], 2: ["As", "Kd", "2c"]}
 
-with sync.Engine(sys.argv[1]) as engine:
-    engine.open_table("pineapple")
+
+def save(seat: int, outcome: Outcome) -> None:
+    """Stand in for a write to your database."""
+    print(seat, outcome.action, outcome.card, outcome.by)
+
+
+def play(table_id: str, _stopping: Event) -> None:
+    """Play the discards of one hand."""
+    hand_id = uuid4().hex
     turns = {}
-    for seat, cards in hole_cards.items():
+    for seat, cards in HOLE_CARDS.items():
         event = DiscardTurn(
-            table_id="pineapple", seat=seat, player_id=f"p{seat}", format="cash",
+            table_id=table_id, seat=seat, player_id=f"p{seat}", format="cash",
             hand_id=hand_id, turn_id=uuid4().hex, turn_seconds=5,
             variant="Crazy Pineapple", cards=cards,  # From left to right on the player's screen.
             connected=True,  # Only because this example has no gateway.
         )  # fmt: skip
         turns[seat] = engine.start_turn(event)
 
-    turns[0].act("discard", card="Kd")  # Seat 0 discards.
-    turns[1].choose("7s")  # Seat 1 only selects a card. Seat 2 does nothing.
+    turns[1].choose("7s")  # Seat 1 only selects a card. Seat 0 does nothing.
+    turns[2].act("discard", card="Kd")  # Seat 2 discards.
 
     for seat, turn in turns.items():
-        outcome = turn.wait()
-        print(seat, outcome.action, outcome.card, outcome.by)
-    engine.publish(HandEnded(table_id="pineapple", hand_id=hand_id))
+        with suppress(ClientClosedError):  # After a stop, still save the other players' discards.
+            save(seat, turn.wait())
+    for turn in turns.values():
+        turn.wait()  # After a stop, this raises the error that ends the loop.
+    engine.publish(HandEnded(table_id=table_id, hand_id=hand_id))
+
+
+with suppress(KeyboardInterrupt), sync.Engine(sys.argv[1]) as engine:
+    engine.run_table("pineapple", play).wait()

@@ -15,7 +15,6 @@ from uuid import uuid4
 
 import uvicorn
 from fastapi import FastAPI, Path, WebSocket, WebSocketDisconnect
-from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
 
 from seatwarden_client import (
     BettingTurn,
@@ -24,11 +23,11 @@ from seatwarden_client import (
     Gateway,
     HandEnded,
     Turn,
+    UnsavedActionsError,
 )
+from seatwarden_client.uvicorn import LimitedProtocol
 
 TURN_SECONDS = float(os.environ.get("TURN_SECONDS", "6"))
-MAX_BYTES_PER_SECOND = 16_384
-MAX_UNSENT_BYTES = 2**20
 
 engine = Engine(sys.argv[1])
 gateway = Gateway(sys.argv[1])
@@ -39,8 +38,9 @@ turns: dict[str, Turn] = {}
 @asynccontextmanager
 async def lifespan(_: FastAPI) -> AsyncIterator[None]:
     """Keep the clients open for as long as the server runs."""
-    async with gateway, engine:
-        yield
+    with suppress(UnsavedActionsError):  # `Server` reports it, and exits with a failure.
+        async with gateway, engine:
+            yield
 
 
 app = FastAPI(lifespan=lifespan)
@@ -121,49 +121,12 @@ async def show(table_id: str, *words: object) -> None:
 
 
 async def send(socket: WebSocket, *words: object) -> None:
-    """Send a message, which never waits for a slow player (see `LimitedProtocol.pause_writing`).
+    """Send a message, which never waits for a slow player (`LimitedProtocol` drops them).
 
     Errors are ignored here, because `play` notices a failed socket when it reads.
     """
     with suppress(WebSocketDisconnect, RuntimeError):
         await socket.send_text(" ".join(str(word) for word in words))
-
-
-class LimitedProtocol(WebSocketsSansIOProtocol):
-    """Drops a socket that floods the server or stops reading."""
-
-    second = 0
-    received = 0
-
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Leave room for a burst of messages to a healthy player."""
-        super().connection_made(transport)
-        self.transport.set_write_buffer_limits(MAX_UNSENT_BYTES)
-
-    def pause_writing(self) -> None:
-        """Drop the socket once its buffer is full. Uvicorn would make the table wait for it."""
-        self.transport.abort()
-
-    def shutdown(self) -> None:
-        """Close the socket at once. Uvicorn would wait until the player has read everything."""
-        super().shutdown()
-        self.transport.abort()
-
-    def data_received(self, data: bytes) -> None:
-        """Drop a socket that sends too many bytes in one second.
-
-        The limit is applied here because WebSocket pong frames never reach a handler, but a flood
-        of them could still stall the server.
-        """
-        second = int(self.loop.time())
-        if second != self.second:
-            self.second = second
-            self.received = 0
-        self.received += len(data)
-        if self.received > MAX_BYTES_PER_SECOND:
-            self.transport.abort()
-        else:
-            super().data_received(data)
 
 
 class Server(uvicorn.Server):
@@ -172,11 +135,16 @@ class Server(uvicorn.Server):
     async def main_loop(self) -> None:
         """Serve until a signal arrives, and then close the engine and the gateway."""
         await super().main_loop()
-        await engine.close()
-        await gateway.close()
+        try:
+            await engine.close()
+        finally:
+            await gateway.close()
 
 
 if __name__ == "__main__":
     config = uvicorn.Config(app, port=int(sys.argv[2]), ws=LimitedProtocol, ws_max_size=4096)
-    with suppress(KeyboardInterrupt):
-        Server(config).run()
+    try:
+        with suppress(KeyboardInterrupt):
+            Server(config).run()
+    except UnsavedActionsError as error:
+        sys.exit(str(error))

@@ -8,6 +8,7 @@
 """
 
 import signal
+import sys
 from typing import Any
 
 worker_class = "gevent"
@@ -21,9 +22,14 @@ def post_worker_init(worker: Any) -> None:  # noqa: ANN401 - Gunicorn has no typ
     import gevent  # noqa: PLC0415 - only the worker has gevent's patches
     import poker  # noqa: PLC0415 - as above
 
+    from seatwarden_client import UnsavedActionsError  # noqa: PLC0415 - as above
+
     def stop() -> None:
         poker.stop_timers()
-        poker.engine.close()
+        try:
+            poker.engine.close()
+        except UnsavedActionsError:  # The client has logged the actions.
+            worker.has_unsaved_actions = True
         # Close the gateway before the sockets, so that their players are not charged.
         poker.gateway.close()
         # Gunicorn would wait for a dead socket for longer than the players' 15 seconds.
@@ -34,3 +40,9 @@ def post_worker_init(worker: Any) -> None:  # noqa: ANN401 - Gunicorn has no typ
     poker.start()
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGQUIT):
         gevent.signal_handler(number, stop)
+
+
+def worker_exit(_server: object, worker: object) -> None:
+    """Exit with a failure, which Gunicorn logs, if an action may be unsaved."""
+    if getattr(worker, "has_unsaved_actions", False):
+        sys.exit(1)

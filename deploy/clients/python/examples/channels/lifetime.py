@@ -4,12 +4,15 @@ Copy this file into your app, which is called `poker` here. Import it at the end
 """
 
 import asyncio
+import os
 import signal
 import threading
 
 from daphne.server import twisted_loop
 from poker.consumers import engine, gateway
 from twisted.internet import reactor
+
+from seatwarden_client import UnsavedActionsError
 
 
 async def stop_on_signal() -> None:
@@ -20,8 +23,10 @@ async def stop_on_signal() -> None:
     await stopping.wait()
     try:
         await engine.close()
-        await gateway.close()
+    except UnsavedActionsError:  # The client has logged the actions. Exit with a failure.
+        reactor.addSystemEventTrigger("after", "shutdown", os._exit, 1)
     finally:
+        await gateway.close()
         reactor.stop()
 
 

@@ -20,7 +20,7 @@ from game import BIG_BLIND, TABLES, Hand, Table, find_seats
 from websockets.asyncio.server import ServerConnection, broadcast, serve
 from websockets.exceptions import ConnectionClosed
 
-from seatwarden_client import BettingTurn, Engine, HandEnded
+from seatwarden_client import BettingTurn, Engine, HandEnded, UnsavedActionsError
 
 TURN_SECONDS = float(os.environ.get("TURN_SECONDS", "20"))
 RETURN_SECONDS = 15
@@ -141,4 +141,7 @@ async def main(port: int) -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(main(int(sys.argv[2])))
+    try:
+        asyncio.run(main(int(sys.argv[2])))
+    except UnsavedActionsError as error:
+        sys.exit(str(error))

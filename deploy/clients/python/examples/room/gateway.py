@@ -12,19 +12,23 @@ from contextlib import closing, suppress
 from http import HTTPStatus
 
 from game import find_seats
-from limits import LimitedConnection
 from websockets.asyncio.client import ClientConnection, connect
 from websockets.asyncio.server import ServerConnection, broadcast, serve
 from websockets.exceptions import ConnectionClosed, WebSocketException
 from websockets.http11 import Request, Response
 
 from seatwarden_client import ClientClosedError, Gateway
+from seatwarden_client.limits import FloodLimit
 
 REFUSED = 4000
 """The close code after which the player's app does not reconnect."""
 
 gateway = Gateway(sys.argv[1])
 engine_url = f"ws://127.0.0.1:{sys.argv[3]}"
+
+
+class LimitedConnection(FloodLimit, ServerConnection):
+    """Drops a socket that floods the gateway or stops reading."""
 
 
 class Link:
@@ -94,7 +98,7 @@ async def main(port: int) -> None:
         asyncio.get_running_loop().add_signal_handler(number, stopping.set)
     server = await serve(
         serve_player, "127.0.0.1", port, start_serving=False, process_request=answer_probe,
-        create_connection=LimitedConnection, max_size=4096, write_limit=2**20,
+        create_connection=LimitedConnection, max_size=4096,
         open_timeout=5, close_timeout=1,  # Otherwise a dead socket would delay a restart.
     )  # fmt: skip
     async with server, gateway:  # The gateway closes first, and then the sockets.
