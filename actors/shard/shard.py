@@ -323,7 +323,7 @@ class Shard:
         known = self._store.table_state(event.table_id).opening
         if known is None or opening.replaces(known):
             table = self._store.register_table(event.table_id, arrival)
-            table.state = replace(table.state, opening=opening)
+            table.state = replace(table.state, opening=opening.after(known))
             result.changed.append(event.table_id)
             kept, lost = opening, known
         else:

@@ -18,12 +18,24 @@ class Opening(Stored, frozen=True):
     """The time as the engine sends it, by which the engine recognizes this opening."""
     date: int
     """That time, corrected if the engine's clock is known to be ahead."""
+    displaced: tuple[str, int] | None = None
+    """The engine and `opened_us` that lost the table to this engine. The correction of a late event
+    is too small, so without this, such an event could take the table back."""
 
     def replaces(self, other: "Opening") -> bool:
         """Return whether this opening is the later one."""
-        if self.engine == other.engine and self.opened_us == other.opened_us:
+        identity = (self.engine, self.opened_us)
+        if identity in ((other.engine, other.opened_us), other.displaced):
             return False
         return self.date > other.date
+
+    def after(self, other: "Opening | None") -> "Opening":
+        """Return this opening as it is stored when it replaces another."""
+        if other is None:
+            return self
+        is_same_engine = self.engine == other.engine
+        displaced = other.displaced if is_same_engine else (other.engine, other.opened_us)
+        return Opening(self.engine, self.opened_us, self.date, displaced)
 
 
 def read_opening(event: Event, arrival: int) -> Opening | None:

@@ -252,7 +252,7 @@ class _Simplifier(ast.NodeTransformer):
 
     def visit_Name(self, node: ast.Name) -> ast.AST:
         if node.id.isupper():
-            return ast.Constant(getattr(engine, node.id))
+            return ast.Constant((vars(engine) | vars(limits))[node.id])
         return node
 
 

@@ -64,8 +64,15 @@ async def test_engine_that_opens_a_table_last_keeps_it(old, new, caplog, is_in_t
     assert not start_turn(old).act("fold")
     assert f"{new.source} has opened table t1" in caplog.text
 
+    old.publish(TablePaused(table_id="t1"))
+    await old.release_table("t1")
+    assert not start_turn(old).act("fold")
+    with pytest.raises(ClientClosedError, match="another engine"):
+        await old.wait_for_table("t1")
     await old.flush()
-    (seat,) = (await new.query("t1")).seats
+    table = await new.query("t1")
+    assert not table.paused
+    (seat,) = table.seats
     assert seat.turn_id == turn.event.turn_id
     assert turn.act("call")
 

@@ -307,6 +307,35 @@ async def test_handle_waits_for_the_loop_and_then_for_on_outcome(engine: Engine)
     await run.wait()
 
 
+async def test_handle_covers_the_calls_of_turns_that_start_after_the_loop(engine: Engine) -> None:
+    async def fail(*_: object) -> None:
+        await asyncio.sleep(0.05)
+        raise KeyError
+
+    run = engine.run_table("t1", AsyncMock(), is_new=True)
+    await run.wait()
+    engine.start_turn(betting_turn(), on_outcome=fail).act("call")
+    engine.publish(TableClosed(table_id="t1"))
+    with pytest.raises(KeyError):
+        await run.wait()
+
+
+async def test_loops_may_close_each_others_tables(
+    engine: Engine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def play(table_id: str, _: asyncio.Event) -> None:
+        await barrier.wait()
+        await engine.publish(TableClosed(table_id=others[table_id]))
+
+    confirmation = asyncio.Future[str]()
+    confirmation.set_result("id")
+    monkeypatch.setattr(engine._publisher, "publish", Mock(return_value=confirmation))  # noqa: SLF001
+    barrier = asyncio.Barrier(2)
+    others = {"t1": "t2", "t2": "t1"}
+    runs = [engine.run_table(table_id, play, is_new=True) for table_id in others]
+    await asyncio.gather(*(run.wait() for run in runs))
+
+
 async def test_handle_raises_the_loops_error(engine: Engine) -> None:
     run = engine.run_table("t1", AsyncMock(side_effect=KeyError), is_new=True)
     with pytest.raises(KeyError):

@@ -55,6 +55,8 @@ def test_event_without_an_opening_applies_as_before():
 def test_engine_whose_clock_is_ahead_can_be_replaced():
     driver = ShardDriver().send(opening("/fast", 3600, arrives=0), opening("/new", 5))
     assert notices(driver) == [("/fast", "/new")]
+    late = TimedEvent("table.paused", 3601, opened(3600), 30, source="/fast", subject="t1")
+    assert notices(driver.fail_over().send(late)) == [("/fast", "/new")] * 2
 
 
 def test_gateway_cannot_take_a_table():

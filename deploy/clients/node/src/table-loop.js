@@ -14,8 +14,7 @@ const MAX_ROUND_TURNS = 32; // Bounds a round at a table whose turns always over
 
 export class TableLoop {
   ended = deferred(); // Rejects only if the loop is given up.
-  result = deferred(); // What the loop's handle waits for.
-  error; // Why `result` will reject.
+  error; // What the loop's handle rejects with.
   #controller = new AbortController();
   #engine;
   #isPlaying = false;
@@ -57,6 +56,12 @@ export class TableLoop {
     }
   }
 
+  /** The `wait` of the loop's handle. */
+  wait = async () => {
+    await this.ended.promise;
+    if (this.error) throw this.error;
+  };
+
   /** Remember a turn whose outcome this loop must save. */
   record(turn) {
     if (this.#round.every(({ phase }) => phase === ENDED)) {
@@ -85,7 +90,6 @@ export class TableLoop {
   giveUp(error) {
     clearTimeout(this.#warning);
     this.ended.reject(error);
-    this.result.reject(error);
   }
 
   /** Open the table, unless it is stopped first. No caller could repeat a failed attempt, so repeat it here. */
@@ -118,8 +122,6 @@ export class TableLoop {
     }
     this.table.removeLoop(this);
     this.ended.resolve();
-    if (this.error) this.result.reject(this.error);
-    this.result.resolve();
   }
 }
 

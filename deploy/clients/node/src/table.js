@@ -5,7 +5,7 @@
 //     any but OPEN       `openTable` begins                        OPENING
 //     OPENING            its stored pause has been published       OPEN
 //     OPENING            every call of `findPaused` has failed     STOPPED
-//     any                it is closed or released                  STOPPING
+//     any but TAKEN      it is closed or released                  STOPPING
 //     OPENING, OPEN      another engine has opened it              TAKEN
 //     STOPPING           its loop has ended                        STOPPED
 //
@@ -41,6 +41,7 @@ export class Table {
   recovery; // The search for the turns of earlier processes: its promise `done`, and its `controller`.
   pauseCheck; // The `AbortController` of the queries about another process's pause.
   loops = new Set(); // There are several if the table was run again while its earlier loop was stopping.
+  latestLoop; // The loop whose handle stands for the table until it stops, even after the loop has returned.
   hasSkippedTurn = false;
   #onIdle;
   #readsBegun = 0;
@@ -141,21 +142,26 @@ export class Table {
 
   /** Abandon the open turns, forget the pause and the choices, and ask the loop to end. */
   stop(reason, { isTaken = false } = {}) {
-    this.state = isTaken ? TAKEN : STOPPING;
+    if (isTaken) {
+      this.state = TAKEN; // It keeps `openedUs`, so the service ignores its events.
+    } else if (this.state !== TAKEN) {
+      this.state = STOPPING;
+      this.openedUs = undefined;
+    }
     // Do not end the turns with the outcome `cancelled`. The table's loop would carry on and publish `hand.ended`,
     // and the service would refuse the next engine's turns in that hand.
     for (const turn of this.turns.values()) turn.abandon(new ClientError('closed', `${reason} during the turn`));
     this.resume();
+    this.pauseCheck?.abort();
     this.choices = new CardChoices();
-    this.openedUs = undefined;
     this.hasSkippedTurn = false;
     this.#outdatedRead = this.#readsBegun;
     this.#endRecovery();
 
-    const { loop } = this;
-    // Otherwise the backend would pay out a table that is still playing.
-    if (loop && isTaken) loop.error = new ClientError('closed', reason);
-    loop?.stop();
+    // The backend must not pay out a table that plays on.
+    if (isTaken && this.latestLoop) this.latestLoop.error = new ClientError('closed', reason);
+    this.latestLoop = undefined;
+    this.loop?.stop();
     this.#settle();
   }
 

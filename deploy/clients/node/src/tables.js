@@ -8,7 +8,7 @@
 import { PAUSE_EVENTS } from './client.js';
 import { now } from './countdown.js';
 import { idsOf } from './messages.js';
-import { STOPPED, Table } from './table.js';
+import { STOPPED, TAKEN, Table } from './table.js';
 
 // The least time for which card choices are kept at a table that holds nothing else.
 const CHOICE_MS = 3_600_000;
@@ -80,7 +80,7 @@ export class Tables {
   /** Stop a table as a release does, unless this engine has stopped or opened it since. */
   observeTakeover({ table_id, opened_us, opened_by }) {
     const table = this.find(table_id);
-    if (!table || table.openedUs !== opened_us) return;
+    if (!table || table.openedUs !== opened_us || table.state === TAKEN) return;
     const remedy = 'Release a table, or close its engine, before another engine opens it';
     this.#client._log('error', `${opened_by} has opened table ${table_id}, so this engine has stopped it. ${remedy}`);
     this.#client._withdraw(table_id, WITHDRAWN_EVENTS);
@@ -125,8 +125,8 @@ export class Tables {
   // -- Pauses of other processes
 
   /**
-   * Find out, after a delay, whether another process has paused a table with open turns, and until when. A resume is
-   * normally announced. The repetitions are for a lost message, or an uncovered turn.
+   * Find out, after a delay, whether another process has paused a table, and until when. The service announces a resume
+   * only for an open turn that it covers.
    */
   checkPause(table, delayMs = 0) {
     table.pauseCheck?.abort();
@@ -137,6 +137,10 @@ export class Tables {
       if (signal.aborted || !table.isPauseForeign) return;
       this.checkPause(table, Math.min(2 * delayMs || PAUSE_CHECK_MS, MAX_PAUSE_CHECK_MS));
     };
+    if (!delayMs) {
+      queueMicrotask(check); // Let `startTurn` finish first.
+      return;
+    }
     const timer = setTimeout(check, delayMs);
     signal.addEventListener('abort', () => clearTimeout(timer));
   }
@@ -145,7 +149,7 @@ export class Tables {
     if (isPaused && !table.isPaused) {
       this.#client._log('warn', `Table ${table.id} is paused, but not by this engine: its turns wait until it is resumed`);
       table.pause({ isForeign: true });
-      if (table.turns.size) this.checkPause(table, PAUSE_CHECK_MS);
+      this.checkPause(table, PAUSE_CHECK_MS);
     } else if (table.isPauseForeign && !isPaused) {
       table.resume({ isForeign: true });
     }

@@ -5,7 +5,7 @@
     any but OPEN       `open_table` begins                       OPENING
     OPENING            its stored pause has been published       OPEN
     OPENING            every call of `find_paused` has failed    STOPPED
-    any                it is closed or released                  STOPPING
+    any but TAKEN      it is closed or released                  STOPPING
     OPENING, OPEN      another engine has opened it              TAKEN
     STOPPING           its work has ended                        STOPPED
 
@@ -79,8 +79,8 @@ class Table:
         self.has_skipped_turn = False
         self._publisher = publisher
         self._on_idle = on_idle
-        self._ended_loops: list[TableLoop] = []
-        """The loops whose handles are still waiting for calls of `on_outcome`."""
+        self._latest_loop: TableLoop | None = None
+        """The loop whose handle stands for the table until it stops, even after it has returned."""
         self._reads_begun = 0
         self._reads_ended = 0
         self._outdated_read = 0
@@ -143,7 +143,7 @@ class Table:
             self._publisher.publish(closing_event(turn.event, outcome), force=True)
         del self.turns[turn.event.seat]
         turn.end(result)
-        if self.pause_check and not self.turns:
+        if self.pause_check and not self.turns and not self.is_pause_foreign:
             self.pause_check.cancel()
         self.forget_if_idle()
 
@@ -184,28 +184,35 @@ class Table:
     def start_work(self, work: Work) -> None:
         """Run a loop, or a call of `on_outcome` once its turn has ended."""
         self.work.append(work)
-        work.on_end = self._remove_work
+        work.on_end.append(self._remove_work)
+        if isinstance(work, TableLoop):
+            self._latest_loop = work
+        elif isinstance(work, Call) and self._latest_loop:
+            self._latest_loop.add_call(work)
         work.start()
 
     def stop(self, reason: str, *, is_taken: bool = False) -> None:
         """Abandon the open turns, forget the pause and the choices, and ask the work to end."""
-        self.state = State.TAKEN if is_taken else State.STOPPING
+        if is_taken:
+            self.state = State.TAKEN  # It keeps `opened_us`, so the service ignores its events.
+        elif self.state is not State.TAKEN:
+            self.state = State.STOPPING
+            self.opened_us = None
         # Do not end the turns with the outcome `cancelled`. The table's loop would carry on and
         # publish `HandEnded`, and the service would refuse the next engine's turns in that hand.
         for turn in list(self.turns.values()):
             self.end_turn(turn, ClientClosedError(f"{reason} during the turn"))
         self.resume(is_foreign=False)
         self.choices = CardChoices()
-        self.opened_us = None
         self.has_skipped_turn = False
         self._outdated_read = self._reads_begun
         # A late reply would list the next engine's turns, and the recovery would cancel them.
-        if self.recovery:
-            self.recovery.cancel()
+        for task in filter(None, (self.recovery, self.pause_check)):
+            task.cancel()
 
-        if is_taken:  # Otherwise the backend would pay out a table that is still playing.
-            for loop in filter(None, [*self._ended_loops, self.loop]):
-                loop.error = loop.error or ClientClosedError(reason)
+        if is_taken and self._latest_loop:  # The backend must not pay out a table that plays on.
+            self._latest_loop.error = ClientClosedError(reason)
+        self._latest_loop = None
         for work in self.work:
             work.stop()
         self._settle()
@@ -218,7 +225,7 @@ class Table:
 
         Args:
             caller: The work whose own task or thread has made the call, if any.
-            is_caller_waiting: False if the caller gets a future, which it may never await.
+            is_caller_waiting: False if this wait is for a future, which it may never await.
 
         Raises:
             UnsavedActionsError: If the engine has closed, and has given some of the work up.
@@ -236,18 +243,10 @@ class Table:
                 raise work.given_up
 
     def _remove_work(self, work: Work) -> None:
-        if work in self.work:
-            self.work.remove(work)
-        if isinstance(work, TableLoop) and not work.is_running:
-            self._ended_loops.append(work)
-        for loop in self._ended_loops:
-            loop.error = work.given_up or loop.error
+        self.work.remove(work)
         self._settle()
 
     def _settle(self) -> None:
-        if not any(isinstance(work, Call) for work in self.work):
-            while self._ended_loops:
-                self._ended_loops.pop().finished.set()
         if self.state is State.STOPPING and not self.is_stopping:
             self.state = State.STOPPED
         self.forget_if_idle()

@@ -407,6 +407,8 @@ class Loop:
             self._waiters.discard(waiter.woken)
 
         if task is None or not task.done() or task.cancelled():
+            if self._can_wait():
+                time.sleep(_POLL_SECONDS)  # A greenlet that tries again must not starve the others.
             raise ClientClosedError("the client is closed")
         return task.result()
 

@@ -52,8 +52,9 @@ class Work:
         is_stopping: Whether its table has been asked to stop.
         has_returned: Whether the function has returned. This is known a moment before `ended`.
         ended: Set once its table no longer waits for it.
+        error: Why it cannot be relied on to have saved everything.
         given_up: The error of the `close` that did not wait for its end.
-        on_end: Called when it has ended.
+        on_end: The functions to call when it has ended.
     """
 
     def __init__(self, table_id: str, lane: Lane, backend: Backend) -> None:
@@ -62,8 +63,9 @@ class Work:
         self.is_stopping = False
         self.has_returned = False
         self.ended = asyncio.Event()
+        self.error: BaseException | None = None
         self.given_up: UnsavedActionsError | None = None
-        self.on_end: Callable[[Work], None]
+        self.on_end: list[Callable[[Work], None]] = []
         self._backend = backend
         self._task: asyncio.Task[None] | None = None
         self._warning: asyncio.TimerHandle | None = None
@@ -83,6 +85,7 @@ class Work:
     def give_up(self, error: UnsavedActionsError) -> None:
         """Cancel the work. Work that is running in a thread cannot be interrupted."""
         self.given_up = error
+        self.error = error
         if self._task:
             self._task.cancel()
         self.end()
@@ -92,7 +95,8 @@ class Work:
         if self._warning:
             self._warning.cancel()
         self.ended.set()
-        self.on_end(self)
+        while self.on_end:
+            self.on_end.pop()(self)
 
     async def _run(self) -> None:
         raise NotImplementedError
@@ -112,6 +116,11 @@ class Work:
         if not self.given_up:
             self._on_done(error)
             self.end()
+
+    def _fail(self, error: BaseException) -> None:
+        self.error = error
+        if isinstance(error, asyncio.CancelledError):  # A waiter would take it for its own.
+            self.error = ClientClosedError(f"the work of table {self.table_id} was cancelled")
 
     def _warn_later(self, problem: str) -> None:
         self._warning = asyncio.get_running_loop().call_later(
@@ -167,6 +176,7 @@ class Call(Work):
 
     def _on_done(self, error: BaseException | None) -> None:
         if error:
+            self._fail(error)
             log.error(
                 "%s failed. It is not repeated, so check that the game has this action",
                 self._describe(),
@@ -184,8 +194,9 @@ class TableLoop(Work):
     *round* before it saves one, but no more. A round is a turn, or several turns that overlap.
 
     Attributes:
-        error: What the loop's handle raises.
-        finished: Set once the loop has ended, and its table has no calls of `on_outcome` left.
+        finished: Set once the loop has ended. For a loop that has closed the engine, `ended` is
+            set earlier.
+        calls: The calls of `on_outcome` that the loop's handle waits for too.
     """
 
     def __init__(
@@ -197,8 +208,8 @@ class TableLoop(Work):
         on_failure: Callable[[], None],
     ) -> None:
         super().__init__(table_id, Lane(), backend)
-        self.error: BaseException | None = None
         self.finished = asyncio.Event()
+        self.calls: list[Call] = []
         self._play = play
         self._open_table = open_table
         self._on_failure = on_failure
@@ -207,13 +218,22 @@ class TableLoop(Work):
         self._round: deque[OpenTurn] = deque(maxlen=MAX_ROUND_TURNS)
         self._previous_round: list[OpenTurn] = []
 
-    @property
-    def is_running(self) -> bool:
-        """Whether the loop's code may still run, even if its table no longer waits for it."""
-        return not self.given_up and self._task is not None and not self._task.done()
-
     def start(self) -> None:
         self._start_task()
+
+    def end(self) -> None:
+        super().end()
+        if self.given_up or (self._task and self._task.done()):
+            self.finished.set()
+
+    def add_call(self, call: Call) -> None:
+        """Make the loop's handle wait for a call, and raise its error."""
+        self.calls.append(call)
+        call.on_end.append(self._remove_call)
+
+    def _remove_call(self, call: Work) -> None:
+        self.calls = [each for each in self.calls if each is not call]
+        self.error = self.error or call.error
 
     def record(self, turn: OpenTurn) -> None:
         """Remember a turn whose outcome this loop must save."""
@@ -258,19 +278,15 @@ class TableLoop(Work):
                 return
 
     def _on_done(self, error: BaseException | None) -> None:
-        if isinstance(error, asyncio.CancelledError):
-            if self.is_stopping and not self._is_playing:
-                return
-            # A `CancelledError` from the handle would look like its waiter's own cancellation.
-            self.error = ClientClosedError(f"the loop of table {self.table_id} was cancelled")
-            # A loop that has closed a blocking engine loses its task, but goes on in its thread.
-            if not self._is_playing or self.ended.is_set():
-                return
-        elif error is None or (self.is_stopping and _is_stop(error)):
+        if error is None or (self.is_stopping and (_is_stop(error) or not self._is_playing)):
             self._warn_of_split_round()
             return
-        else:
-            self.error = error
+        self._fail(error)
+        # A loop that has closed a blocking engine loses its task, but goes on in its thread.
+        if isinstance(error, asyncio.CancelledError) and (
+            self.ended.is_set() or not self._is_playing
+        ):
+            return
 
         actions = describe_actions(self.list_actions())
         log.error("the loop of table %s failed; %s", self.table_id, actions, exc_info=error)
