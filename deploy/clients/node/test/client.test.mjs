@@ -188,8 +188,7 @@ test('openTable cancels the turns of other processes, and a turn starts again in
   const { seats } = await second.query(table_id);
   assert.deepEqual(seats.map(({ turn_id }) => turn_id), [null, 'again', own.event.turn_id]);
   assert.ok(new Date(seats[1].until) - restarted.deadline > -1000);
-  await until(() => sent('table.resumed').length);
-  assert.deepEqual(sent('table.paused'), []);
+  assert.deepEqual([sent('table.paused'), sent('table.resumed')], [[], []]);
 });
 
 test('a restarted discard keeps the chosen card', async () => {
@@ -226,14 +225,6 @@ test('a planned stop cancels the open turns, and a successor honours the pause',
   assert.equal((await uncovered.outcome).by, 'fallback');
   await until(() => sent('table.resumed').length);
   assert.equal(sent('table.paused').length, 3); // A turn repeats the pause, which a power cut may have undone.
-});
-
-test('without findPaused, openTable ends a pause', async () => {
-  const engine = await startEngine();
-  engine.publish('table.paused', { table_id });
-  await engine.openTable(table_id);
-  assert.ok(engine.startTurn(turn({ turn_seconds: 600 })).deadline);
-  assert.equal((await engine.query(table_id)).paused, false);
 });
 
 test('a backdated pause or resume takes effect in the service too', async () => {

@@ -224,5 +224,5 @@ test('choices that no event will clear are forgotten', ({ mock }) => {
   }
   const countChoices = (table_id) => turns.add({ ...IDS, table_id, turn_seconds: 20 }, {}).table.choices.size;
   assert.deepEqual(['t0', 't1', 't2'].map(countChoices), [0, 1, 1]);
-  assert.ok(turns.isPaused('paused'));
+  assert.ok(turns.add({ ...IDS, table_id: 'paused', turn_seconds: 20 }, {}).table.isPaused);
 });
