@@ -1,6 +1,6 @@
 """Servers that close their sockets before their gateway, or have no code for a shutdown at all.
 
-Each seats the player of `/t1/SEAT`, and speaks the protocol of the example servers.
+Each seats the player of `/TABLE/SEAT`, and speaks the protocol of the example servers.
 """
 
 ASGI = """
@@ -28,11 +28,11 @@ async def stream():
             await asyncio.sleep(0.5)
     return StreamingResponse(lines())
 
-@app.websocket("/t1/{seat}")
-async def play(socket: WebSocket, seat: int):
+@app.websocket("/{table}/{seat}")
+async def play(socket: WebSocket, table: str, seat: int):
     await socket.accept()
-    with gateway.watch(f"t1-{seat}", lambda: socket.send_text("ping")) as session:
-        session.join("t1", seat)
+    with gateway.watch(f"{table}-{seat}", lambda: socket.send_text("ping")) as session:
+        session.join(table, int(seat))
         async for _ in socket.iter_text():
             session.pong()
 """
@@ -56,12 +56,12 @@ reactor.addSystemEventTrigger(
 )
 
 async def app(scope, receive, send):
-    seat = int(scope["path"].split("/")[-1])
+    _, table, seat = scope["path"].split("/")
     await receive()
     await send({"type": "websocket.accept"})
     ping = lambda: send({"type": "websocket.send", "text": "ping"})
-    with gateway.watch(f"t1-{seat}", ping) as session:
-        session.join("t1", seat)
+    with gateway.watch(f"{table}-{seat}", ping) as session:
+        session.join(table, int(seat))
         while (await receive())["type"] == "websocket.receive":
             session.pong()
 """
@@ -76,9 +76,9 @@ workers = []  # The hook `post_worker_init` adds this process's worker.
 
 def app(environ, start_response):
     tcp = environ["gunicorn.socket"]
-    seat = int(environ["PATH_INFO"].split("/")[-1])
-    with gateway.watch(f"t1-{seat}", lambda: tcp.sendall(b"ping\\n")) as session:
-        session.join("t1", seat)
+    _, table, seat = environ["PATH_INFO"].split("/")
+    with gateway.watch(f"{table}-{seat}", lambda: tcp.sendall(b"ping\\n")) as session:
+        session.join(table, int(seat))
         while workers[0].alive and tcp.recv(100):
             session.pong()
     start_response("204 No Content", [])
@@ -99,9 +99,9 @@ from seatwarden_client import Gateway
 
 async def main():
     async def handle(socket):
-        seat = int(socket.request.path.split("/")[-1])
-        with gateway.watch(f"t1-{seat}", lambda: socket.send("ping")) as session:
-            session.join("t1", seat)
+        _, table, seat = socket.request.path.split("/")
+        with gateway.watch(f"{table}-{seat}", lambda: socket.send("ping")) as session:
+            session.join(table, int(seat))
             while True:
                 try:
                     await socket.recv()
@@ -140,8 +140,8 @@ WS = NODE.replace(
 import { WebSocketServer } from 'ws';
 
 const server = new WebSocketServer({ server: http }).on('connection', (socket, { url }) => {
-  const seat = Number(url.split('/').at(-1));
-  gateway.watch(`t1-${seat}`, socket).join('t1', seat);
+  const [, table, seat] = url.split('/');
+  gateway.watch(`${table}-${seat}`, socket).join(table, Number(seat));
   socket.send('ping');
 });
 const closeSockets = () => server.clients.forEach((socket) => socket.terminate());
@@ -154,8 +154,8 @@ SOCKET_IO = NODE.replace(
 import { Server } from 'socket.io';
 
 const io = new Server(http).on('connection', (socket) => {
-  const { seat } = socket.handshake.auth;
-  gateway.watch(`t1-${seat}`, socket).join('t1', seat);
+  const { table, seat } = socket.handshake.auth;
+  gateway.watch(`${table}-${seat}`, socket).join(table, Number(seat));
 });
 const closeSockets = () => io.disconnectSockets(true);
 """,

@@ -97,7 +97,16 @@ async def engine(seatwarden: Seatwarden) -> AsyncIterator[Engine]:
 
 
 async def seat_players(site: Site, count: int) -> list[Player]:
-    return await asyncio.gather(*(site.sit(seat) for seat in range(count)))
+    """Seat players from seat 0 of table t1 on, six to a table."""
+    seats = [(f"t{1 + number // 6}", number % 6) for number in range(count)]
+    known = len(site.named("player.connected"))
+    players = await asyncio.gather(*(site.connect(*seat) for seat in seats))
+
+    def count_seated() -> int:
+        return len({event["subject"] for event in site.named("player.connected")[known:]})
+
+    await until(lambda: count_seated() == count and all(player.pings for player in players))
+    return players
 
 
 def start_turn(engine: Engine, seat: int, **fields):
@@ -187,7 +196,7 @@ async def test_turns_wait_until_players_can_return(start, engine, failure, serve
     direct_port = site.port
     async with Proxy(direct_port) as proxy:
         site.port = proxy.port
-        await asyncio.gather(*(site.sit(seat) for seat in range(1, 13)))
+        await seat_players(site, 12)
         times = {"turn_seconds": 6, "time_bank_seconds": 1}
         turns = [
             start_turn(engine, 1, format="cash", **times),

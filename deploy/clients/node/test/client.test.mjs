@@ -658,8 +658,8 @@ test('closing the gateway is reported as a reset, without disconnects', async ()
 test('a mass loss is reported at once, and stops the heartbeats until a socket is alive', async () => {
   const gateway = await startGateway();
   await until(() => keys.includes('heartbeat'));
-  const sessions = Array.from({ length: 12 }, (_, seat) => watch(gateway, `p${seat}`));
-  sessions.forEach((session, seat) => session.join(table_id, seat));
+  const sessions = Array.from({ length: 12 }, (_, number) => watch(gateway, `p${number}`));
+  sessions.forEach((session, number) => session.join(`${table_id}-${number}`, 0));
   await until(() => sent('player.connected').length === 12);
   published = [];
   for (const session of sessions) session.close();
@@ -678,8 +678,8 @@ test('a mass loss is reported at once, and stops the heartbeats until a socket i
 test('a socket that survives a mass loss is reported again at its next pong', async () => {
   const gateway = await startGateway();
   await until(() => keys.includes('heartbeat'));
-  const sessions = Array.from({ length: 11 }, (_, seat) => watch(gateway, `p${seat}`));
-  sessions.forEach((session, seat) => session.join(table_id, seat));
+  const sessions = Array.from({ length: 11 }, (_, number) => watch(gateway, `p${number}`));
+  sessions.forEach((session, number) => session.join(`${table_id}-${number}`, 0));
   await until(() => sent('player.connected').length === 11);
   published = [];
   for (const session of sessions.slice(1)) session.close();
