@@ -1,5 +1,6 @@
 """While no gateway is serving, the turns of absent players wait."""
 
+from dataclasses import replace
 from itertools import pairwise
 from typing import Any
 
@@ -237,6 +238,12 @@ def test_action_through_a_draining_server_only_postpones_the_hold() -> None:
     driver = in_order(*events, *other_turn(1, 8))
     [entry] = entries_of(driver.entries, "hold")
     assert (seconds(entry["start"]), seconds(entry["end"])) == (13, BACK_AT + 15)
+
+
+def test_duplicate_event_announces_nothing() -> None:
+    driver = ShardDriver().send(CONNECTED, STARTED, CRASH).advance_to(20)
+    count = len(driver.outputs)
+    assert len(driver.send(replace(STARTED, arrives=20)).outputs) == count
 
 
 def test_no_hold_while_the_worker_cannot_read_heartbeats() -> None:

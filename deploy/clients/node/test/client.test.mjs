@@ -663,11 +663,10 @@ test('a mass loss is reported at once, and stops the heartbeats until a socket i
   await until(() => sent('player.connected').length === 12);
   published = [];
   for (const session of sessions) session.close();
-  await until(() => sent('gateway.reset').length);
+  await until(() => sent('gateway.reset').length && sent('player.disconnected').length >= 11);
+  await sleep(2500);
   // The reset follows the 11th loss, and ends the 12th session.
   assert.deepEqual([sent('player.disconnected').length, sent('player.connected')], [11, []]);
-
-  await sleep(2500);
   const [{ time }] = sent('gateway.reset');
   const later = () => sent('gateway.heartbeat').filter((event) => event.time > time).length;
   assert.ok(later() <= 1); // One may have been on its way.
