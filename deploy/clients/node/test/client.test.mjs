@@ -649,16 +649,15 @@ test('closing the gateway is reported as a reset, without disconnects', async ()
 test('a mass loss is reported at once, and stops the heartbeats until a socket is alive', async () => {
   const gateway = await startGateway();
   await until(() => keys.includes('heartbeat'));
-  const sessions = Array.from({ length: 12 }, (_, seat) => watch(gateway, `p${seat}`));
-  sessions.forEach((session, seat) => session.join(table_id, seat));
+  const sessions = Array.from({ length: 12 }, (_, number) => watch(gateway, `p${number}`));
+  sessions.forEach((session, number) => session.join(`${table_id}-${number}`, 0));
   await until(() => sent('player.connected').length === 12);
   published = [];
   for (const session of sessions) session.close();
-  await until(() => sent('gateway.reset').length);
+  await until(() => sent('gateway.reset').length && sent('player.disconnected').length >= 11);
+  await sleep(2500);
   // The reset follows the 11th loss, and ends the 12th session.
   assert.deepEqual([sent('player.disconnected').length, sent('player.connected')], [11, []]);
-
-  await sleep(2500);
   const [{ time }] = sent('gateway.reset');
   const later = () => sent('gateway.heartbeat').filter((event) => event.time > time).length;
   assert.ok(later() <= 1); // One may have been on its way.
@@ -669,8 +668,8 @@ test('a mass loss is reported at once, and stops the heartbeats until a socket i
 test('a socket that survives a mass loss is reported again at its next pong', async () => {
   const gateway = await startGateway();
   await until(() => keys.includes('heartbeat'));
-  const sessions = Array.from({ length: 11 }, (_, seat) => watch(gateway, `p${seat}`));
-  sessions.forEach((session, seat) => session.join(table_id, seat));
+  const sessions = Array.from({ length: 11 }, (_, number) => watch(gateway, `p${number}`));
+  sessions.forEach((session, number) => session.join(`${table_id}-${number}`, 0));
   await until(() => sent('player.connected').length === 11);
   published = [];
   for (const session of sessions.slice(1)) session.close();
