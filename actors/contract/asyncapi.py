@@ -16,12 +16,14 @@ from statecharts.messages.outputs import (
     MAX_TOKEN_BYTES,
     DecisionMade,
     Output,
+    SeatChanged,
     TableState,
     TurnOutput,
 )
 from statecharts.messages.payloads import EVENT_TYPES, Role, Scope, full_type
 
 DECISION_BATCH = "decision-batch"
+CHANGE_BATCH = "change-batch"
 
 
 def document() -> Schema:
@@ -58,6 +60,9 @@ def document() -> Schema:
     decisions = result["channels"][_camel_case(DecisionMade.name)]
     decisions["messages"] |= _message_references(DECISION_BATCH)
     decisions["description"] += " In the key of a batch, the table and the seat are `%`."
+    changes = result["channels"][_camel_case(SeatChanged.name)]
+    changes["messages"] |= _message_references(CHANGE_BATCH)
+    changes["description"] += " The key of a batch is `seat.changes.%.%.<recipient>`."
     return {**result, "components": {"messages": _messages(), "schemas": _schemas()}}
 
 
@@ -112,15 +117,19 @@ def _messages() -> Schema:
             "examples": [{"payload": example} for example in schema["examples"]],
         }
     components[BATCH] |= {"name": BATCH, "contentType": batches.CONTENT_TYPE}
-    decision = components[_camel_case(DecisionMade.name)]
-    components[_camel_case(DECISION_BATCH)] = {
-        "name": DECISION_BATCH,
-        "title": DECISION_BATCH,
-        "summary": "Decisions for the turns that were started with `batch_decision`.",
-        "contentType": batches.CONTENT_TYPE,
-        "payload": {"type": "array", "minItems": 1, "items": decision["payload"]},
-        "examples": [{"payload": [decision["examples"][0]["payload"]]}],
-    }
+    for name, output, summary in (
+        (DECISION_BATCH, DecisionMade, "Decisions for turns that started with `batch_decision`."),
+        (CHANGE_BATCH, SeatChanged, "Changes for a recipient that has sent `batch_changes`."),
+    ):
+        single = components[_camel_case(output.name)]
+        components[_camel_case(name)] = {
+            "name": name,
+            "title": name,
+            "summary": summary,
+            "contentType": batches.CONTENT_TYPE,
+            "payload": {"type": "array", "minItems": 1, "items": single["payload"]},
+            "examples": [{"payload": [single["examples"][0]["payload"]]}],
+        }
     components[_camel_case(DEAD_LETTER)] = {
         "name": DEAD_LETTER,
         "title": DEAD_LETTER,

@@ -28,7 +28,7 @@ from statecharts.base.time import MILLISECOND, SECOND
 
 LULL = 200 * MILLISECOND
 MAX_DURATION = 5 * SECOND
-"""The longest that a storm lasts, and so holds back countdowns.
+"""The longest that a storm lasts, and so holds back the countdowns that are not in batches.
 
 It is well below the 15 s by which a client's fallback follows the last deadline that it was sent.
 """

@@ -96,14 +96,13 @@ def start_hashes(event: Event) -> tuple[int, int]:
     The checksum covers the payload. The fingerprint is shorter, and also covers the timestamp.
     Neither hash includes the event id: a retry may have a new id, and an engine whose counters were
     reset repeats old ids. The field `connected` is also left out, because it may change before a
-    retry. So are `if_uncovered` and `opened_us`, which an older client does not send and an older
-    worker does not read. A retry across an upgrade of either would otherwise be refused.
+    retry. So are the fields that an older client does not send and an older worker does not
+    read. A retry across an upgrade of either would otherwise be refused.
     """
     start = event.payload(payloads.TurnStarted)
     fields = non_default_fields(start)
-    fields.pop("connected", None)
-    fields.pop("if_uncovered", None)
-    fields.pop("opened_us", None)
+    for name in ("connected", "if_uncovered", "opened_us", "batch_changes"):
+        fields.pop(name, None)
     # Add `kind` separately. It equals its model's default, so `non_default_fields` omits it.
     checksum = checksum32(start.kind, fields)
     with_time = crc32(b"%d" % event.timestamp, checksum)

@@ -232,7 +232,7 @@ class _TableGenerator:
         """Send a heartbeat every second, with occasional stalls, until the gateway dies."""
         rng = self._rng
         at, dies_at = _round(rng.uniform(0, 2)), rng.uniform(2, HORIZON + 10)
-        data = {"ttl_seconds": rng.choice((1.5, 2.5, 4))}
+        data = {"ttl_seconds": rng.choice((1.5, 2.5, 4)), "batch_changes": True}
         while at < dies_at:
             self._emit(at, "gateway.heartbeat", "-", data, source=gateway, key=BROADCAST_KEY)
             at = _round(at + rng.choice((1, 1, 1, 1, 2.5, 5)))
@@ -279,6 +279,7 @@ class _TableGenerator:
         if rng.random() < 0.1:
             data["policy"] = rng.choice("abcd")
         data |= self._turn_details(bank) | {"batch_decision": self._turns % 3 != 0}
+        data["batch_changes"] = self._turns % 5 != 0
         self._emit(at, "turn.started", f"{self._table}/{seat}", data)
         ends = (seconds, seconds + bank, seconds + 1, seconds + 3, seconds + bank + 4.5)
 

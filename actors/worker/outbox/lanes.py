@@ -4,8 +4,8 @@ A message is added to a lane by `put`, is *in flight* once `take` has returned i
 `settle`. If the broker rejects the message, it waits in `failed` until `retry_failed` is called.
 
 Messages are sent in commit order, with a limited number in flight. An *urgent* message, which is a
-decision or a rerouted event, may overtake the others, so that countdowns cannot delay a decision.
-No other kind of message overtakes an urgent message's first attempt.
+decision, a batch of changes or a rerouted event, may overtake the others, so that single countdowns
+cannot delay it. No other kind of message overtakes an urgent message's first attempt.
 """
 
 import asyncio
@@ -20,7 +20,7 @@ from actors.broker.transport import Message
 from actors.worker.outbox.routing import REFUSAL_LANES, is_urgent
 
 URGENT_WINDOW = 128
-"""The most decisions or republished events in flight per lane."""
+"""The most urgent messages in flight per lane."""
 MAX_WINDOW = 16
 """The most other messages in flight. They compete with ticks and commits for the event loop."""
 REFUSAL_WINDOW = 2

@@ -31,6 +31,7 @@ from actors.broker.topology import AUDIT, DECISIONS
 from actors.broker.transport import Connection, Message, PublishResult
 from actors.worker.backoff import backoff_seconds
 from actors.worker.journal import OutboxEntry
+from actors.worker.outbox.changes import ChangeBatcher
 from actors.worker.outbox.lanes import Copy, Lane
 from actors.worker.outbox.routing import (
     LOSSLESS_LANES,
@@ -69,6 +70,7 @@ class Outbox:
         metrics: The worker's metrics.
         clock: The worker's clock.
         storm: The worker's storm, during which only urgent messages are sent.
+        changes: Packs the committed `seat.changed` messages into batches.
     """
 
     def __init__(
@@ -79,7 +81,9 @@ class Outbox:
         metrics: Metrics,
         clock: Clock,
         storm: Storm,
+        changes: ChangeBatcher,
     ) -> None:
+        self._changes = changes
         self._connection = connection
         self._publisher = publisher
         self._log = log
@@ -147,7 +151,7 @@ class Outbox:
 
     def mark_committed(self) -> None:
         """Release all added messages for publishing."""
-        for number, message in self._uncommitted:
+        for number, message in self._changes.pack(self._uncommitted, self.sent_through):
             self._enqueue(number, message, self._stalls.uptime)
         self._uncommitted.clear()
 

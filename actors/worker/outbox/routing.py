@@ -22,6 +22,7 @@ from urllib.parse import unquote
 
 from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DECISIONS, EVENT_EXCHANGES
 from actors.broker.transport import Message
+from actors.worker.outbox.changes import BATCH_KEY_PREFIX
 from statecharts.messages.outputs import DecisionMade, EventRefused
 
 SHARED_LANE = DECISIONS
@@ -77,5 +78,7 @@ def is_decision(message: Message) -> bool:
 
 def is_urgent(message: Message) -> bool:
     """Return whether a message may overtake others in its lane."""
-    # A rerouted action must reach its shard before the turn's deadline.
-    return is_decision(message) or message.exchange in EVENT_EXCHANGES
+    # A rerouted action must reach its shard before the turn's deadline. A batch of changes must not
+    # wait behind the single copies for observers.
+    is_batch = message.routing_key.startswith(BATCH_KEY_PREFIX)
+    return is_decision(message) or is_batch or message.exchange in EVENT_EXCHANGES

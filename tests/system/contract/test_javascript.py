@@ -66,7 +66,7 @@ def test_asyncapi_parser_accepts_the_document(project: Path) -> None:
     )
     assert errors == []
     assert control_errors
-    others = BATCH, asyncapi.DECISION_BATCH, DEAD_LETTER
+    others = BATCH, asyncapi.DECISION_BATCH, asyncapi.CHANGE_BATCH, DEAD_LETTER
     expected = [*map(full_type, (*EVENT_TYPES, *OUTPUTS)), *others]
     assert sorted(results[0]["messages"]) == sorted(expected)
 

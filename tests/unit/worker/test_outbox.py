@@ -11,6 +11,7 @@ import pytest
 
 from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DECISIONS, ENGINE_EVENTS
 from actors.broker.transport import Message, PublishResult
+from actors.worker.outbox.changes import ChangeBatcher
 from actors.worker.outbox.lanes import MAX_WINDOW, URGENT_WINDOW, Copy, Lane
 from actors.worker.outbox.outbox import MAX_REFUSALS, Outbox
 from actors.worker.storm import LULL, Storm
@@ -33,7 +34,9 @@ class SlowBroker:
         broker = Mock(publish=self.publish, positions=count(1), answered=Counter())
         self.clock = VirtualClock(START)
         self.storm = Storm(self.clock)
-        self.outbox = Outbox(broker, broker, Mock(), Metrics(), self.clock, self.storm)
+        self.outbox = Outbox(
+            broker, broker, Mock(), Metrics(), self.clock, self.storm, ChangeBatcher()
+        )
         self.confirming = asyncio.Event()
         self._published: list[Message] = []
 

@@ -34,13 +34,13 @@ async def harness() -> AsyncIterator[WorkerHarness]:
         yield harness
 
 
-async def start_turn(harness: WorkerHarness, engine: str, table_id: str) -> None:
+async def start_turn(harness: WorkerHarness, engine: str, table_id: str, **fields: Any) -> None:
     """Start a turn that is decided within 5 s, at a table with players on both gateways."""
     for seat, gateway in enumerate(("/ga", "/gb"), 1):
         session = {"player_id": f"p{seat}", "session_id": table_id}
         subject, source = f"{table_id}/{seat}", {"source": gateway}
         await harness.publish("player.connected", session, subject=subject, attributes=source)
-    turn = {**TURN, "turn_id": table_id, "turn_seconds": 1}
+    turn = {**TURN, "turn_id": table_id, "turn_seconds": 1, **fields}
     await harness.publish(
         "turn.started", turn, subject=f"{table_id}/1", attributes={"source": engine}
     )

@@ -102,7 +102,8 @@ export class Gateway extends Client {
         routingKey = 'all';
       }
 
-      const isConfirmed = await this._publishOnce('gateway.heartbeat', { ttl_seconds: ttlMs / 1000 }, { routingKey });
+      const heartbeat = { ttl_seconds: ttlMs / 1000, batch_changes: true };
+      const isConfirmed = await this._publishOnce('gateway.heartbeat', heartbeat, { routingKey });
       if (isConfirmed && !hasGap()) {
         confirmedAt = performance.now();
         routingKey = 'heartbeat';

@@ -42,7 +42,7 @@ const table = { table_id: text(64).regex(/^[^/\p{Cc}]*$/u, 'must not contain "/"
 const seat = { ...table, seat: z.int().min(0).max(10) };
 const own = z.never('the engine sets it: use the option shadow of new Engine');
 const fixed = z.never('the engine sets it');
-const setByEngine = { shadow: own, batch_decision: own, if_uncovered: fixed, opened_us: fixed };
+const setByEngine = { shadow: own, batch_decision: own, batch_changes: fixed, if_uncovered: fixed, opened_us: fixed };
 const turn = (kind, required, optional) =>
   payload(
     { ...seat, hand_id: id, turn_id: id, player_id: id, turn_seconds: seconds, ...required },
