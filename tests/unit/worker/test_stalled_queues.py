@@ -97,6 +97,27 @@ async def test_other_queues_and_the_audit_continue(
     assert harness.worker.counts["dropped_messages"] == 0
 
 
+@pytest.mark.parametrize("queue", ["engine.a", "gateway.a", "gateway.observer"])
+async def test_batches_of_changes_pass_a_stalled_queue_and_a_handover(
+    harness: WorkerHarness, queue: str
+) -> None:
+    def sequence(reader: str) -> list[int]:
+        events = (each for item in harness.broker.messages(reader) for each in load_all(item.body))
+        changes = (event for event in events if "seat.changed" in event["type"])
+        return list(dict.fromkeys(change["data"]["seq"] for change in changes))
+
+    harness.broker.lose_leader(queue)
+    await start_turn(harness, "/b", "b", batch_changes=True)
+    await harness.advance(2)
+    await harness.kill()
+    harness.start()
+    await harness.advance(60)
+    assert sequence("engine.b") == sorted(sequence("engine.b")) != []
+    harness.broker.elect_leaders()
+    await harness.advance(10)
+    assert sequence("engine.b") == sorted(sequence("gateway.b"))
+
+
 @pytest.mark.parametrize("limit", [("DROP_AFTER", 5 * SECOND), ("MAX_STALLED", 0)])
 @pytest.mark.parametrize("is_full", [False, True])
 async def test_undeliverable_outputs_are_dropped(
